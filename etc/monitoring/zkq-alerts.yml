@@ -57,12 +57,6 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has killed tasks because it lost contact with ZooKeeper."
 
-      - alert: ZkqDeadLetters
-        expr: increase(zkq_tasks_finished_total{result="dead"}[15m]) > 0
-        labels: {severity: warning}
-        annotations:
-          summary: "Queue {{ $labels.queue }} has new dead letters. List them with: zkq status -s dead"
-
       # zkq-cron(1) defines when a schedule is overdue. For an earlier alert, add a rule such as
       # time() - zkq_schedule_last_done_timestamp_seconds{schedule="nightly"} > 26 * 3600
       - alert: ZkqScheduleOverdue

@@ -19,7 +19,7 @@ task_exit_code(const json_t *task)
 
 	if (has_string(task, "state", "done"))
 		return EXIT_OK;
-	if (!state || !has_word("failed timeout cancelled expired skipped dead unknown", state))
+	if (!state || !has_word("failed timeout cancelled expired skipped unknown", state))
 		return EXIT_ZKQ_ERROR;
 	if (json_object_get(task, "job") && has_string(task, "state", "failed"))
 		return EXIT_NO;

@@ -62,7 +62,7 @@ libcli_a_SOURCES = \
 	%D%/submit/submit_warnings.c \
 	%D%/submit/task_options.c %D%/submit/task_options.h \
 	%D%/task/cancel.c \
-	%D%/task/discard.c \
+	%D%/task/dismiss.c \
 	%D%/task/explain.c \
 	%D%/task/get.c \
 	%D%/task/hold.c \

@@ -32,7 +32,7 @@
 	X(wait) X(cancel) X(update) X(hold) X(release) X(migrate) \
 	X(cron_set) X(cron_list) X(cron_show) X(cron_run) X(cron_pause) \
 	X(cron_resume) X(cron_remove) X(cron_apply) X(cron_export) X(cron_import) \
-	X(retry) X(discard) \
+	X(retry) X(dismiss) \
 	X(results) X(notify) \
 	X(worker_list) X(worker_show) X(worker_drain) X(worker_resume) X(worker_remove) \
 	X(queue_list) X(queue_show) X(queue_create) X(queue_pause) X(queue_resume) X(queue_set) \
@@ -74,7 +74,7 @@ print_help(FILE *out)
 	      "Operate:  worker    list, drain and resume workers\n"
 	      "          queue     list, create, pause and configure queues\n"
 	      "          doctor    diagnose problems of the cluster and suggest fixes\n"
-	      "Also:     show wait get results update hold release migrate discard\n"
+	      "Also:     show wait get results update hold release migrate dismiss\n"
 	      "          limit notify ping admin dev\n"
 	      "\n"
 	      "Examples:\n"
@@ -288,10 +288,6 @@ report_unknown_command(const char *word, const char *next, bool group)
 		    "zkq: '%s': only --help, --help-all and --version may precede the command; put other "
 		    "options after it\n",
 		    safe);
-	else if (strcmp(word, "dead") == 0)
-		fputs("zkq: no command 'dead'; list dead letters with 'zkq status -s dead', and use 'zkq show', "
-		      "'zkq retry' or 'zkq discard' on them\n",
-		    stderr);
 	else if (strcmp(text, "cron next") == 0)
 		fputs("zkq: no command 'cron next'; 'zkq cron list' shows the next run of each schedule, and "
 		      "'zkq cron show --count=N NAME' the next runs of one\n",

@@ -339,8 +339,6 @@ write_counts(struct text *text, const void *record)
 		text_uint(text, "failed", report->counts[i].failed);
 		if (report->counts[i].cancelled)
 			text_uint(text, "cancelled", report->counts[i].cancelled);
-		if (report->counts[i].dead)
-			text_uint(text, "dead", report->counts[i].dead);
 		text_append(text, "}");
 	}
 	text_append(text, "}");
@@ -369,7 +367,6 @@ read_counts(struct reader *reader, void *record)
 		at->done = read_uint(&one, "done");
 		at->failed = read_uint(&one, "failed");
 		at->cancelled = read_uint(&one, "cancelled");
-		at->dead = read_uint(&one, "dead");
 		read_object_end(&inner, queue, &one);
 	}
 	report->counts = counts;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * json_result.c: JSON for results, dead letters and retry records.
+ * json_result.c: JSON for results and retry records.
  */
 #include <inttypes.h>
 #include <jansson.h>

@@ -362,7 +362,7 @@ struct compiler {
 	bool has_shared;
 	struct number_list regular; /* the range from 0 to the last non-final member */
 	size_t stage_bytes;         /* estimated size of all stages as JSON */
-	/* For a retry; see "Dead letters and retries" in PROTOCOL.md. */
+	/* For a retry; see "Retries" in PROTOCOL.md. */
 	const json_t *definition;   /* the stages to store in place of the compiled ones, or NULL */
 	struct condition never_met; /* for the members that are left out */
 	struct numbers left_out;

@@ -1093,7 +1093,7 @@ decode_parsed_task(struct arena *arena, const char *data, size_t len, json_t *pa
 	struct task_spec spec;
 	bool ok = decode(arena, data, len, parsed, &spec, NULL, &task->invalid);
 
-	/* An invalid task keeps its exact text, which is shown in its dead letter. */
+	/* An invalid task keeps its exact text, which is shown in its result. */
 	task->text = ok ? one_line(arena, data, len) : arena_copy(arena, data, len);
 	task->len = ok ? strlen(task->text) : len;
 	task->class_text = class_default_text;

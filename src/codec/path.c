@@ -258,7 +258,9 @@ label_word(uint32_t state)
 		return "recovered";
 	if (state == LABEL_DISMISSED)
 		return "dismissed";
-	return state > STATE_DONE && state < STATE_DISCARDED ? task_state_word(state) : NULL;
+	if (state == LABEL_RETRIED)
+		return "retried";
+	return state > STATE_DONE && state < STATES ? task_state_word(state) : NULL;
 }
 
 static void
@@ -753,7 +755,7 @@ read_label(struct in in, struct node *node)
 
 	if (!in_until(&in, '.', &token) || !in_token(token, node->task.token))
 		return false;
-	for (node->state = 0; node->state <= LABEL_DISMISSED; node->state++) {
+	for (node->state = 0; node->state <= LABEL_RETRIED; node->state++) {
 		const char *word = label_word(node->state);
 
 		if (word && in_is(in, word))
@@ -927,9 +929,6 @@ static const struct {
 	[NODE_DONE_SEG] = { SEGMENTS_BELOW(NODE_DONE_ALL) },
 	[NODE_RESULT] = { TOKENS_BELOW(NODE_DONE_SEG) },
 	[NODE_LABEL] = { NODE_DONE_SEG, NULL, write_label, read_label },
-	[NODE_DEAD_ALL] = { NODE_QUEUE, "dead", NULL, NULL },
-	[NODE_DEAD_SEG] = { SEGMENTS_BELOW(NODE_DEAD_ALL) },
-	[NODE_DEAD] = { TOKENS_BELOW(NODE_DEAD_SEG) },
 	[NODE_JOBS] = { NODE_QUEUE, "jobs", NULL, NULL },
 	[NODE_JOB] = { NODE_JOBS, NULL, write_job, read_job },
 	[NODE_JOB_DATA] = { NODE_JOBS, NULL, write_job, read_job },

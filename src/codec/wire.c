@@ -127,7 +127,7 @@ wire_matches_path(const struct node *node, const struct record *record)
 		id_write(&id, text);
 		return record->hook.event_count == 1 && strcmp(record->hook.subject, text) == 0;
 	}
-	if (record->kind == REC_RESULT && (node->kind == NODE_RESULT || node->kind == NODE_DEAD))
+	if (record->kind == REC_RESULT && node->kind == NODE_RESULT)
 		return strcmp(record->result.queue, node->queue) == 0 && record->result.seg == node->seg &&
 		    strcmp(record->result.token, node->task.token) == 0;
 	if (record->kind == REC_JOB)

@@ -81,10 +81,10 @@ struct dispatcher_view {
 /* Counts of the tasks of a queue that were submitted, assigned, ended or returned while this dispatcher leads. */
 struct queue_counts {
 	uint64_t submitted, assigned;
-	uint64_t done, failed;                            /* as reported by workers; failed = any end other than done */
-	uint64_t cancelled, expired, skipped, lost, dead; /* ended by the leader */
-	uint64_t worker_lost;                             /* revoked from lost workers */
-	uint64_t retried, timed_out;                      /* returned after a failure or a timeout */
+	uint64_t done, failed;                      /* failed: also any other end on a worker */
+	uint64_t cancelled, expired, skipped, lost; /* ended by the leader */
+	uint64_t worker_lost;                       /* revoked from lost workers */
+	uint64_t retried, timed_out;                /* returned after a failure or a timeout */
 };
 
 struct queue_view {

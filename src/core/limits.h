@@ -69,11 +69,11 @@
 #define WAITING_DEFAULT_MAX 200000 /* waiting tasks per queue; each takes 340-430 bytes of server heap */
 #define ZNODE_BYTES 320            /* server heap used by a znode, excluding its data */
 /*
- * Server heap for tasks, results and dead letters: a quarter of 256 MB. A server also caches three copies of its last
+ * Server heap for tasks and results: a quarter of 256 MB. A server also caches three copies of its last
  * 500 requests, which is 96 MB if each carries a task of 64 kB, and it needs working memory.
  */
 #define TREE_BYTES (64LL * 1024 * 1024)
-#define QUEUE_BYTES (TREE_BYTES * 7 / 10) /* share for the tasks and dead letters of one queue */
+#define QUEUE_BYTES (TREE_BYTES * 7 / 10) /* share for the tasks and open failures of one queue */
 /*
  * Classes (distinct sets of task requirements) per queue, because scheduling time grows with their number. Classes with
  * simple requirements may exceed this limit; see class_has_room().
@@ -148,9 +148,10 @@
 #define RETAIN_COUNT 100000
 #define RETAIN_BYTES (64LL * 1024 * 1024)
 #define RETAIN_ANY 1000000000000LL /* effectively no limit on count or bytes: the memory budget is reached first */
-#define RETAIN_DEAD_AGE_MS (30LL * 24 * 3600 * 1000)
-#ifndef RETAIN_DEAD_COUNT /* tests/sim uses a lower value */
-#define RETAIN_DEAD_COUNT 10000
+/* Open failures, which have been neither retried nor dismissed, outlast the limits above within these bounds. */
+#ifndef RETAIN_FAILURE_COUNT /* tests/sim uses lower values */
+#define RETAIN_FAILURE_AGE_MS (30LL * 24 * 3600 * 1000)
+#define RETAIN_FAILURE_COUNT 10000
 #endif
 #define KEY_TTL_MS (7LL * 24 * 3600 * 1000)
 /* a worker that is down stays in the list of known workers during a week of repairs */
@@ -185,7 +186,7 @@
  * forgiven, or a single crash would make all tasks of that worker suspects.
  */
 #define LOSSES_FORGIVEN 1
-#define CRASH_LIMIT 5 /* lost workers after which a task becomes a dead letter; it runs alone for the last ones */
+#define CRASH_LIMIT 5 /* lost workers after which a task fails; it runs alone for the last ones */
 
 /* Tasks. */
 #define KILL_GRACE_MS 30000

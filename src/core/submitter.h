@@ -68,10 +68,10 @@ struct submit_task {
 	const struct condition *conditions;
 	int condition_count;
 	/*
-	 * The dead letter that this task retries, or NULL. The same transaction turns it into a result in state
-	 * discarded. Such tasks are submitted one by one.
+	 * The task or job that this one retries; token "" = none. The same transaction gives its result LABEL_RETRIED.
+	 * Requires a key.
 	 */
-	const struct rec_result *letter;
+	struct task_id replaces;
 	struct job_step job;
 };
 
@@ -91,7 +91,7 @@ struct call {
 			const struct submit_task *tasks; /* copied during the step */
 			int count;
 			bool batch;              /* tasks may share a znode, also with tasks of other calls */
-			const char *by, *reason; /* recorded for holds and retried dead letters; may be NULL */
+			const char *by, *reason; /* recorded for holds; may be NULL */
 			int64_t at_wall_ms;
 		} submit;
 		struct {
@@ -106,7 +106,7 @@ enum answer_kind {
 	ANSWER_EXISTS,    /* the idempotency key already belongs to the task task_id */
 	ANSWER_REFUSED,   /* definitely not accepted; see code and text */
 	ANSWER_UNKNOWN,   /* the outcome is unknown; task_id is the id as sent, and text explains */
-	ANSWER_RESULT,    /* WAIT: the task has ended; see result and dead */
+	ANSWER_RESULT,    /* WAIT: the task has ended; see result */
 	ANSWER_NOTASK,    /* WAIT: no such task, or retention has removed its result */
 };
 
@@ -123,8 +123,7 @@ enum refused_code {
 	REFUSED_NOTSENT,
 	REFUSED_KEY,      /* the idempotency key belongs to a different task, whose id is task_id */
 	REFUSED_KEY_HASH, /* another idempotency key has the same hash */
-	REFUSED_NOLETTER
-}; /* REFUSED_NOLETTER: the dead letter no longer exists */
+};
 
 struct answer {
 	enum answer_kind kind;
@@ -134,8 +133,6 @@ struct answer {
 	enum refused_code code;
 	const char *text; /* human-readable explanation; may be NULL */
 	struct rec_result result;
-	/* RESULT: the result is a dead letter. */
-	bool dead;
 };
 
 /* A wait for more ids than this watches the parent znodes of the results instead of each result. */

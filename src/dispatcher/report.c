@@ -41,7 +41,6 @@ static const struct count {
 	{ COUNT(counts.lost), METRIC_FINISHED, "lost" },
 	{ COUNT(counts.expired), METRIC_FINISHED, "expired" },
 	{ COUNT(counts.skipped), METRIC_FINISHED, "skipped" },
-	{ COUNT(counts.dead), METRIC_FINISHED, "dead" },
 	{ COUNT(counts.retried), METRIC_RETRIES, "failed" },
 	{ COUNT(counts.timed_out), METRIC_RETRIES, "timeout" },
 	{ COUNT(counts.worker_lost), METRIC_RETRIES, "worker_lost" },

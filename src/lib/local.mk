@@ -89,7 +89,6 @@ libclient_a_SOURCES = \
 	%D%/methods/store/records.c %D%/methods/store/records.h \
 	%D%/methods/task/change.c %D%/methods/task/change.h \
 	%D%/methods/task/dependencies.c %D%/methods/task/dependencies.h \
-	%D%/methods/task/discard.c %D%/methods/task/discard.h \
 	%D%/methods/task/dismiss.c %D%/methods/task/dismiss.h \
 	%D%/methods/task/explain.c \
 	%D%/methods/task/get_selected.c \

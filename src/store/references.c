@@ -85,7 +85,6 @@ may_name_inputs(const struct node *node)
 	case NODE_INBOX_TASK:
 	case NODE_JOB_DATA:
 	case NODE_BATCH:
-	case NODE_DEAD:
 	case NODE_RESULT:
 		return true;
 	default:
@@ -118,9 +117,9 @@ scan_children(struct scan *scan, struct node parent, bool may_vanish)
 	for (int i = 0; i < listing->child_count && error == ZKQ_OK; i++) {
 		const struct node *child = &listing->children[i];
 
-		if (child->kind == NODE_RESULT || child->kind == NODE_DEAD)
+		if (child->kind == NODE_RESULT)
 			name_set_add(&scan->references->ended, child->task.token, strlen(child->task.token));
-		if (child->kind == NODE_SEGMENT || child->kind == NODE_DEAD_SEG || child->kind == NODE_DONE_SEG)
+		if (child->kind == NODE_SEGMENT || child->kind == NODE_DONE_SEG)
 			error = scan_children(scan, *child, true);
 		else if (scan->references->has_inputs && may_name_inputs(child))
 			plan_get(&call->plan, 0, 0, *child, REC_BYTES, false);
@@ -134,8 +133,7 @@ scan_children(struct scan *scan, struct node parent, bool may_vanish)
 int
 references_scan(struct zkq_call *call, const char *space, struct references *references)
 {
-	static const enum node_kind parts[] = { NODE_SCHEDULES, NODE_INBOX, NODE_JOBS, NODE_TASKS, NODE_DEAD_ALL,
-		NODE_DONE_ALL };
+	static const enum node_kind parts[] = { NODE_SCHEDULES, NODE_INBOX, NODE_JOBS, NODE_TASKS, NODE_DONE_ALL };
 	const char *queue = arena_copy(&call->arena, space, strcspn(space, "."));
 	const struct zk_reply *config = call_get(call, node_of_queue(NODE_QUEUE, queue), REC_QUEUE);
 	const struct zk_reply *keys = call_get(call, node_of_queue(NODE_STOREKEYS, queue), REC_BYTES);

@@ -23,7 +23,7 @@ void name_set_free(struct name_set *set);
 struct references {
 	bool has_inputs;        /* set by the caller; if false, the data of tasks is not read */
 	struct name_set inputs; /* the SHA-256 of piece lists */
-	struct name_set ended;  /* the tokens of the results and dead letters */
+	struct name_set ended;  /* the tokens of the results */
 	int64_t keep_ms;        /* the queue's time for keeping results */
 };
 

@@ -240,7 +240,7 @@ on_overview(struct exchange *exchange, json_t *reply)
 	print_section(out, "Running", "  {name} ({id}): {done} of {size} done, {running} running, {failed} failed\n",
 	    json_object_get(reply, "running"), get_count(reply, "running_more"));
 	print_section(out, "Waiting", "  {reason}: {count}, for example {id}\n", json_object_get(reply, "waiting"), 0);
-	print_section(out, "Queues", "  {name}: {waiting} waiting, {running} running, {dead} dead\n",
+	print_section(out, "Queues", "  {name}: {waiting} waiting, {running} running\n",
 	    json_object_get(reply, "queues"), get_count(reply, "queues_more"));
 	print_section(out, "Manual settings", "  {code} {subject} (by: {by}, since: {since}, reason: {reason})\n",
 	    json_object_get(reply, "manual"), get_count(reply, "manual_more"));

@@ -167,10 +167,9 @@ check_segment(const struct uploader *uploader)
 	const struct task_id *id = &uploader->marker.task;
 	const struct zk_reply *live = call_exists(call, node_of_segment(NODE_SEGMENT, id->queue, id->seg));
 	const struct zk_reply *done = call_exists(call, node_of_segment(NODE_DONE_SEG, id->queue, id->seg));
-	const struct zk_reply *dead = call_exists(call, node_of_segment(NODE_DEAD_SEG, id->queue, id->seg));
 	const int error = call_await(call);
 
-	if (error == ZKQ_OK && live->rc == RC_NONODE && done->rc == RC_NONODE && dead->rc == RC_NONODE)
+	if (error == ZKQ_OK && live->rc == RC_NONODE && done->rc == RC_NONODE)
 		return ZKQ_ENOQUEUE;
 	return error;
 }

@@ -94,7 +94,6 @@ is_of_a_task(const struct script_change *change)
 	switch (kind_of(change)) {
 	case NODE_TASK:
 	case NODE_RESULT:
-	case NODE_DEAD:
 	case NODE_CLAIM:
 	case NODE_INBOX_TASK:
 	case NODE_MOVED_TASK:
@@ -137,7 +136,6 @@ anybodys(const struct script_change *change)
 	switch (kind_of(change)) {
 	case NODE_TASK:
 	case NODE_RESULT:
-	case NODE_DEAD:
 	case NODE_CLAIM:
 	case NODE_ORDER:
 	case NODE_RETRY:
@@ -189,8 +187,7 @@ static bool
 is_persons(const struct script *script, const struct script_txn *txn)
 {
 	for (int i = 0; i < txn->count; i++)
-		if (is_of_a_task(&txn->changes[i]) && kind_of(&txn->changes[i]) != NODE_DEAD &&
-		    kind_of(&txn->changes[i]) != NODE_RESULT)
+		if (is_of_a_task(&txn->changes[i]) && kind_of(&txn->changes[i]) != NODE_RESULT)
 			return false;
 	return !is_daemon(script, txn->session);
 }

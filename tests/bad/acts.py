@@ -132,7 +132,7 @@ def rewritten(place):
         names.append(place.inbox('{"argv":["true"],"name":"before"}'))
         try:
             place.client.set("/zkq%s/inbox/%s" % (QUEUE, names[-1]), b'{"argv":["true"],"name":"after"}')
-            checks.append(place.ends(names[-1], state="dead", reason="invalid: changed after it was created"))
+            checks.append(place.ends(names[-1], state="failed", reason="invalid: changed after it was created"))
         except Exception:	# pylint: disable=broad-except
             checks.append(place.ends(names[-1], state="done", name="before"))	# it has gone already
     return lambda: all(check() for check in checks)
@@ -185,7 +185,7 @@ def junk(place):
     """Names that do not belong there, with data that is no JSON, everywhere."""
     for path in ("/queues/UPPER", "/queues/not..ok", "/queues/" + "q" * 33, QUEUE + "/junk", QUEUE + "/tasks/0/junk", QUEUE + "/tasks/junk",
                  QUEUE + "/tasks/0/5.zz.-.a-0", QUEUE + "/tasks/0/b.junk", "/assign/nobody", "/assign/a.b.c", "/workers/no.such name",
-                 "/workers/bogus", "/candidates/junk", "/candidates/zz-n_99999999999", QUEUE + "/done/junk", QUEUE + "/dead/junk", "/stranger",
+                 "/workers/bogus", "/candidates/junk", "/candidates/zz-n_99999999999", QUEUE + "/done/junk", "/stranger",
                  QUEUE + "/classes/junk", QUEUE + "/classes/00000000000000aa", QUEUE + "/requests/junk", QUEUE + "/requests/0.x", QUEUE + "/tasks/0/c.junk",
                  QUEUE + "/tasks/0/c.zzzzzzzzzzzz.hold", QUEUE + "/retry/0/junk",
                  QUEUE + "/keys/zz", QUEUE + "/moved/junk", "/drain/nobody", "/limits/x", QUEUE + "/logkeys/w9", "/events/junk"):

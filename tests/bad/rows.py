@@ -32,7 +32,7 @@ class NotApplicable(Row):
 
 
 class Task(Row):
-    """The text of a task. why: it is refused, by zkq submit --stream with 65 and in the inbox by a dead letter, with this
+    """The text of a task. why: it is refused, by zkq submit --stream with 65 and in the inbox by a failed result, with this
     reason; None: it is taken. ends: the state, exit code ... that its result must have then. only: "file" or "inbox" where
     the two doors differ; checks: "file" when the inbox need not see it, too."""
 

@@ -248,7 +248,7 @@ CALLS = {
     "queue show": "queue show default", "queue create": "queue create --json new", "queue pause": "queue pause --json default",
     "queue resume": "queue resume --json default", "dev": "dev --help",
     "ping": "ping", "doctor": "doctor", "explain": "explain --help", "update": "update --help",
-    "retry": "retry --json " + ID, "discard": "discard --json " + ID,
+    "retry": "retry --json " + ID, "dismiss": "dismiss --json " + ID,
     "hold": "hold --json " + ID, "release": "release --json " + ID, "migrate": "migrate --json --to=w1 " + ID,
     "admin export": "admin export --help", "admin import": "admin import --help", "admin fsck": "admin fsck --help",
 }
@@ -530,13 +530,12 @@ Command("retry: --failed with an id", ["$ZKQ", "retry", "--failed", ID], 64, "un
 Command("retry: an id that is not there, of a queue", ["$ZKQ", "retry", "-Q", "default", ID], 1, "no such task, or its result was removed",
         tasks="default.1.bbbbbbbbbbbb|f|done|0|||")
 Command("retry: a time that is none", ["$ZKQ", "retry", "--failed", "--since=x"], 64, "option '--since': 'x'")
-for word in ("retry --failed", "discard --all --yes"):
+for word in ("retry --failed", "dismiss --failed --yes"):
     Command("%s: a queue that can be none" % word, ["$ZKQ", *word.split(), "-Q", "a/b"], 64, "invalid queue 'a/b'")
     Command("%s: no such queue" % word, ["$ZKQ", *word.split(), "-Q", "nope"], 65, "nope: no such queue", tasks=TASKS)
-Command("dead: a former command", ["$ZKQ", "dead", "list"], 64, "no command 'dead'; list dead letters with 'zkq status -s dead'")
-Command("discard: --all with an id", ["$ZKQ", "discard", "--all", "--yes", ID], 64, "unexpected argument")
-Command("discard: no id", ["$ZKQ", "discard", "a..b"], 65, "invalid task id: 'a..b'", tasks=UNCHANGED)
-Command("discard: no terminal", ["$ZKQ", "discard", "--all"], 64, "without a terminal: use --yes; try", stdin=b"")
+Command("dismiss: --failed with an id", ["$ZKQ", "dismiss", "--failed", "--yes", ID], 64, "unexpected argument")
+Command("dismiss: no id", ["$ZKQ", "dismiss", "a..b"], 65, "invalid task id: 'a..b'", tasks=UNCHANGED)
+Command("dismiss: no terminal", ["$ZKQ", "dismiss", "--failed"], 64, "without a terminal: use --yes; try", stdin=b"")
 Command("admin: without a word", ["$ZKQ", "admin"], 64, "no command 'admin'; the subcommands are init, ")
 Command("admin: an unknown word", ["$ZKQ", "admin", "bogus"], 64, "no command 'admin bogus'; the subcommands are init, ")
 for word in ("import", "export", "fsck"):

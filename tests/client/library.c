@@ -112,7 +112,7 @@ send_plan(void (*on_reply)(const struct zk_reply *reply))
 static void
 make_tree(void)
 {
-	static const enum node_kind segments[] = { NODE_SEGMENT, NODE_RETRY_SEG, NODE_DONE_SEG, NODE_DEAD_SEG };
+	static const enum node_kind segments[] = { NODE_SEGMENT, NODE_RETRY_SEG, NODE_DONE_SEG };
 	struct record tail = { .kind = REC_TAIL };
 	struct zk_request *multi = plan_multi(&plan, "test", 0, 0);
 

@@ -52,7 +52,7 @@ names_what(const char *why)
 	static const char *const begins[] = { TASK_FIELDS(BEGINS, BEGINS, BEGINS, BEGINS)
 						  TASK_START_FIELDS(BEGINS, BEGINS) "v: ",
 		"argv_base64: ", "shell: ", "stdin_base64: ", "warn_before: ", "key: ", "not JSON: ",
-		"a string contains \\u0000 ", "not a JSON object", "empty", "larger than " };
+		"a string contains \\u0000 ", "not a JSON object", "empty", "larger than ", "nested more than " };
 
 	for (size_t i = 0; i < sizeof begins / sizeof *begins; i++)
 		if (strncmp(why, begins[i], strlen(begins[i])) == 0)

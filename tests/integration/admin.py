@@ -147,7 +147,7 @@ class Transfer(unittest.TestCase):
             cluster.dispatcher("d1")
             cluster.worker("w1", 4)
             cluster.ready(1)
-            for place in ("tasks", "retry", "done", "dead"):
+            for place in ("tasks", "retry", "done"):
                 cluster.client.create("%s/%s/1" % (QUEUE, place))
             self.assertEqual(len(advised(cluster)), 1)
             self.clean(cluster)
@@ -221,7 +221,7 @@ class Damage(unittest.TestCase):
         client.delete(ROOT, recursive=True)
         done = cluster.zkq("admin", "import", "-q", text=export)
         self.assertEqual(done.returncode, 0, done.stderr)
-        for place in ("tasks", "retry", "done", "dead"):
+        for place in ("tasks", "retry", "done"):
             client.delete("%s/%s/1" % (QUEUE, place))
         tasks = {name: client.get(QUEUE + "/tasks/0/" + name)[0] for name in client.get_children(QUEUE + "/tasks/0")}
         client.delete(QUEUE + "/tasks/0", recursive=True)
@@ -291,17 +291,14 @@ class Damage(unittest.TestCase):
                 ("stranger", lambda: make(ROOT + "/j'u nk"), "name", "does not belong to zkq", False, "delete"),
                 ("stranger in a segment", lambda: make(QUEUE + "/tasks/0/junk"), "name", "does not belong to zkq", False, "delete"),
                 ("live and done", lambda: make(QUEUE + "/done/0/" + token, result(token)), "place", "is live, but also in done", True, True),
-                ("live and dead", lambda: make(QUEUE + "/dead/0/" + token, result(token, "dead")), "place", "also in dead", True, True),
                 ("two claims", lambda: claims(name, name), "claim", "two claims", True, False),
                 ("claim for nothing", lambda: claims(other), "claim", "a task that does not exist", True, True),
-                ("segment left open", lambda: (make(QUEUE + "/tasks/1"), make(QUEUE + "/retry/1"), make(QUEUE + "/done/1"), make(
-                    QUEUE + "/dead/1"), client.set(QUEUE + "/tasks", b'{"v":1,"tail":1}')), "segment", "is not closed", True, True),
+                ("segment left open", lambda: (make(QUEUE + "/tasks/1"), make(QUEUE + "/retry/1"), make(QUEUE + "/done/1"), client.set(QUEUE + "/tasks", b'{"v":1,"tail":1}')), "segment", "is not closed", True, True),
                 ("no tail segment", lambda: (client.set(QUEUE + "/tasks/0", b""), client.set(QUEUE + "/tasks", b'{"v":1,"tail":7}')), "tail",
                  "the open segment is missing", True, True),
                 ("tail unreadable", lambda: client.set(QUEUE + "/tasks", b"{"), "tail", "cannot be read", True, True),
                 ("closed tail", lambda: client.set(QUEUE + "/tasks/0", b""), "tail", "but is closed", True, True),
-                ("segment beyond", lambda: (make(QUEUE + "/tasks/3"), make(QUEUE + "/retry/3"), make(QUEUE + "/done/3"), make(
-                    QUEUE + "/dead/3")), "segment", "above the open segment", True, True),
+                ("segment beyond", lambda: (make(QUEUE + "/tasks/3"), make(QUEUE + "/retry/3"), make(QUEUE + "/done/3")), "segment", "above the open segment", True, True),
                 ("no retry folder", lambda: client.delete(QUEUE + "/retry/0"), "parent", "is missing", True, True),
                 ("no folder for requests", lambda: client.delete(QUEUE + "/requests"), "parent", "is missing", True, True),
                 ("orphan condition", lambda: make(QUEUE + "/tasks/0/c.%s.hold" % ("z" * 12)), "orphan", "not live", False, False),
@@ -316,7 +313,7 @@ class Damage(unittest.TestCase):
                  False),
                 ("wrong result", lambda: make(QUEUE + "/done/0/" + "y" * 12, result("x" * 12)), "record", "of another task", True, "delete"),
                 ("no stamp", lambda: (client.set(QUEUE + "/tasks/0", b""), make(QUEUE + "/tasks/1"), make(QUEUE + "/retry/1"), make(
-                    QUEUE + "/done/1"), make(QUEUE + "/dead/1"), client.set(QUEUE + "/tasks", b'{"v":1,"tail":1}'), client.delete(
+                    QUEUE + "/done/1"), client.set(QUEUE + "/tasks", b'{"v":1,"tail":1}'), client.delete(
                         QUEUE + "/retry/0", recursive=True), client.delete(QUEUE + "/tasks/0", recursive=True)), "stamp", "has no retention stamp", True,
                  True),
                 ("candidate that stays", lambda: make(ROOT + "/candidates/%s-n_0000000000" % ("0" * 32), b'{"v":1,"name":"x"}'), "ephemeral",
@@ -324,8 +321,6 @@ class Damage(unittest.TestCase):
                 ("task that will not stay", lambda: client.create("%s/tasks/0/%s" % (QUEUE, other), PLAIN.encode(), ephemeral=True),
                  "ephemeral", "will disappear", True, True),
                 ("child of a task", lambda: make(QUEUE + "/tasks/0/%s/x" % name), "children", "is a child of a task", False, "delete"),
-                ("done and dead", lambda: (make(QUEUE + "/done/0/" + "y" * 12, result("y" * 12)), make(QUEUE + "/dead/0/" + "y" * 12, result(
-                    "y" * 12, "dead"))), "place", "also has a result", True, "delete"),
                 ("moved and in the inbox", lambda: (make(QUEUE + "/inbox/t-0000000000", PLAIN.encode()), client.ensure_path(
                     QUEUE + "/moved/0"), make(QUEUE + "/moved/0/t-0000000000", b'{"v":1,"id":"%s"}' % two[0].encode())), "place",
                  "still in the inbox", True, True),
@@ -334,7 +329,7 @@ class Damage(unittest.TestCase):
             export = cluster.zkq("admin", "export", "-q").stdout
             out = cluster.zkq("admin", "fsck")
             self.assertEqual(out.returncode, 0, out.stdout + out.stderr)
-            self.assertIn("2 live tasks, 0 claims, 10 results, 0 dead letters: 0 errors, 0 notes", out.stdout)
+            self.assertIn("2 live tasks, 0 claims, 10 results: 0 errors, 0 notes", out.stdout)
             started = time.monotonic()
             failures = []
             for row in table if stories.OPTIONS.all else table[::3]:

@@ -139,21 +139,6 @@ tests:
               summary: "w1 has killed tasks because it lost contact with ZooKeeper."
       - {eval_time: 21m, alertname: ZkqWorkerFenced, exp_alerts: []}
 
-  - name: a task becomes a dead letter
-    interval: 1m
-    input_series:
-      - {series: 'zkq_tasks_finished_total{queue="q", result="dead"}', values: 0x4 1x20}
-      - {series: 'zkq_tasks_finished_total{queue="q", result="failed"}', values: 0+1x25}
-    alert_rule_test:
-      - {eval_time: 4m, alertname: ZkqDeadLetters, exp_alerts: []}
-      - eval_time: 5m
-        alertname: ZkqDeadLetters
-        exp_alerts:
-          - exp_labels: {severity: warning, queue: q, result: dead}
-            exp_annotations:
-              summary: "Queue q has new dead letters. List them with: zkq status -s dead"
-      - {eval_time: 21m, alertname: ZkqDeadLetters, exp_alerts: []}
-
   - name: schedules are overdue
     interval: 1m
     input_series:

@@ -139,19 +139,19 @@ class Api(unittest.TestCase):
         tasks = [{"argv": ["sh", "-c", "echo hello; printf '\\377' >a"], "return": ["a"]},
                  {"argv": ["false"], "retries": 1, "retry_delay": 0},
                  {"argv": ["sleep", "600"]}, {"argv": ["true"], "start_in": 600}]
-        done, dead, running, delayed = [item["id"] for item in call("task.submit", tasks=tasks)["items"]]
+        done, failed, running, delayed = [item["id"] for item in call("task.submit", tasks=tasks)["items"]]
         call("task.submit", tasks=[{"argv": ["true"], "where": "("}], error="Invalid")
         members = call("job.submit", job={"tasks": [{"argv": ["echo"], "items": ["a"]}]}, dry_run=True, members=True)["items"]
         self.assertEqual([member["command"] for member in members], ["echo a"])
         self.assertEqual("".join(item["data"] for item in call("task.output", id=done, follow=True)["items"]), "hello\n")
         self.assertTrue(any("data_base64" in item for item in call("task.files", id=done)["items"]))
-        self.assertEqual({item["state"] for item in call("task.wait", ids=[done, dead])["items"]}, {"done", "dead"})
+        self.assertEqual({item["state"] for item in call("task.wait", ids=[done, failed])["items"]}, {"done", "failed"})
         call("cluster.watch", method="task.list", request={"ids": [running]}, interval_seconds=0.1, until=lambda update: any(
             task["state"] == "running" and not task["reason"] for task in update.get("reply", {}).get("items", ())))
         call("cluster.watch", method="task.cancel", error="Usage")
         for method in ("task.get", "task.explain", "task.list", "task.select"):
-            items = call(method, ids=[done, dead, running, delayed, "default.0.k3v9q7xa2m4t"])["items"]
-            self.assertEqual([item.get("state") for item in items], ["done", "dead", "running", "delayed", None])
+            items = call(method, ids=[done, failed, running, delayed, "default.0.k3v9q7xa2m4t"])["items"]
+            self.assertEqual([item.get("state") for item in items], ["done", "failed", "running", "delayed", None])
         self.assertEqual([item["submitter"] for item in call("task.list", scope="all", submitter="anna")["items"]],
                          ["anna@desk"] * 4)
         call("task.list", scope="recent", summary=True)
@@ -162,9 +162,9 @@ class Api(unittest.TestCase):
         call("task.release", ids=[delayed])
         call("task.migrate", ids=[delayed], to="w1")
         self.assertTrue(all(item["cancelled"] for item in call("task.cancel", ids=[running, delayed])["items"]))
-        again = call("task.retry", ids=[dead])["items"][0]["retried_as"]
+        again = call("task.retry", ids=[failed])["items"][0]["retried_as"]
         call("task.wait", ids=[again])
-        self.assertTrue(call("task.discard", ids=[again])["items"][0]["discarded"])
+        self.assertTrue(call("task.dismiss", ids=[again])["items"][0]["dismissed"])
 
     def use_schedules(self, call):
         schedule = {"name": "yearly", "times": "@yearly", "zone": "Europe/Berlin", "task": {"argv": ["true"]}}

@@ -50,8 +50,7 @@ class Place:
         digits = name[-10:]
         shard = str(int(digits) // 1000) if len(digits) == 10 and digits.isascii() and digits.isdigit() else "x"
         where = self.cluster.record("%s/moved/%s/%s" % (QUEUE, shard, name))
-        return where and (self.cluster.record(self.cluster.result_path(where["id"])) or
-                          self.cluster.record(self.cluster.result_path(where["id"], "dead")))
+        return where and self.cluster.record(self.cluster.result_path(where["id"]))
 
     def ends(self, name, /, **fields):
         """A check: the inbox task has ended with these fields."""
@@ -127,7 +126,7 @@ class BadInput(unittest.TestCase):
                 place.fail(row, "nothing came of it in %d s" % seconds)
 
     def tasks(self, place):
-        """All texts of tasks through the inbox; every one is moved, and ends or is a dead letter."""
+        """All texts of tasks through the inbox; every one is moved, and ends."""
         waiting = []
         chosen = [row for row in wanted(rows.Task) if row.only != "file"]
         for i, row in enumerate(chosen):
@@ -135,7 +134,7 @@ class BadInput(unittest.TestCase):
                 place.neighbour()
             name = place.inbox(row.text if row.text is not None else b"")
             if row.inbox_why:
-                expected = {"state": "dead", "reason": lambda text, why=row.inbox_why: text.startswith("invalid: ") and why in text}
+                expected = {"state": "failed", "reason": lambda text, why=row.inbox_why: text.startswith("invalid: ") and why in text}
             else:
                 expected = row.ends
             waiting.append((row, place.ends(name, **expected)))
@@ -147,8 +146,7 @@ class BadInput(unittest.TestCase):
         waiting = []
         for row, one in zip(chosen, ids):
             def check(row=row, one=one):
-                record = place.cluster.record(place.cluster.result_path(one)) or place.cluster.record(
-                    place.cluster.result_path(one, "dead"))
+                record = place.cluster.record(place.cluster.result_path(one))
                 if record:
                     compare(record, row.ends)
                 return record

@@ -403,7 +403,7 @@ def as_task():
     rows = [
         ("aaa", 0, ""), ("bbb", 2, "(frame.sh): FAILED: exit 2: no such table: users\n"),
         ("ccc", 137, "FAILED: signal 9 (Killed)"), ("ddd", 143, "time limit"),
-        ("eee", 125, "CANCELLED"), ("fff", 125, "LOST"), ("ggg", 125, "DEAD: crash limit"), ("jjj", 143, "TIMEOUT"),
+        ("eee", 125, "CANCELLED"), ("fff", 125, "LOST"), ("ggg", 125, "FAILED: crash limit"), ("jjj", 143, "TIMEOUT"),
         ("lll", 127, "exit 127, spawn"), ("zzz", 125, "no such task"),
     ]
     for token, code, err in rows:
@@ -504,7 +504,7 @@ def waiting():
     expect("wait: time is over", run(["wait", "--timeout=3s", "default.1.aaaaaaaaaaaa", "default.1.hhhhhhhhhhhh"],
                                      "connect=1"), 124, err_has="1 of 2 ended; the other tasks continue")
     for words in (["wait"], ["wait", "default.1.aaaaaaaaaaaa"], ["results"], ["show"], ["explain"], ["logs"],
-                  ["status"], ["cancel"], ["hold"], ["retry"], ["discard"]):
+                  ["status"], ["cancel"], ["hold"], ["retry"], ["dismiss"]):
         expect("%s: no ids come" % words, run([*words, "-"], tree=tree, stdin="\n"), 125 if "wait" in words else 1,
                out="", err_has="standard input contains no task id")
     expect("wait --progress", run(["wait", "--progress", "-"], stdin=ids), 2, out="",
@@ -543,7 +543,7 @@ def cancelling():
                   ["wait"]):
         expect("%s: no such name" % words, run([*words, "--name=typo"]), 125 if words == ["wait"] else 1,
                err_has="no task matches")
-    for words in (["retry", "--failed"], ["discard", "--all", "--yes"]):
+    for words in (["retry", "--failed"], ["dismiss", "--failed", "--yes"]):
         expect("%s: no such name" % words, run([*words, "--name=typo"]), 1, err_has="no task matches")
     tree, requests = Tree(CLUSTER, task={"by": "anna@desk3"}), QUEUE + "/requests"
     for user in ("anna", "anna@desk3"):
@@ -674,29 +674,23 @@ def retrying():
     if done.returncode != 1 or items[0]["retried_as"] != "default.1.tok000000001" or \
             items[1]["error"]["code"] != "NotEnded":
         failures.append("retry --json: %s" % items)
-    dead = "default.1.gggggggggggg"
-    expect("list dead letters", run(["status", "-s", "dead"]), 0, out_has=[dead, "crash limit"], err="")
-    expect("dead letters: how they ended", run(["status", "-s", "dead"], tasks=dead + "|bad|dead|3||retries used up|"), 0,
+    crashed = "default.1.gggggggggggg"
+    expect("status: crash limit", run(["status", "--failed"]), 0, out_has=[crashed, "crash limit"], err="")
+    expect("status: no retries left", run(["status", "--failed"], tasks=crashed + "|bad|failed|3||retries used up|"), 0,
            out_has="exit 3, retries used up")
-    for content, out in (({}, dead + "\n"), ({"tasks": ""}, "")):
-        expect("dead letters: ids", run(["status", "-s", "dead", "--no-header", "-q", "-o", "id"], **content), 0,
-               out=out, err="")
-    expect("show a dead letter", run(["show", dead]), 0, out_has=["DEAD", "Command   ./frame.sh"], err="")
-    expect("retry a dead letter", run(["retry", dead]), 0, out="default.1.tok000000001\n", err="")
-    expect("retry -s dead", run(["retry", "-s", "dead"]), 0, out="default.1.tok000000001\n", err="zkq retry: 1 retried\n")
-    for words in ([dead], ["--all", "--yes"], ["-Qdefault", "-sdead", "--yes"]):
-        expect("discard %s" % words, run(["discard", *words]), 0, out=dead + "  discarded\n", err="")
-    tree = Tree(CLUSTER)
-    for typed, code, out in (("\n", 1, "nothing was discarded"), ("y\n", 0, dead + "  discarded"), ("", 0, "no task matches")):
-        expect("discard on a terminal", run(["discard", "--all"], tree=tree, columns=80, stdin=typed), code, out_has=out)
-    expect("discard: a result", run(["discard", "default.1.aaaaaaaaaaaa"]), 1, out="", err_has="nothing to discard: DONE")
-    expect("discard: a failure", run(["discard", "default.1.bbbbbbbbbbbb"]), 0, out="default.1.bbbbbbbbbbbb  dismissed\n", err="")
-    expect("discard: unknown", run(["discard", "default.1.zzzzzzzzzzzz"]), 1, out="", err_has="no such dead letter")
-    done = run(["discard", "--json", dead, "default.1.aaaaaaaaaaaa"])
+    expect("retry after the crash limit", run(["retry", crashed]), 0, out="default.1.tok000000001\n", err="")
+    one = crashed + "|bad|failed|||crash limit|"
+    for words in ([crashed], ["--failed", "--yes"], ["-Qdefault", "--yes"]):
+        expect("dismiss %s" % words, run(["dismiss", *words], tasks=one), 0, out=crashed + "  dismissed\n", err="")
+    for typed, code, out in (("\n", 1, "nothing was dismissed"), ("y\n", 0, crashed + "  dismissed")):
+        expect("dismiss on a terminal", run(["dismiss", "--failed"], tasks=one, columns=80, stdin=typed), code, out_has=out)
+    for token, text in ("a", "nothing to dismiss: DONE"), ("i", "it has not ended"), ("z", "no such task"):
+        expect("dismiss: " + text, run(["dismiss", "default.1." + token * 12]), 1, out="", err_has=text)
+    done = run(["dismiss", "--json", crashed, "default.1.aaaaaaaaaaaa"])
     items = sorted(json.loads(done.stdout)["items"], key=lambda item: item["id"], reverse=True)
-    if done.returncode != 1 or not items[0]["discarded"] or items[1]["discarded"] or \
+    if done.returncode != 1 or not items[0]["dismissed"] or items[1]["dismissed"] or \
             items[1]["error"]["code"] != "Ended":
-        failures.append("discard --json: %s" % items)
+        failures.append("dismiss --json: %s" % items)
     done = run(["cancel", "--json", "default.1.bbbbbbbbbbbb", "default.1.iiiiiiiiiiii"])
     items = json.loads(done.stdout)["items"]
     if items[0]["cancelled"] or items[0]["task"]["exit"] != 2 or not items[1]["requested"]:
@@ -731,15 +725,13 @@ def listing():
 
     done = run(["status"], leaders=1, lost=True, needs={"where": "none"})
     expect("status", done, 0, err="", out_has=["ID ", "default.1.hhhhhhhhhhhh  run ", "RUNNING", "WAITING", "no worker is suitable",
-           "1 waiting, 1 running, 10 results kept, 1 dead letter.\nLeader d1, 1 worker (0 draining, 1 lost).\n"])
+           "1 waiting, 1 running, 11 results kept.\nLeader d1, 1 worker (0 draining, 1 lost).\n"])
     if b"default.1.aaaaaaaaaaaa" in done.stdout:
         failures.append("status: shows ended tasks")
-    one = "default.1.aaaaaaaaaaaa|x|done|0|||\ndefault.1.gggggggggggg|x|dead||||"
-    expect("status: two dead letters", run(["status"], tasks=one + "\ndefault.1.hhhhhhhhhhhh|x|dead||||"), 0,
-           out_has=", 2 dead letters.")
-    expect("status: one", run(["status"], leaders=1, tasks=one), 0, out_has=" 1 result kept, 1 dead letter.\nLeader d1")
+    one = "default.1.aaaaaaaaaaaa|x|done|0|||"
+    expect("status: one", run(["status"], leaders=1, tasks=one), 0, out_has=" 1 result kept.\nLeader d1")
     expect("queue show: one", run(["queue", "show", "default"], tasks=one), 0,
-           out_has="Ended     1 result, 1 dead letter\n")
+           out_has="Ended     1 result\n")
     expect("status without a dispatcher", run(["status"]), 0, out_has="No leader: no dispatcher is up")
     expect("status -a", run(["status", "-a"]), 0, out_has=["default.1.aaaaaaaaaaaa", "exit 2: no such table: users"])
     expect("status, harmless", run(["status", "-a", "--color=never"]), 0, out_has="e\\x1b[2Jvil\\xe2\\x80\\xae")
@@ -755,7 +747,7 @@ def listing():
     expect("status --outcome: no id", run(["status", "--outcome"]), 64, out="", err_has="exactly one id")
     expect("status --failed", run(["status", "--failed", "-q"]), 0, out_has=["default.1.bbbbbbbbbbbb",
         "default.1.gggggggggggg"])
-    expect("status -s", run(["status", "-q", "--no-header", "-s", "LOST,dead", "-a"]), 0,
+    expect("status -s", run(["status", "-q", "--no-header", "-s", "LOST,failed", "-a"]), 0,
            out_has=["default.1.ffffffffffff",
            "default.1.gggggggggggg"])
     header = ["status", "-q", "--no-header"]
@@ -767,7 +759,7 @@ def listing():
         if seen != tokens:
             failures.append("status %s: shows %s instead of %s" % (" ".join(arguments), seen, tokens))
 
-    shown("an ended state needs no -a", ["-s", "failed"], ["lll", "ccc", "bbb"])
+    shown("an ended state needs no -a", ["-s", "failed"], ["lll", "ggg", "ccc", "bbb"])
     shown("live and ended", ["-s", "running,done"], ["hhh", "mmm", "kkk", "aaa"])
     shown("live only", ["-s", "Waiting"], ["iii"])
     shown("aliases of states", ["-s", "PENDING,canceled"], ["iii", "eee"])
@@ -777,7 +769,7 @@ def listing():
     shown("the latest under a limit", ["--failed", "--count=2"], ["lll", "jjj"])
     shown("the latest of a state", ["-s", "failed", "--count=1", "-a"], ["lll"])
     shown("live first under a limit", ["-s", "running,failed", "--count=2"], ["hhh", "lll"])
-    shown("all", ["-s", "failed", "--count=0"], ["lll", "ccc", "bbb"])
+    shown("all", ["-s", "failed", "--count=0"], ["lll", "ggg", "ccc", "bbb"])
     shown("a name", ["-a", "--name=frame.?h"], ["bbb", "aaa"])
     shown("ids and a name", ["--name=frame*", "default.1.aaaaaaaaaaaa", "default.1.cccccccccccc"], ["aaa"])
     shown("ids and a state", ["-s", "failed", "default.1.aaaaaaaaaaaa", "default.1.bbbbbbbbbbbb",
@@ -966,7 +958,7 @@ def explaining():
     crashed = {QUEUE + "/retry/1/hhhhhhhhhhhh": {"runs": 5, "losses": 5, "crashes": 5, "suspect": True}}
     for content, words in (({"needs": {"on_lost": "hold"}}, "it is held"), ({"needs": {"on_lost": "fail"}},
         "it ends as lost"), ({"more": cancelled}, "it ends as cancelled"), ({"more": crashed},
-            "it becomes a dead letter")):
+            "it ends as failed")):
         expect("explain: if lost, " + words, run(["explain", "default.1.hhhhhhhhhhhh"], started=True, **content), 0,
                out_has="If lost   %s 30s after the leader detects the loss\n" % words)
     expect("explain: moves", run(["explain", "default.1.hhhhhhhhhhhh"],
@@ -1082,7 +1074,7 @@ def workers_and_queues():
     expect("queue show", run(["queue", "show", "default"], **paused), 0, err="", out_has=[
         'Queue     default\nState     paused  "disk swap"  by anna\nTasks     1 waiting, 1 running, 0 in the inbox\n'
         'Oldest    ',
-        "\nWorkers   1 with 4 slots, 3 free\nEnded     10 results, 1 dead letter\n"
+        "\nWorkers   1 with 4 slots, 3 free\nEnded     11 results\n"
         "Shares    weight 3, at most 50 at once, pack\nSettings  weight=3"])
     expect("queue show: none", run(["queue", "show", "efault"]), 1, out="",
            err_has="no such queue; did you mean 'default'?")
@@ -1806,7 +1798,7 @@ def broken_output():
                                    "accepted as default.1.tok000000001")):
         expect("full disk, " + command, full(command), code, err_has=err)
     ids = ["default.1.f%011d" % number for number in range(261)]
-    failed = {"tasks": "\n".join(one + "|x|dead|1|||" for one in ids), "stdin": "\n".join(ids)}
+    failed = {"tasks": "\n".join(one + "|x|failed|1|||" for one in ids), "stdin": "\n".join(ids)}
     for command in ("retry -", "retry --json -"):
         done = full(command + " --timeout=100s", **failed)
         expect("full disk, " + command, done, 74, err_has=[one + ": retried as default.1.tok" for one in ids])

@@ -19,7 +19,7 @@ default.1.cccccccccccc|sleep|failed||9||
 default.1.dddddddddddd|slow|timeout|143|||
 default.1.eeeeeeeeeeee|never|cancelled||||
 default.1.ffffffffffff|gone|lost||||
-default.1.gggggggggggg|bad|dead|||crash limit|
+default.1.gggggggggggg|bad|failed|||crash limit|
 default.1.hhhhhhhhhhhh|run|running||||
 default.1.iiiiiiiiiiii|wait|waiting||||
 default.1.jjjjjjjjjjjj|quiet0|timeout|0|||
@@ -105,7 +105,7 @@ def tree_znodes(tasks=TASKS, leaders=0, workers=True, lost=False, queue=None, ta
     znodes.update(("/zkq/" + name, b"") for name in "assign candidates drain history limits retired roster store workers".split())
     znodes.update(("%s/%s" % (QUEUE, name), b"")
                   for name in "cursors hooks inbox keys logkeys moved requests schedules storekeys".split())
-    znodes.update(("%s/%s/%d" % (QUEUE, name, segment), b"") for name in ("tasks", "done", "dead", "retry")
+    znodes.update(("%s/%s/%d" % (QUEUE, name, segment), b"") for name in ("tasks", "done", "retry")
                   for segment in segments)
     znodes[QUEUE + "/pause"] = pause
     znodes[QUEUE + "/signing-key"] = SIGNING_KEY
@@ -139,7 +139,7 @@ def tree_znodes(tasks=TASKS, leaders=0, workers=True, lost=False, queue=None, ta
         record["at"] = record["ended"]
         if state != "done":
             record.update({"task": signed(task_id, payload), "class": class_hash(needs), "priority": 5})
-        znodes["%s/%s/%s/%s" % (QUEUE, "dead" if state == "dead" else "done", segment, token)] = record
+        znodes["%s/done/%s/%s" % (QUEUE, segment, token)] = record
     for path, record in (more or {}).items():
         if record is None:
             znodes = {kept: data for kept, data in znodes.items() if not (kept + "/").startswith(path + "/")}

@@ -550,22 +550,23 @@ class Hostile(unittest.TestCase):
 
     def check_objects(self, cluster, page):
         """The result of an invalid task keeps its JSON, which can imitate the page's description of an element."""
-        def dead_letters():
-            return {item["id"] for item in json.loads(cluster.zkq("status", "-s", "dead", "--json").stdout)["items"]}
+        def invalid_tasks():
+            return {item["id"] for item in json.loads(cluster.zkq("status", "--failed", "--json").stdout)["items"]
+                    if item.get("reason_code") == "Invalid"}
 
         element = {"tag": "meta", "selector": "meta", "attributes": {"name": "forged"}, "children": []}
         for value in element, [element], {"autofocus": "forged"}:
             task = dict.fromkeys(("cwd", "where", "cpus", "mem", "time_limit"), value)
-            known = dead_letters()
+            known = invalid_tasks()
             cluster.client.create(stories.ROOT + "/queues/default/inbox/t-", json.dumps(task).encode(), sequence=True)
-            cluster.wait(lambda: dead_letters() - known, 30, "the task is a dead letter")
-            dead, = dead_letters() - known
-            page.visit("/task/" + dead, "forged")
+            cluster.wait(lambda: invalid_tasks() - known, 30, "the task has failed")
+            invalid, = invalid_tasks() - known
+            page.visit("/task/" + invalid, "forged")
             self.check_page(page)
         # That view got the task from the event stream. The reply of a single call is just as harmless.
         self.assertEqual(page.run("""
             return Promise.all(['api.js', 'dom.js'].map(importModule)).then(async ([{ call }, { h }]) =>
-                h('p', (await call('task.get', { ids: [arguments[0]] })).items[0].task.cwd).children);""", dead),
+                h('p', (await call('task.get', { ids: [arguments[0]] })).items[0].task.cwd).children);""", invalid),
                          ['{"autofocus":"forged"}'])
 
     def check_quoting(self, cluster, page):

@@ -323,7 +323,7 @@ class EveryAction(teams.TeamCase):
 
         return {
             "task.retry": ({"ids": [retried]}, lambda: "retried_as" in status(cluster, retried)),
-            "task.discard": ({"ids": [dismissed]},
+            "task.dismiss": ({"ids": [dismissed]},
                              lambda: dismissed not in zkq(cluster, "retry", "--failed", "--dry-run", "--json")),
             "task.cancel": ({"ids": [cancelled]}, lambda: status(cluster, cancelled)["state"] == "cancelled"),
             "task.hold": ({"ids": [held]}, lambda: status(cluster, held)["state"] == "held"),

@@ -382,7 +382,7 @@ class Clients(unittest.TestCase):
         site.save()
         site.run()
         invalid = site.desk.output("sed s/argv/args/ submit.py | /usr/bin/python3 -")
-        self.assertEqual(invalid.split()[1], "dead")
+        self.assertEqual(invalid.split()[1], "failed")
 
 
 class Operations(unittest.TestCase):

@@ -58,10 +58,10 @@ class Cron(unittest.TestCase):
             self.assertEqual(cluster.zkq("logs", "nightly").stdout, "hello\n")
             self.assertEqual(len(json.loads(zkq("show", "nightly", "--count=5", "--json").stdout)["items"][0]["upcoming"]), 5)
             zkq("set", "broken", "--at=@yearly", "--retries=1", "--retry-delay=10ms", "--shell=echo no disk; exit 3")
-            dead = zkq("run", "--wait", "broken", code=3).stdout.strip()
+            failed = zkq("run", "--wait", "broken", code=3).stdout.strip()
             self.assertEqual(cluster.zkq("logs", "--failed", "nightly").returncode, 1)
             advice = zkq("show", "broken").stdout.splitlines()[-1]
-            self.assertIn(dead, cluster.zkq(*advice.split("'")[1].split()[1:]).stdout)
+            self.assertIn(failed, cluster.zkq(*advice.split("'")[1].split()[1:]).stdout)
             # The name stands for the latest run that has the wanted output.
             zkq("set", "broken", "--shell=echo fixed")
             zkq("run", "--wait", "broken")
@@ -75,7 +75,7 @@ class Cron(unittest.TestCase):
             self.assertIn("a worker must serve the queue", zkq("set", "o", "-Q", "other", "--at=@yearly", "true").stderr)
             done = cluster.zkq("queue", "remove", "other")
             self.assertEqual(done.returncode, 1)
-            self.assertIn("0 dead letters, 1 schedule;", done.stderr)
+            self.assertIn("0 results, 1 schedule;", done.stderr)
             zkq("remove", "o")
             self.assertEqual(cluster.zkq("queue", "remove", "other").returncode, 0)
 

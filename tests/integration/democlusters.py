@@ -91,11 +91,11 @@ def plant_results(cluster, queues, count, failed):
     tail = len(batches) // len(queues) + 1
     for queue in queues:
         path = "%s/queues/%s" % (ROOT, queue)
-        parts = "classes cursors dead done hooks inbox jobs keys logkeys moved pause requests retry schedules storekeys".split()
+        parts = "classes cursors done hooks inbox jobs keys logkeys moved pause requests retry schedules storekeys".split()
         create_znodes(cluster, {
             path: {}, **{path + "/" + name: b"" for name in parts}, path + "/signing-key": clitree.SIGNING_KEY,
             path + "/tasks": {"v": 2, "tail": tail},
-            **{"%s/%s/%d" % (path, name, tail): b"" for name in ("tasks", "done", "dead", "retry")}})
+            **{"%s/%s/%d" % (path, name, tail): b"" for name in ("tasks", "done", "retry")}})
     for index, first in enumerate(batches):
         queue, segment, now = queues[index % len(queues)], index // len(queues), clitree.now()
         parent, results = "%s/queues/%s/done/%d" % (ROOT, queue, segment), {}
@@ -332,13 +332,13 @@ class Large:
         path = "%s/queues/%s" % (ROOT, queue)
         self.znodes[path] = {}
         self.znodes.update(("%s/%s" % (path, name), b"")
-                           for name in "classes cursors dead done hooks inbox jobs keys logkeys moved requests retry schedules storekeys".split())
+                           for name in "classes cursors done hooks inbox jobs keys logkeys moved requests retry schedules storekeys".split())
         self.znodes[path + "/tasks"] = {"v": 2, "tail": segments + 1}
         self.znodes[path + "/pause"] = b""
         self.znodes[path + "/signing-key"] = clitree.SIGNING_KEY
         self.znodes["%s/classes/%s" % (path, clitree.class_hash(clitree.PLAIN_CLASS))] = clitree.PLAIN_CLASS
         for segment in range(1, segments + 2):
-            self.znodes.update(("%s/%s/%d" % (path, name, segment), b"") for name in ("tasks", "done", "dead", "retry"))
+            self.znodes.update(("%s/%s/%d" % (path, name, segment), b"") for name in ("tasks", "done", "retry"))
             if segment <= segments:
                 self.add_segment(queue, segment)
 

@@ -114,10 +114,9 @@ class ClosedTree(unittest.TestCase):
                 pass    # it has been moved
         for name in names:
             one = moved_id(cluster, name)
-            record = cluster.wait(lambda one=one: cluster.record(cluster.result_path(one)) or
-                                  cluster.record(cluster.result_path(one, "dead")), 20, "%s ends" % one)
+            record = cluster.wait(lambda one=one: cluster.record(cluster.result_path(one)), 20, "%s ends" % one)
             if name in changed:
-                self.assertEqual((record["state"], record["reason"]), ("dead", "invalid: changed after it was created"))
+                self.assertEqual((record["state"], record["reason"]), ("failed", "invalid: changed after it was created"))
                 self.assertNotIn("task", record)    # nor does a retry run it
             else:
                 self.assertEqual((record["state"], record["name"]), ("done", "as asked"))
@@ -172,19 +171,15 @@ class QueueSize(unittest.TestCase):
             cluster.worker("w1")
             cluster.wait(lambda: not cluster.children(QUEUE + "/inbox") and not cluster.live(), 30, "there is room again")
             ids += [moved_id(cluster, name) for name in names]
-            self.assertEqual({cluster.result(one)["state"] for one in ids if self.letter(cluster, one) is None}, {"done"})
+            self.assertEqual({cluster.result(one).get("reason_code") for one in ids}, {None, "QueueFull"})
             self.assertEqual(cluster.zkq("submit", "-w", "--", "true").returncode, 0)
-            cluster.judge(ids, {"done", "dead"})
-
-    @staticmethod
-    def letter(cluster, one):
-        return cluster.record(cluster.result_path(one, "dead"))
+            cluster.judge(ids, {"done", "failed"})
 
     def refused(self, cluster, names):
-        """Of these, those that became dead letters for want of room."""
+        """Of these, those that failed for want of room."""
         if cluster.size(QUEUE + "/inbox") > 5:
             return []
         gone = [name for name in names if not cluster.client.exists("%s/inbox/%s" % (QUEUE, name))]
         for name in gone:
-            self.assertEqual(self.letter(cluster, moved_id(cluster, name))["reason"], "the queue is full; submit the task again later")
+            self.assertEqual(cluster.result(moved_id(cluster, name))["reason"], "the queue is full; submit the task again later")
         return gone

@@ -66,7 +66,7 @@ class Failures(unittest.TestCase):
         self.assertEqual(call("failure.list")["tasks"], 5)
         self.assertEqual(group["command"][:4], ["zkq", "retry", "--error", group["error_hash"]])
         self.assertEqual(len(run(*call("failure.list")["groups"][0]["command"][1:]).split()), 1)
-        run("discard", slow, job, single)
+        run("dismiss", slow, job, single)
         self.assertEqual(call("failure.list")["groups"], [])
         run("cancel", "--queue=default")
         run("queue", "resume", "default")

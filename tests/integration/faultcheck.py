@@ -101,7 +101,7 @@ class Judge:
                 match = tasklog.TASK.match(name) if place == "tasks" else None
                 if match and not job_of(match[4]):
                     self.note_name("%s.%s.%s" % (queue, seg, match[4]), op.data, batches)
-                elif place in ("done", "dead") and "." not in name:
+                elif place == "done" and "." not in name:
                     self.note_result("%s.%s.%s" % (queue, seg, name), op.data, record)
 
     def note_name(self, one, data, batches):
@@ -144,7 +144,7 @@ class Judge:
             wanted = codes[min(attempts.get(result.get("fence"), 1), len(codes)) - 1]
             if result["exit"] != wanted:
                 self.fault("result: %s was to end with %d, and is recorded with %s" % (one, wanted, result["exit"]))
-            if result["state"] in ("done", "failed", "dead") and (result["state"] == "done") != (result["exit"] == 0):
+            if result["state"] in ("done", "failed") and (result["state"] == "done") != (result["exit"] == 0):
                 self.fault("result: %s is %s with exit code %d" % (one, result["state"], result["exit"]))
 
     def check_cancels(self):

@@ -6,7 +6,7 @@ keeps for a job: those are the subject of tests/audit.
 """
 import collections
 
-FAILURES = ("failed", "timeout", "lost", "dead", "expired")
+FAILURES = ("failed", "timeout", "lost", "expired")
 STOPPED = ("cancelled", "skipped")
 
 # claims: a list of (zxid of its creation, zxid of its end or None); end: a timing.End, or None

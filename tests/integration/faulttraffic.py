@@ -272,7 +272,7 @@ class Traffic:
 
     def has_ended(self, one):
         try:
-            return any(self.arena.record(self.arena.result_path(one, place)) for place in ("done", "dead"))
+            return bool(self.arena.record(self.arena.result_path(one)))
         except KazooException:
             return False
 

@@ -332,7 +332,7 @@ class Files(unittest.TestCase):
         self.assertEqual((client.read("report"), client.read("failed/report")), ("good", ""))
 
     def test_retry_keeps_files(self):
-        """Failed and cancelled tasks and dead letters can be retried with files of almost the maximum size."""
+        """Failed and cancelled tasks can be retried with files of almost the maximum size."""
         client = self.client
         client.write("job.sh", "#!/bin/sh\ntest -e %s && test $(wc -c <data) = 108000" % client.path("fixed"))
         client.write("data", random.Random(1).randbytes(54000).hex())
@@ -340,9 +340,9 @@ class Files(unittest.TestCase):
         failed, dead = client.submit(*job), client.submit("-r", "1", "--retry-delay=1ms", *job)
         cancelled = [client.submit("--hold", *job) for _ in range(15)]     # more than fit into one request
         client.zkq("cancel", *cancelled)
-        client.zkq("wait", failed, dead, code=1)
+        client.zkq("wait", failed, exhausted, code=1)
         client.write("fixed", "")
-        for task in (failed, dead, cancelled[-1]):
+        for task in (failed, exhausted, cancelled[-1]):
             result = self.cluster.result(client.zkq("retry", task).stdout.strip())
             self.assertEqual(result["state"], "done")
             self.assertNotIn("files_base64", json.dumps(result))

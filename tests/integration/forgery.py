@@ -106,13 +106,14 @@ class Forgery(unittest.TestCase):
         record = {"commands": ["touch " + self.proof], "state": "failed", "events": [{"id": genuine}], "sig": signature}
         self.thief.create("%s/hooks/%s" % (QUEUE, genuine.split(".", 1)[1]), json.dumps(record).encode())
 
-        def letters():
-            return json.loads(cluster.zkq("status", "--json", "-s", "dead").stdout)["items"]
+        def rejections():
+            return [item for item in json.loads(cluster.zkq("status", "--json", "--failed").stdout)["items"]
+                    if item.get("reason_code") == "Unsigned"]
 
-        cluster.wait(letters, 20, "the dead letter")
-        letter = letters()[0]["id"]
-        shown = cluster.zkq("show", letter).stdout
+        cluster.wait(rejections, 20, "the hook is rejected")
+        rejected = rejections()[0]["id"]
+        shown = cluster.zkq("show", rejected).stdout
         for text in "no valid signature", "touch " + self.proof[:100], genuine:
             self.assertIn(text, shown)
-        self.assertEqual(cluster.zkq("retry", "--unsigned", letter).returncode, 1)
+        self.assertEqual(cluster.zkq("retry", "--unsigned", rejected).returncode, 1)
         self.assertEqual(len(ledger.lines()), 1)

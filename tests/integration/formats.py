@@ -28,7 +28,7 @@ class Format(unittest.TestCase):
             "cron run nightly",
             "cron pause nightly", "cron resume nightly", "cron remove nightly", "cron export",
             "cron apply " + folder + "/schedules",
-            "discard " + task,
+            "dismiss " + task,
             "worker list", "worker drain w1", "worker resume w1",
             "queue list", "queue show default", "queue create other", "queue pause default", "queue resume default",
             "queue set default --weight=2", "queue remove default", "limit list", "limit set db 1", "limit remove db",

@@ -62,7 +62,7 @@ class Guarantees(unittest.TestCase):
             cluster.judge(ids, {"done"})
 
     def test_crash_limit(self):
-        """A task that kills its worker five times becomes a dead letter, and uses up none of its retries."""
+        """A task that kills its worker five times fails, and uses up none of its retries."""
         with Cluster(session_s=6, lost_after_s=9) as cluster:
             cluster.dispatcher("d1")
             cluster.ready(0)
@@ -73,8 +73,8 @@ class Guarantees(unittest.TestCase):
                 cluster.wait(lambda: not worker.alive(), 30, "the task has killed its worker")
             cluster.worker("w1", 1)
             result = cluster.result(task)
-            self.assertEqual((result["state"], result["attempt"]), ("dead", 5), result)
-            cluster.judge([task], {"dead"})
+            self.assertEqual((result["state"], result["reason_code"], result["attempt"]), ("failed", "CrashLimit", 5), result)
+            cluster.judge([task], {"failed"})
 
     @stories.short
     def test_nothing_is_left_behind(self):
@@ -97,7 +97,7 @@ class Guarantees(unittest.TestCase):
 
     @stories.short
     def test_bad_tasks_do_not_block_others(self):
-        """Invalid tasks become dead letters and foreign znodes are ignored, while valid tasks run."""
+        """Invalid tasks fail and foreign znodes are ignored, while valid tasks run."""
         with Cluster() as cluster:
             cluster.dispatcher("d1")
             cluster.worker("w1")
@@ -109,7 +109,7 @@ class Guarantees(unittest.TestCase):
                 cluster.client.create(path, b"\xff not json")
             ids = cluster.submit_many([{"argv": ["true"]}] * 5)
             cluster.wait_ended(len(invalid) + len(ids), 30)
-            self.assertEqual(len(json.loads(succeed(cluster, "status", "-s", "dead", "--json"))["items"]), len(invalid))
+            self.assertEqual(len(json.loads(succeed(cluster, "status", "--failed", "--json"))["items"]), len(invalid))
             cluster.judge(ids, {"done"}, strangers=(cluster.client.client_id[0],))
 
 

@@ -72,7 +72,7 @@ class TimeLimit(unittest.TestCase):
             result = cluster.result(task)
             self.assertEqual((result["attempts"][0]["state"], result["task"]["time_limit"]), ("timeout", 5.5))
             self.assertEqual(ledger.lines()[-2:], [["started"], ["warned"]])
-            cluster.judge([task], {"dead"})
+            cluster.judge([task], {"timeout"})
 
     @stories.slow
     def test_extended_past_the_old_limit(self):

@@ -40,7 +40,6 @@ EXTRA_DIST += \
 	%D%/cron.py \
 	%D%/croncli.py \
 	%D%/cronfiles.py \
-	%D%/deadletters.py \
 	%D%/debiancron.py \
 	%D%/deferred.py \
 	%D%/democlusters.py \
@@ -105,6 +104,7 @@ EXTRA_DIST += \
 	%D%/recovery.py \
 	%D%/resources.py \
 	%D%/restore.py \
+	%D%/resubmit.py \
 	%D%/retries.py \
 	%D%/rolling.py \
 	%D%/run \

@@ -55,7 +55,7 @@ class History:
         self.do(DISPATCHER, create("/zkq"))
         for folder in ("/candidates", "/workers", "/assign", "/queues", "/queues/default"):
             self.do(DISPATCHER, create("/zkq" + folder))
-        for folder in ("inbox", "moved", "tasks", "done", "dead", "retry", "tasks/0", "done/0", "dead/0", "retry/0",
+        for folder in ("inbox", "moved", "tasks", "done", "retry", "tasks/0", "done/0", "retry/0",
                        "moved/0", "requests"):
             self.do(DISPATCHER, create("%s/%s" % (Q, folder)))
         self.do(DISPATCHER, create(LEADER, ephemeral=True))
@@ -103,12 +103,12 @@ class TaskLogTest(unittest.TestCase):
         history = self.good()
         history.finish(1, A)
         history.assign(2, B, seq=1)
-        history.finish(2, B, seq=1, state="dead", place="dead")
+        history.finish(2, B, seq=1, state="failed")
         for name in "t-0000000000", "t-0000000001":
             history.do(SUBMITTER, create(Q + "/inbox/" + name, b"{}"))
         history.move("t-0000000000", "cccccccccccc")
         log = history.read()
-        self.assertEqual([(task.id, task.state) for task in log.ended()], [("default.0." + A, "done"), ("default.0." + B, "dead")])
+        self.assertEqual([(task.id, task.state) for task in log.ended()], [("default.0." + A, "done"), ("default.0." + B, "failed")])
         self.assertEqual((log.waiting, log.claims), ({"default.0.cccccccccccc"}, {}))
 
     def test_refused_multi_changes_nothing(self):

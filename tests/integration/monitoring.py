@@ -119,7 +119,7 @@ class Monitoring(unittest.TestCase):
             for variable, value in zip(dashboard["templating"]["list"][1:], ("zkq", "default")):
                 series, label = re.fullmatch(r"label_values\((.*), (\w+)\)", variable["query"]).groups()
                 self.assertEqual({labels[label] for labels, _ in prometheus.query(substitute(series))}, {value})
-            cluster.wait(lambda: prometheus.firing() - {"ZkqDiskLow"} == {"ZkqDeadLetters"}, 30, "only one alert fires")
+            cluster.wait(lambda: prometheus.firing() <= {"ZkqDiskLow"}, 30, "no alert fires")
 
     @stories.slow
     def test_faults_fire_alerts(self):
@@ -154,7 +154,6 @@ class Monitoring(unittest.TestCase):
             cluster.wait(lambda: not prometheus.firing(), 60, "no alert fires")
 
             expect_alerts(lambda: cluster.submit("--where=absent", "true"), "ZkqNothingDispatched")
-            expect_alerts(lambda: cluster.submit("--retries=1", "--retry-delay=1ms", "false"), "ZkqDeadLetters")
             expect_alerts(create_undeletable_task, "ZkqQuarantined")
             cluster.submit("--pause-limit=0", "sleep", "600")
             prometheus.wait("sum(zkq_worker_slots_used) == 2")

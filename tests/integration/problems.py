@@ -137,7 +137,7 @@ class Problems(unittest.TestCase):
                 if row["subject"] == "backup":
                     zkq(cluster, *row["command"][1:], "--wait")
                 elif row["command"][1] == "retry":
-                    zkq(cluster, "discard", "--yes", *row["command"][2:])
+                    zkq(cluster, "dismiss", "--yes", *row["command"][2:])
             self.assertEqual(summarize(status_problems(cluster)), sorted(SEEN_BY_LEADER + [("ScheduleMissed", "audit")]))
 
     def test_proposed_retry_continues_pipelines(self):
@@ -161,7 +161,7 @@ class Problems(unittest.TestCase):
             start_daemons(cluster)
             job = run_to_end(cluster, "--array=1-2", *fail_with("down"))
             dismissed, *others = [run_to_end(cluster, *fail_with("down")) for _ in range(3)]
-            zkq(cluster, "discard", job, dismissed)
+            zkq(cluster, "dismiss", job, dismissed)
             problem, = status_problems(cluster)
             items = json.loads(zkq(cluster, *problem["command"][1:], "--json"))["items"]
             self.assertCountEqual([item["id"] for item in items], others)
@@ -180,8 +180,8 @@ class Problems(unittest.TestCase):
             for arguments in ("show", job), ("status", "--failed"):
                 self.assertIn("  1 with an unknown cause", zkq(cluster, *arguments))
             job = run_to_end(cluster, "--array=1-2", "--retries=1", "--retry-delay=100ms", *fail_with("down"))
-            zkq(cluster, "discard", job)
-            self.assertRegex(zkq(cluster, "show", job), r"(?s)Failures:\n  2 DISCARDED.*\n +error: down")
+            zkq(cluster, "dismiss", job)
+            self.assertRegex(zkq(cluster, "show", job), r"(?s)Failures:\n  2 FAILED.*\n +error: down")
 
     def test_schedules_with_one_cause_are_all_named(self):
         with Cluster() as cluster:
@@ -201,7 +201,7 @@ class Problems(unittest.TestCase):
                 if cancel:
                     zkq(cluster, "cancel", job)
                 self.assertEqual(len(status_problems(cluster)), 1)
-                zkq(cluster, "discard", job)
+                zkq(cluster, "dismiss", job)
                 self.assertEqual(status_problems(cluster), [])
 
     def test_proposed_retry_repairs_scheduled_jobs(self):

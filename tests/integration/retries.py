@@ -54,7 +54,7 @@ class Retries(unittest.TestCase):
             self.assertGreaterEqual(last - second, 0.75)
 
             result = cluster.result(used)
-            self.assertEqual((result["state"], result["reason"], result["exit"], result["attempt"]), ("dead", "retries used up", 4, 3))
+            self.assertEqual((result["state"], result["reason"], result["exit"], result["attempt"]), ("failed", "retries used up", 4, 3))
             self.assertEqual(attempts_of(result), [(1, "failed", 2), (2, "failed", 3)])
             self.assertEqual((result["task"]["argv"][3], result["priority"], len(result["class"])), ("used", 5, 16))
             shown = cluster.zkq("show", used).stdout
@@ -65,7 +65,7 @@ class Retries(unittest.TestCase):
             self.assertEqual((result["state"], result["exit"], attempts_of(result)), ("failed", 2, [(1, "failed", 1)]))
             for one, state in ((slow, "timeout"), (killed, "failed"), (unknown, "failed")):
                 result = cluster.result(one)
-                self.assertEqual((result["state"], [end[:2] for end in attempts_of(result)]), ("dead", [(1, state)]), result)
+                self.assertEqual((result["state"], [end[:2] for end in attempts_of(result)]), (state, [(1, state)]), result)
             self.assertIn("No such file", result["reason"])
             moved, = cluster.client.get_children(stories.QUEUE + "/moved/0")
             self.assertEqual(moved, path.rpartition("/")[2])
@@ -73,7 +73,7 @@ class Retries(unittest.TestCase):
             for one in [*many, from_inbox]:
                 self.assertEqual((cluster.result(one)["state"], cluster.result(one)["attempt"]), ("done", 2))
             self.assertEqual(cluster.zkq("wait", used).returncode, 4)
-            cluster.judge([third, used, excluded, slow, killed, unknown, *many], {"done", "dead", "failed"})
+            cluster.judge([third, used, excluded, slow, killed, unknown, *many], {"done", "timeout", "failed"})
 
     @stories.timed
     def test_delay_survives_failover(self):

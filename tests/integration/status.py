@@ -193,9 +193,9 @@ class Status(unittest.TestCase):
             cluster.wait(lambda: not cluster.leader_pid(), 20, "nobody leads")
             segments = len(cluster.children(QUEUE + "/tasks"))
             self.assertLessEqual(segments, 50)
-            # Of a segment: its tasks and retries once, for rows and counts; the number of its results and of its dead letters; and
+            # Of a segment: its tasks and retries once, for rows and counts; the number of its results; and
             # which these are, for the latest failures. All else does not depend on the number of tasks.
-            least = 6 * segments + 25
+            least = 4 * segments + 25
             # The problems add three listings for the failures of a day, and the workers that are down or drained.
             problems = 3 * segments + 10
             requests, seconds = self.cost(cluster, "status", "--count=50")

@@ -433,10 +433,10 @@ class Cluster:
         return stat.numChildren if stat else 0
 
     def ended(self, queue="default"):
-        """How many results and dead letters there are."""
-        return sum("." not in name for place in ("done", "dead")    # A name with a dot is a label.
-                   for seg in self.children("%s/queues/%s/%s" % (self.root, queue, place))
-                   for name in self.children("%s/queues/%s/%s/%s" % (self.root, queue, place, seg)))
+        """How many results there are."""
+        done = "%s/queues/%s/done" % (self.root, queue)
+        return sum("." not in name    # A name with a dot is a label.
+                   for seg in self.children(done) for name in self.children("%s/%s" % (done, seg)))
 
     def live(self, queue="default"):
         """Names of all live tasks."""
@@ -474,18 +474,17 @@ class Cluster:
         record = self.record("%s/workers/%s" % (self.root, name))
         return record and record.get("pid")
 
-    def result_path(self, task_id, place="done"):
+    def result_path(self, task_id):
         queue, seg, token = task_id.split(".")
-        return "%s/queues/%s/%s/%s/%s" % (self.root, queue, place, seg, token)
+        return "%s/queues/%s/done/%s/%s" % (self.root, queue, seg, token)
 
     def result(self, task_id, seconds=30):
         """Waits for the result of a task and returns it."""
-        return self.wait(lambda: self.record(self.result_path(task_id)) or self.record(self.result_path(task_id, "dead")),
-                         seconds, "result of %s" % task_id)
+        return self.wait(lambda: self.record(self.result_path(task_id)), seconds, "result of %s" % task_id)
 
     def state(self, task_id):
         """"waiting", "claimed", or the state of its result."""
-        result = self.record(self.result_path(task_id)) or self.record(self.result_path(task_id, "dead"))
+        result = self.record(self.result_path(task_id))
         if result:
             return result["state"]
         token = task_id.split(".")[2]

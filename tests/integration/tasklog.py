@@ -12,7 +12,7 @@ CONDITION = re.compile(r"^c\.(%s)\.(.+)$" % TOKEN)
 
 
 class Task:
-    """Times are those of the servers. state and ended_ms are None until the task has a result or a dead letter."""
+    """Times are those of the servers. state and ended_ms are None until the task has a result."""
 
     def __init__(self, task_id):
         self.id = task_id
@@ -88,7 +88,7 @@ class TaskLog:
                 task.znodes.add(name)
                 task.created_ms = task.created_ms or record.wall_ms
                 return task
-            case "queues", queue, "done" | "dead", seg, token if op.kind == CREATE and "." not in token:
+            case "queues", queue, "done", seg, token if op.kind == CREATE and "." not in token:
                 task = self.task(queue, seg, token)
                 task.state, task.ended_ms = state_of(op.data), record.wall_ms
         return None

@@ -224,7 +224,7 @@ class Teams(TeamCase):
                 self.assertNotRegex(findings, "secret|not allowed|does not exist")
             self.assertIn("secret", self.zkq("read", "list"))
             for command in (["hold", stuck], ["release", stuck], ["update", "--priority=7", stuck], ["cancel", stuck, running],
-                            ["discard", job],
+                            ["dismiss", job],
                             ["retry", failed], ["retry", job], ["cron", "pause", "nightly"], ["cron", "resume", "nightly"],
                             ["cron", "run", "nightly"], ["cron", "remove", "nightly"], ["queue", "pause", "render"],
                             ["queue", "resume", "render"]):
@@ -672,7 +672,7 @@ class Teams(TeamCase):
                     self.zkq(None, "admin", "key", "render", "--new")
             cluster.wait_ended(2, 30, "render")
             states = [cluster.state(cluster.record(queue + "/moved/0/" + path.rpartition("/")[2])["id"]) for path in (changed, unchanged)]
-            self.assertEqual(states, ["dead", "done"])
+            self.assertEqual(states, ["failed", "done"])
             self.assertFalse(os.path.exists(cluster.folder + "/ran"))
 
     def test_doctor_finds_unprotected_znodes(self):
@@ -714,7 +714,7 @@ class Teams(TeamCase):
             roll, only_team = team.transaction(), [ACL(31, Id("auth", ""))]
             roll.set_data(queue + "/tasks/0", b"")
             roll.set_data(queue + "/tasks", b'{"v":2,"tail":1}')
-            for parent in "tasks", "done", "dead", "retry":
+            for parent in "tasks", "done", "retry":
                 roll.create("%s/%s/1" % (queue, parent), acl=only_team)
             self.assertFalse([result for result in roll.commit() if isinstance(result, Exception)])
             cluster.leader().kill()
@@ -791,7 +791,7 @@ class Teams(TeamCase):
     def test_planted_znodes_do_not_break_listings(self):
         """Wherever a team can create a znode, one that is unreadable or invalid is skipped, and fsck names it."""
         task = TASK.replace(TOKEN, "{token}")
-        planted = ["done/0/{token}", "done/{n}", "dead/{n}", "retry/{n}", "tasks/0/" + task, "tasks/{n}", "inbox/{token}",
+        planted = ["done/0/{token}", "done/{n}", "retry/{n}", "tasks/0/" + task, "tasks/{n}", "inbox/{token}",
                    "classes/{n:016x}", "requests/{token}", "jobs/{token}", "keys/{n:02x}", "schedules/{token}"]
         methods = [("failure.list", {}), ("task.list", {"scope": "all"}), ("task.list", {"scope": "recent", "summary": True}),
                    ("cluster.overview", {}), ("cluster.history", {}), ("queue.list", {}), ("schedule.list", {}),

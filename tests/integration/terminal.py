@@ -99,7 +99,7 @@ class Terminal(unittest.TestCase):
         for _ in range(2):
             self.zkq("retry", "-w", "flaky", code=1)
         self.zkq("run", "-n", "flaky", "true")
-        for command in "retry", "discard":
+        for command in "retry", "dismiss":
             self.assertIn("does not apply to the latest", self.zkq(command, "flaky", code=65).stderr)
 
     @stories.sanitized
@@ -118,7 +118,7 @@ class Terminal(unittest.TestCase):
             self.client.write(name, "")
             self.zkq("retry", name)
             self.zkq("cancel", name)
-            self.assertIn(failed, self.zkq("discard", name).stdout)
+            self.assertIn(failed, self.zkq("dismiss", name).stdout)
 
     def test_long_name_and_list(self):
         name = "nightly-customer-database-backup-europe-west-1"

@@ -105,7 +105,7 @@ make_record(const struct node *node, const struct record *record)
 void
 make_queue(const char *queue, const char *settings)
 {
-	static const char *const firsts[] = { "tasks/0", "retry/0", "done/0", "dead/0" };
+	static const char *const firsts[] = { "tasks/0", "retry/0", "done/0" };
 	const struct record key = { .kind = REC_BYTES, .bytes = { SIGNING_KEY, SIGNING_KEY_LEN } };
 	const struct record nothing = { .kind = REC_NONE };
 
@@ -175,7 +175,7 @@ signed_text(const struct task_id *task, const char *text)
 }
 
 void
-finish(const char *id_text, enum task_state state, int exit_code, const char *out, uint32_t attempt, bool dead)
+finish(const char *id_text, enum task_state state, int exit_code, const char *out, uint32_t attempt)
 {
 	struct node task = find_task(id_text);
 	char path[PATH_BUFFER];
@@ -204,7 +204,7 @@ finish(const char *id_text, enum task_state state, int exit_code, const char *ou
 		record.result.task = signed_text(&record.result.id, kept_task);
 	record.result.class_hash = task.task.class_hash;
 	record.result.priority = task.task.priority;
-	struct node result = node_of_token(dead ? NODE_DEAD : NODE_RESULT, task.queue, task.seg, task.task.token);
+	struct node result = node_of_token(NODE_RESULT, task.queue, task.seg, task.task.token);
 	make_record(&result, &record); /* first: these are two steps, and nobody may see the task in neither place */
 	path_write("/zkq", &task, false, path, sizeof path);
 	ck_assert_int_eq(do_op(OP_DELETE, path, NULL, 0), RC_OK);

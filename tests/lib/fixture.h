@@ -85,7 +85,7 @@ void make_tree(void);
 struct node find_task(const char *id_text);
 /* Returns text with the signature that it would have as that task. The result is valid until the next call. */
 const char *signed_text(const struct task_id *task, const char *text);
-void finish(const char *id_text, enum task_state state, int exit_code, const char *out, uint32_t attempt, bool dead);
+void finish(const char *id_text, enum task_state state, int exit_code, const char *out, uint32_t attempt);
 void make_worker(const char *log);
 void claim(uint32_t run);
 const char *claim_of(int from, int count);

@@ -144,7 +144,7 @@ END_TEST
 /* The cost does not depend on the number of segments and tasks. */
 START_TEST(frame_costs_few_reads)
 {
-	const int frame_reads = 4 + 7; /* for the root and the list of queues, and for one queue */
+	const int frame_reads = 4 + 6; /* for the root and the list of queues, and for one queue */
 
 	for (int i = 0; i < 20; i++)
 		submit_one();

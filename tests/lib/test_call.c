@@ -157,7 +157,7 @@ START_TEST(waits_do_not_block_the_queue)
 	snprintf(request, sizeof request, "{\"ids\":[\"%s\"]}", id);
 	start_calls(count, "task.wait", request, &seen);
 	submit_one();
-	finish(id, STATE_DONE, 0, "", 1, false);
+	finish(id, STATE_DONE, 0, "", 1);
 	ck_assert_int_eq(invoke("task.wait", "{'ids':['%s']}", id), ZKQ_OK);
 	ck_assert_int_eq(seen.replies, 0);
 	zkq_interrupt(handle);

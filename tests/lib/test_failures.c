@@ -4,7 +4,6 @@
 
 #include <stdlib.h>
 
-#include "lib/reader/retry_key.h"
 #include "tests/lib/fixture.h"
 
 #define QUEUE "/zkq/queues/default"
@@ -13,7 +12,7 @@
 static void
 put_result(uint32_t seg, const char *token, enum task_state state, const char *tail, int64_t age_ms)
 {
-	const struct node node = node_of_token(state == STATE_DEAD ? NODE_DEAD : NODE_RESULT, "default", seg, token);
+	const struct node node = node_of_token(NODE_RESULT, "default", seg, token);
 
 	make_record(&node,
 	    &(struct record){ .kind = REC_RESULT,
@@ -45,7 +44,7 @@ close_segment(uint32_t seg)
 START_TEST(groups_the_failures_of_the_period)
 {
 	put_result(0, "aaaaaaaaaaa1", STATE_FAILED, "error1\n", 2 * HOUR_MS);
-	put_result(0, "aaaaaaaaaaa2", STATE_DEAD, "1\n2\n3\n4\n5\nerror2\n", 1000);
+	put_result(0, "aaaaaaaaaaa2", STATE_FAILED, "1\n2\n3\n4\n5\nerror2\n", 1000);
 	put_result(0, "aaaaaaaaaaa3", STATE_FAILED, "error3\n", 25 * HOUR_MS);
 	put_result(0, "aaaaaaaaaaa4", STATE_FAILED, "fatal4\n", HOUR_MS);
 	put_result(0, "aaaaaaaaaaa5", STATE_CANCELLED, "error5\n", 0);
@@ -71,11 +70,10 @@ END_TEST
 START_TEST(a_closed_segment_is_read_once_but_retries_are_noticed)
 {
 	const struct task_id failed = task_id_of("default", 0, "aaaaaaaaaaa1");
-	char key[RETRY_KEY_SIZE], token[TOKEN_MAX + 1];
-	const uint64_t hash = retry_key_write(&failed, key);
+	char token[TOKEN_MAX + 1];
 
 	put_result(0, failed.token, STATE_FAILED, "error\n", 0);
-	put_result(0, "aaaaaaaaaaa2", STATE_DEAD, "error\n", 0);
+	put_result(0, "aaaaaaaaaaa2", STATE_FAILED, "error\n", 0);
 	for (int i = 0; i < 100; i++) {
 		snprintf(token, sizeof token, "%012d", i);
 		put_result(0, token, STATE_DONE, "", 0);
@@ -85,12 +83,10 @@ START_TEST(a_closed_segment_is_read_once_but_retries_are_noticed)
 	reads_sent = 0;
 	ck_assert_str_eq(list_groups("groups", "count"), "2");
 	ck_assert_int_lt(reads_sent, 15);
-	make(QUEUE "/keys/%02x", "", (unsigned)(hash >> 56));
-	make(QUEUE "/keys/%02x/%016llx",
-	    "{\"key\":\"retry of default.0.aaaaaaaaaaa1\",\"seg\":0,\"token\":\"000000000000\"}",
-	    (unsigned)(hash >> 56), (unsigned long long)hash);
+	make(QUEUE "/done/0/aaaaaaaaaaa1.retried",
+	    "{\"key\":\"retry of default.0.aaaaaaaaaaa1\",\"seg\":0,\"token\":\"000000000000\"}");
 	ck_assert_str_eq(list_groups("groups", "count"), "1");
-	ck_assert_int_eq(do_op(OP_DELETE, QUEUE "/dead/0/aaaaaaaaaaa2", NULL, 0), RC_OK);
+	ck_assert_int_eq(do_op(OP_DELETE, QUEUE "/done/0/aaaaaaaaaaa2", NULL, 0), RC_OK);
 	ck_assert_str_eq(list_groups("groups", "count"), "");
 }
 END_TEST

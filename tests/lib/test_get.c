@@ -103,8 +103,8 @@ START_TEST(task_lifecycle)
 	ck_assert_str_eq(get(id, "state reason worker attempt fence"),
 	    "running:-:w1:2:00000000000000070000000000000002");
 	ck_assert_int_gt(get_time(item_at(0), "claimed"), 0);
-	finish(id, STATE_FAILED, 3, "x", 2, false);
-	ck_assert_str_eq(get(id, "state exit dead tail"), "failed:3:false:x");
+	finish(id, STATE_FAILED, 3, "x", 2);
+	ck_assert_str_eq(get(id, "state exit tail"), "failed:3:x");
 }
 END_TEST
 
@@ -125,7 +125,7 @@ END_TEST
 START_TEST(unusual_records)
 {
 	make("/zkq/queues/default/done/0/aaaaaaaaaaaa", "{");
-	ck_assert_str_eq(get("default.0.aaaaaaaaaaaa", "state reason_code dead"), "unknown:Unreadable:false");
+	ck_assert_str_eq(get("default.0.aaaaaaaaaaaa", "state reason_code"), "unknown:Unreadable");
 	/* The program is "/bin/ls", and the argument is not UTF-8. */
 	make("/zkq/queues/default/inbox/t-0000000000", "{\"argv_base64\":[\"L2Jpbi9scw==\",\"/w==\"]}");
 	ck_assert_str_eq(get("t-0000000000", "name"), "ls");
@@ -215,7 +215,7 @@ finish_later(void)
 	if (finish_in_ms-- > 0)
 		return;
 	world = NULL;
-	finish(id, STATE_DONE, 0, "", 1, false);
+	finish(id, STATE_DONE, 0, "", 1);
 }
 
 START_TEST(task_ends_while_it_is_read)
@@ -236,7 +236,7 @@ START_TEST(range_claim)
 	submit_many(4);
 	make_worker(NULL);
 	make("%s", "", claim_of(0, 3));
-	finish(ids[1], STATE_DONE, 0, "", 1, false);
+	finish(ids[1], STATE_DONE, 0, "", 1);
 	ck_assert_int_eq(do_op(OP_SET, "/zkq/assign/w1.abcdefgh",
 			     "{\"v\":1,\"r\":1,\"lost_after\":30,\"slots\":4,\"unstarted\":[\"9\"],\"done\":[\"8\"]}",
 			     0),

@@ -78,7 +78,7 @@ end_member(uint32_t number, enum task_state state)
 
 	id_write(&member, text);
 	kept_task = arena_printf(&arena, "{\"argv\":[\"stored\",\"%u\"],\"index\":%u}", number, number);
-	finish(text, state, state != STATE_DONE, "", state != STATE_SKIPPED, state == STATE_DEAD);
+	finish(text, state, state != STATE_DONE, "", state != STATE_SKIPPED);
 	summary.counts[state]++;
 	if (state == STATE_DONE)
 		return;
@@ -146,11 +146,11 @@ START_TEST(members_by_number)
 {
 	submit_job("'tasks':[{'argv':['echo','{}'],'array':'0-4,10-1200:10'}]");
 	end_member(2, STATE_DONE);
-	end_member(10, STATE_DEAD);
+	end_member(10, STATE_LOST);
 	ck_assert_str_eq(get("[3]", "", "member command"), "3:echo 3");
 	ck_assert_str_eq(get_string(item_at(0), "job_id"), job);
 	ck_assert_str_eq(get("[1-2,4-15,1200-5000]", "", "member state"),
-	    "1:waiting 2:done 4:waiting 10:dead 1200:waiting");
+	    "1:waiting 2:done 4:waiting 10:lost 1200:waiting");
 	get("[*]", "", "member");
 	ck_assert_uint_eq(item_count(), 125);
 	get("", ",'members':true", "member");
@@ -174,18 +174,18 @@ START_TEST(a_job_is_one_item)
 {
 	submit_job("'max_running':2,'tasks':[{'argv':['true','{}'],'array':'1-5'}]");
 	end_member(1, STATE_DONE);
-	end_member(2, STATE_DEAD);
+	end_member(2, STATE_LOST);
 	ck_assert_int_eq(invoke("task.list", "{'scope':'all','summary':true}"), ZKQ_OK);
 	ck_assert_str_eq(items_as("state job.size job.max_running"), "waiting:5:2");
 	ck_assert_int_eq(get_int(reply, "waiting", 0), 3);
 	ck_assert_int_eq(invoke("task.list", "{'members':true}"), ZKQ_OK);
 	ck_assert_str_eq(items_as("member command"), "3:true 3 4:true 4 5:true 5");
-	ck_assert_int_eq(invoke("task.list", "{'states':['dead']}"), ZKQ_OK);
+	ck_assert_int_eq(invoke("task.list", "{'states':['lost']}"), ZKQ_OK);
 	ck_assert_str_eq(items_as("member"), "2");
 	ck_assert_int_eq(invoke("task.list", "{'ids':['%s[*]'],'count':2}", job), ZKQ_OK);
 	ck_assert(item_count() == 2 && get_bool(reply, "truncated"));
 	const char *record = arena_printf(&arena,
-	    "{\"v\":1,\"id\":\"%s\",\"size\":5,\"counts\":{\"done\":1,\"dead\":1},"
+	    "{\"v\":1,\"id\":\"%s\",\"size\":5,\"counts\":{\"done\":1,\"lost\":1},"
 	    "\"started\":\"2026-01-01T00:00:00Z\"}",
 	    job);
 	do_op(OP_SET, arena_printf(&arena, QUEUE "/jobs/%s", job_id.token), record, 0);
@@ -294,7 +294,7 @@ fail_graph(bool has_members)
 	end_member(1, STATE_DONE);
 	end_member(2, STATE_FAILED);
 	end_member(3, STATE_DONE);
-	end_member(4, STATE_DEAD);
+	end_member(4, STATE_FAILED);
 	end_member(5, STATE_SKIPPED);
 	end_member(6, STATE_DONE);
 	end_job(has_members);
@@ -345,7 +345,7 @@ START_TEST(retry_repeats_what_is_not_done)
 		ck_assert_str_eq(retry_with("", ",'from':['cleanup']", "existed error.message"), "false:-");
 		strcpy(retried_as, get_string(item_at(0), "retried_as"));
 		ck_assert_str_eq(retry("", "existed"), "true");
-		ck_assert_str_eq(get("[4]", "", "state"), "discarded");
+		ck_assert_str_eq(get("[4]", "", "state"), "failed");
 		ck_assert_str_eq(retry("[4]", "existed"), "true");
 		ck_assert_str_eq(retry_with("", ",'again':true", "error.code"), "NotEnded");
 		adopt(retried_as);
@@ -550,7 +550,7 @@ START_TEST(stages_have_a_character_for_each_member)
 {
 	submit_job("'defaults':{'argv':['true']},'tasks':[{'label':'b','after':['a']},{'label':'a','array':'2-10:2'}]");
 	end_member(2, STATE_DONE);
-	end_member(4, STATE_DEAD);
+	end_member(4, STATE_FAILED);
 	end_member(8, STATE_CANCELLED);
 	ck_assert_str_eq(get_stages("", "name numbers states failed"), "a:2-10:2:dfwcw:1 b:11:w:0");
 	ck_assert_str_eq(members_of(json_object_get(reply, "notable"), "member why"), "4:failed");

@@ -33,9 +33,9 @@ START_TEST(id_prefixes)
 	ck_assert_str_eq(first_id(), id);
 	snprintf(text, sizeof text, "%.*s", (int)(token - id) + 4, id);
 	ck_assert_int_eq(resolve(text), 1);
-	finish(id, STATE_DEAD, 0, "", 1, true);
+	finish(id, STATE_FAILED, 0, "", 1);
 	ck_assert_int_eq(resolve(text), 1);
-	ck_assert_str_eq(items_as("state"), "dead");
+	ck_assert_str_eq(items_as("state"), "failed");
 	text[8] = '7'; /* another segment */
 	ck_assert_int_eq(resolve(text), 0);
 
@@ -59,7 +59,7 @@ END_TEST
 static void
 arrive_late(void)
 {
-	if (reads_sent < 4)
+	if (reads_sent < 3)
 		return;
 	world = NULL;
 	agenda_run(&agenda, agenda.now_us + 100000); /* its replies arrive, but the call does not continue yet */
@@ -82,8 +82,8 @@ START_TEST(task_that_ends_is_listed_once)
 
 	submit_one();
 	submit_many(120);
-	finish(ids[11], STATE_DONE, 0, "", 1, false);
-	finish(ids[12], STATE_DEAD, 0, "", 1, true);
+	finish(ids[11], STATE_DONE, 0, "", 1);
+	finish(ids[12], STATE_FAILED, 0, "", 1);
 	/* This task ends between two listings, so it is seen in both places. */
 	const struct node task = find_task(ids[13]);
 	const struct node result = node_of_token(NODE_RESULT, task.queue, task.seg, task.task.token);
@@ -138,7 +138,7 @@ list_states(const char *request)
 START_TEST(time_bounds)
 {
 	submit_one();
-	finish(id, STATE_DONE, 0, "", 1, false);
+	finish(id, STATE_DONE, 0, "", 1);
 	submit_one();
 	ck_assert_str_eq(list_states("{'scope':'all'}"), "waiting done");
 	ck_assert_str_eq(list_states("{'scope':'all','until':'2000-01-01T00:00:00Z'}"), "done");
@@ -156,7 +156,7 @@ START_TEST(ended_task_with_a_remaining_claim)
 	make_worker(NULL);
 	submit_one();
 	claim(1);
-	finish(id, STATE_DONE, 0, "", 1, false);
+	finish(id, STATE_DONE, 0, "", 1);
 	ck_assert_str_eq(list_states("{'scope':'all'}"), "done");
 }
 END_TEST
@@ -272,7 +272,7 @@ START_TEST(retry_reads_no_results_of_other_queues)
 		make_result("render", 0, i, STATE_SKIPPED);
 	kept_task = "{\"v\":1,\"argv\":[\"x\"]}";
 	submit_one();
-	finish(id, STATE_FAILED, 1, "", 1, false);
+	finish(id, STATE_FAILED, 1, "", 1);
 	reads_sent = 0;
 	ck_assert_int_eq(invoke("task.retry", "{'ids':['%s']}", id), ZKQ_OK);
 	ck_assert_ptr_nonnull(get_string(item_at(0), "retried_as"));

@@ -86,7 +86,7 @@ static void
 serve(void)
 {
 	if (finish_in_ms && --finish_in_ms == 0)
-		finish(id, STATE_DONE, 0, final_tail, final_attempt, false);
+		finish(id, STATE_DONE, 0, final_tail, final_attempt);
 	if (peer < 0 && (peer = accept4(listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC)) < 0)
 		return;
 	if (!tls)
@@ -186,7 +186,7 @@ make_ended(uint64_t out, uint64_t both, uint64_t dropped)
 	more_out = out;
 	more_bytes = both;
 	dropped_bytes = dropped;
-	finish(id, STATE_FAILED, 1, "a\nb\n", 1, false);
+	finish(id, STATE_FAILED, 1, "a\nb\n", 1);
 	more_out = more_bytes = dropped_bytes = 0;
 }
 
@@ -246,7 +246,7 @@ static void
 finish_without_serving(void)
 {
 	if (finish_in_ms && --finish_in_ms == 0)
-		finish(id, STATE_DONE, 0, "a\n", 1, false);
+		finish(id, STATE_DONE, 0, "a\n", 1);
 }
 
 START_TEST(whole_result_ends_the_handshake)

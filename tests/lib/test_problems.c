@@ -41,7 +41,7 @@ start_daemons(void)
 static void
 put_result(const char *token, const char *name, enum task_state state, const char *line, int hours_ago)
 {
-	const struct node node = node_of_token(state == STATE_DEAD ? NODE_DEAD : NODE_RESULT, "default", 0, token);
+	const struct node node = node_of_token(NODE_RESULT, "default", 0, token);
 	const struct job_place place = { 0, 1 };
 	const struct rec_job job = { .size = 2,
 		.max_fails = -1,
@@ -63,12 +63,11 @@ static void
 put_retry(const char *token, const char *new_token)
 {
 	const struct task_id old = task_id_of("default", 0, token);
-	char key[RETRY_KEY_SIZE], parent[100];
-	const struct node node = node_of_hash(NODE_KEY, "default", retry_key_write(&old, key));
+	char key[RETRY_KEY_SIZE];
+	const struct node node = node_label(&old, LABEL_RETRIED);
 	struct record record = { .kind = REC_KEY, .key.key = key };
 
-	snprintf(parent, sizeof parent, QUEUE "/keys/%02x", (unsigned)(node.hash >> 56));
-	do_op(OP_CREATE, parent, "", 0);
+	retry_key_write(&old, key);
 	strcpy(record.key.token, new_token);
 	make_record(&node, &record);
 }
@@ -79,13 +78,13 @@ START_TEST(failures_of_a_day_with_one_cause_are_one_problem)
 	put_result(FIRST, "old", STATE_FAILED, "disk 1 is full", 25);
 	ck_assert_str_eq(problems("code"), "");
 	put_result(SECOND, "backup", STATE_FAILED, "disk 2 is full", 23);
-	put_result(THIRD, "import", STATE_DEAD, "disk 3 is full", 2);
+	put_result(THIRD, "import", STATE_FAILED, "disk 3 is full", 2);
 	put_result("aaaaaaaaaaa4", "import", STATE_DONE, NULL, 1);
 	ck_assert_str_eq(problems("title detail"),
 	    "Task import and 1 other failed:disk 3 is full; 2 tasks; also backup");
 	put_result("aaaaaaaaaaa5", "mail", STATE_TIMEOUT, "time limit exceeded", 1);
-	put_result("aaaaaaaaaaa6", "old", STATE_DEAD, "forgotten", 30);
-	ck_assert_str_eq(problems("code subject"), "TaskFailed:mail TaskFailed:import DeadLetters:default");
+	put_result("aaaaaaaaaaa6", "old", STATE_FAILED, "forgotten", 30);
+	ck_assert_str_eq(problems("code subject"), "TaskFailed:mail TaskFailed:import");
 	make_queue("other", "{\"v\":1}");
 	ck_assert_int_eq(invoke("task.list", "{'problems':true,'queue':'other'}"), ZKQ_OK);
 	ck_assert_uint_eq(json_array_size(json_object_get(item_at(0), "problems")), 0);
@@ -114,12 +113,12 @@ START_TEST(a_dismissal_keeps_the_result)
 	start_daemons();
 	put_result(FIRST, "backup", STATE_FAILED, "full", 1);
 	put_result(SECOND, "backup", STATE_DONE, NULL, 1);
-	ck_assert_int_eq(invoke("task.discard", "{}"), ZKQ_EREQUEST);
+	ck_assert_int_eq(invoke("task.dismiss", "{}"), ZKQ_EREQUEST);
 	ck_assert_str_eq(problems("code"), "TaskFailed");
 	for (int i = 0; i < 2; i++) {
-		ck_assert_int_eq(invoke("task.discard", "{'ids':['default.0." FIRST "','default.0." SECOND "']}"),
+		ck_assert_int_eq(invoke("task.dismiss", "{'ids':['default.0." FIRST "','default.0." SECOND "']}"),
 		    ZKQ_OK);
-		ck_assert_str_eq(items_as("discarded error.code"), "true:- false:Ended");
+		ck_assert_str_eq(items_as("dismissed error.code"), "false:Ended true:-");
 	}
 	ck_assert_str_eq(problems("code"), "");
 	ck_assert_int_eq(invoke("task.list", "{'scope':'failed'}"), ZKQ_OK);
@@ -142,8 +141,8 @@ START_TEST(a_job_is_one_problem_even_if_its_members_failed_long_before_its_end)
 		ck_assert_str_eq(problems("title id"), "Job etl failed:default.0." JOB);
 		ck_assert_int_eq(invoke("task.list", "{'scope':'failed'}"), ZKQ_OK);
 		ck_assert_str_eq(items_as("name error_line"), "etl:full");
-		ck_assert_int_eq(invoke("task.discard", "{'ids':['default.0." JOB "']}"), ZKQ_OK);
-		ck_assert_str_eq(items_as("discarded"), "true");
+		ck_assert_int_eq(invoke("task.dismiss", "{'ids':['default.0." JOB "']}"), ZKQ_OK);
+		ck_assert_str_eq(items_as("dismissed"), "true");
 		ck_assert_str_eq(problems("code"), "");
 	}
 }

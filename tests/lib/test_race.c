@@ -59,42 +59,20 @@ raise_priority(void *context, void *object, uint64_t arg)
 }
 
 static void
-discard_dead_letter(void *context, void *object, uint64_t arg)
-{
-	const char *token = strrchr(id, '.') + 1;
-
-	(void)context, (void)object, (void)arg;
-	move_znode(node_of_token(NODE_DEAD, "default", 0, token), node_of_token(NODE_RESULT, "default", 0, token));
-}
-
-static void
-start_with_task(bool dead)
+start_with_task(void)
 {
 	reset_fixture();
 	submit_one();
-	if (dead)
-		finish(id, STATE_DEAD, 1, "", 1, true);
 }
 
 START_TEST(get_follows_a_task_that_moves_repeatedly)
 {
 	for (int gap_us = 0; gap_us < CALL_US / 3; gap_us += STEP_US / 5) {
-		start_with_task(false);
+		start_with_task();
 		for (int i = 0; i < 3; i++)
 			schedule_change(i * gap_us, raise_priority);
 		ck_assert_int_eq(invoke("task.get", "{'ids':['%s']}", id), ZKQ_OK);
 		ck_assert_str_eq(items_as("state"), "waiting");
-	}
-}
-END_TEST
-
-START_TEST(list_follows_a_discarded_task)
-{
-	for (int delay_us = 0; delay_us < CALL_US; delay_us += STEP_US) {
-		start_with_task(true);
-		schedule_change(delay_us, discard_dead_letter);
-		ck_assert_int_eq(invoke("task.list", "{'scope':'all'}"), ZKQ_OK);
-		ck_assert_str_eq(items_as("id"), id);
 	}
 }
 END_TEST
@@ -114,17 +92,15 @@ copy_tree(void)
 	char *text = json_dumps(request, JSON_COMPACT);
 	ck_assert_int_eq(invoke("admin.import", "%s", text), ZKQ_OK);
 	free(text);
-	return get_int(reply, "tasks", 0) + get_int(reply, "results", 0) + get_int(reply, "dead", 0);
+	return get_int(reply, "tasks", 0) + get_int(reply, "results", 0);
 }
 
 START_TEST(export_has_a_moving_task_once)
 {
 	for (int delay_us = 0; delay_us < CALL_US; delay_us += 2 * STEP_US) {
-		for (int dead = 0; dead <= 1; dead++) {
-			start_with_task(dead);
-			schedule_change(delay_us, dead ? discard_dead_letter : raise_priority);
-			ck_assert_int_eq(copy_tree(), 1);
-		}
+		start_with_task();
+		schedule_change(delay_us, raise_priority);
+		ck_assert_int_eq(copy_tree(), 1);
 	}
 }
 END_TEST
@@ -255,8 +231,7 @@ END_TEST
 int
 main(void)
 {
-	return RUN_TESTS("race", get_follows_a_task_that_moves_repeatedly, list_follows_a_discarded_task,
-	    export_has_a_moving_task_once, partial_change_notices_a_recreated_schedule,
-	    submit_while_the_queue_is_created, change_finds_a_new_schedule, access_keys_are_current,
-	    new_session_sees_the_writes_of_the_old_one);
+	return RUN_TESTS("race", get_follows_a_task_that_moves_repeatedly, export_has_a_moving_task_once,
+	    partial_change_notices_a_recreated_schedule, submit_while_the_queue_is_created, change_finds_a_new_schedule,
+	    access_keys_are_current, new_session_sees_the_writes_of_the_old_one);
 }

@@ -75,7 +75,7 @@ end_members(const struct test_job *job, const char *numbers, enum task_state sta
 	uint32_t number;
 
 	for (struct numbers each = { .rest = numbers }; numbers_next(&each, &number);) {
-		const struct node node = result_of(job, number, state == STATE_DEAD ? NODE_DEAD : NODE_RESULT);
+		const struct node node = result_of(job, number, NODE_RESULT);
 		struct record record = { .kind = REC_RESULT,
 			.result = { .id = task_id_of("default", node.seg, node.task.token),
 			    .attempt = 1,
@@ -173,7 +173,7 @@ START_TEST(sources_are_checked_at_submission)
 	submit_one();
 	for (int ended = 0; ended <= 1; ended++) {
 		if (ended)
-			finish(id, STATE_DONE, 0, "", 1, false);
+			finish(id, STATE_DONE, 0, "", 1);
 		invoke("task.submit", "{'tasks':[{'argv':['true'],'receive':['%s']}]}", id);
 		check_contains(error_message(), "returns no files");
 	}
@@ -229,7 +229,7 @@ START_TEST(only_optional_sources_may_have_failed)
 
 	end_members(&job, "1", STATE_FAILED, 0);
 	end_members(&job, "2", STATE_DONE, 0);
-	end_members(&job, "3", STATE_DEAD, 0);
+	end_members(&job, "3", STATE_TIMEOUT, 0);
 	check_contains(find(job.name, FROM_PARTS), "has not succeeded");
 	ck_assert_str_eq(find(job.name, "'receive_stages':[{'numbers':'1-3','optional':true}]"), "1 with 2 bytes");
 	check_contains(find("other.0.aaaaaaaaaaaa", FROM_PARTS), "not a task of queue default");

@@ -40,7 +40,7 @@ condition_path(const char *condition)
 
 START_TEST(invalid_requests)
 {
-	static const char *const methods[] = { "task.cancel", "task.discard", "task.hold", "task.release",
+	static const char *const methods[] = { "task.cancel", "task.dismiss", "task.hold", "task.release",
 		"task.retry" };
 
 	submit_one();
@@ -200,7 +200,7 @@ end_task(void)
 	if (!request_about(id))
 		return;
 	world = NULL;
-	finish(id, end_state, 0, "", 0, false);
+	finish(id, end_state, 0, "", 0);
 	drop_requests();
 }
 
@@ -232,8 +232,8 @@ cancel_both(void)
 	if (!request_about(ids[0]) || ++turns % 50)
 		return;
 	world = NULL;
-	finish(ids[0], STATE_CANCELLED, 0, "", 0, false);
-	finish(ids[1], STATE_CANCELLED, 0, "", 0, false);
+	finish(ids[0], STATE_CANCELLED, 0, "", 0);
+	finish(ids[1], STATE_CANCELLED, 0, "", 0);
 	drop_requests();
 }
 
@@ -354,7 +354,7 @@ START_TEST(hold_and_release)
 	claim(1);
 	ck_assert_str_eq(change("hold", "held", id, ""), "true:false:NotWaiting");
 	ck_assert_ptr_nonnull(strstr(asked_of(id), "\"hold\":true"));
-	finish(id, STATE_DONE, 0, "", 1, false);
+	finish(id, STATE_DONE, 0, "", 1);
 	ck_assert_str_eq(change("hold", "held", id, ""), "false:false:Ended");
 	ck_assert_str_eq(change("release", "released", id, ""), "false:false:Ended");
 }
@@ -457,34 +457,21 @@ START_TEST(close_during_the_check_of_a_move)
 }
 END_TEST
 
-/* ---- discard ---- */
+/* ---- dismiss ---- */
 
-START_TEST(discard)
+START_TEST(dismiss)
 {
 	kept_task = "{\"v\":1,\"argv\":[\"x\"]}";
 	for (int round = 0; round < 20; round++) {
 		submit_one();
-		finish(id, STATE_DEAD, 3, "the end", 4, true);
+		ck_assert_str_eq(change("dismiss", "dismissed", id, ""), "false:false:NotEnded");
+		finish(id, STATE_FAILED, 3, "the end", 4);
 		ensemble_conf(ensemble)->lose_reply_ppm = round ? 300000 : 0;
-		ck_assert_str_eq(change("discard", "discarded", id, "'reason':'no use','timeout_seconds':600"),
-		    "true:true:-");
+		ck_assert_str_eq(change("dismiss", "dismissed", id, "'timeout_seconds':600"), "true:true:-");
 		ensemble_conf(ensemble)->lose_reply_ppm = 0;
-		ck_assert_str_eq(change("discard", "discarded", id, ""), "false:false:Ended");
-		ck_assert_str_eq(items_as("task.state task.reason task.tail"), "discarded:no use:the end");
 	}
-	ck_assert_str_eq(change("discard", "discarded", NO_TASK, ""), "false:false:NotFound");
-}
-END_TEST
-
-START_TEST(discard_in_batches)
-{
-	submit_many(260);
-	for (int i = 0; i < 260; i++)
-		finish(ids[i], i ? STATE_DEAD : STATE_FAILED, 3, "", 1, i > 0);
-	ck_assert_int_eq(invoke("task.discard", "{'queue':'default'}"), ZKQ_OK);
-	ck_assert_uint_eq(item_count(), 260);
-	ck_assert_ptr_null(strstr(items_as("discarded"), "false"));
-	ck_assert_int_eq(invoke("task.discard", "{'states':['dead']}"), ZKQ_OK);
+	ck_assert_str_eq(change("dismiss", "dismissed", NO_TASK, ""), "false:false:NotFound");
+	ck_assert_int_eq(invoke("task.retry", "{'queue':'default'}"), ZKQ_OK);
 	ck_assert_uint_eq(item_count(), 0);
 }
 END_TEST
@@ -504,13 +491,13 @@ static char
 letter_of(const struct zk_request *request)
 {
 	static const enum node_kind kinds[] = { NODE_SEGMENT, NODE_REQUESTS, NODE_RETRY_SEG, NODE_DONE_SEG,
-		NODE_REQUEST, NODE_RESULT, NODE_DEAD, NODE_TASK };
+		NODE_REQUEST, NODE_RESULT, NODE_TASK };
 
 	if (request->kind == REQ_SYNC || request->kind == REQ_MULTI)
 		return request->kind == REQ_SYNC ? 'S' : 'W';
 	for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++)
 		if (request->node.kind == kinds[i])
-			return "TOYEQRDA"[i];
+			return "TOYEQRA"[i];
 	return '.';
 }
 
@@ -594,12 +581,12 @@ count_requests(void)
 START_TEST(tasks_of_a_segment_share_a_request)
 {
 	set_up_tasks(3);
-	finish(ids[2], STATE_DONE, 0, "", 1, false);
+	finish(ids[2], STATE_DONE, 0, "", 1);
 	start_trace(NULL);
 	invoke("task.cancel", "{'ids':['%s','%s','" NO_TASK "','%s'],'no_wait':true}", ids[1], ids[2], ids[0]);
 	ck_assert_str_eq(items_as("requested error.code"), "true:- true:- false:Ended false:NotFound");
 	ck_assert(has_string(item_at(0), "id", ids[1]));
-	ck_assert_str_eq(trace, "TWRDRDSTRD");
+	ck_assert_str_eq(trace, "TWRRSTR");
 	ck_assert(count_requests() == 1 && request_about(ids[0]) && request_about(ids[1]) && !request_about(ids[2]));
 	/* A request for one task has its name, unless that is taken. */
 	for (int taken = 0; taken < 2; taken++) {
@@ -621,7 +608,7 @@ START_TEST(failures_while_writing)
 		const char *trace, *items;
 	} rows[] = {
 		{ 0, MISHAP_REFUSED, RC_OTHER, "TTW", "true:- true:-" },
-		{ 0, MISHAP_REFUSED, RC_NONODE, "TRDRDSTW", "true:- true:-" }, /* as from a server that lags */
+		{ 0, MISHAP_REFUSED, RC_NONODE, "TRRSTW", "true:- true:-" }, /* as from a server that lags */
 		{ 0, MISHAP_REFUSED, RC_NOAUTH, "T", "false:NotAllowed false:NotAllowed" },
 		{ 1, MISHAP_REFUSED, RC_OTHER, "TW", "false:Invalid false:Invalid" },
 		{ 1, MISHAP_NOTSENT, RC_OK, "TWW", "true:- true:-" },
@@ -648,9 +635,9 @@ START_TEST(missing_task_needs_a_sync)
 	for (int expires = 0; expires < 2; expires++) {
 		set_up_tasks(1);
 		start_trace(NULL);
-		inject(expires ? 5 : 3, expires ? MISHAP_EXPIRED_BEFORE : MISHAP_REFUSED, RC_OTHER);
+		inject(expires ? 4 : 2, expires ? MISHAP_EXPIRED_BEFORE : MISHAP_REFUSED, RC_OTHER);
 		ck_assert_str_eq(change("cancel", "cancelled", NO_TASK, ""), "false:false:NotFound");
-		ck_assert_str_eq(trace, expires ? "TRDSTRDRDSTRD" : "TRDSTSTRD");
+		ck_assert_str_eq(trace, expires ? "TRSTRRSTR" : "TRSTSTR");
 	}
 }
 END_TEST
@@ -726,8 +713,8 @@ static void
 end_both(void)
 {
 	leader = NULL;
-	finish(ids[0], STATE_CANCELLED, 0, "", 0, false);
-	finish(ids[1], cancel_case == DELETED_UNCHANGED ? STATE_CANCELLED : STATE_DONE, 0, "", 0, false);
+	finish(ids[0], STATE_CANCELLED, 0, "", 0);
+	finish(ids[1], cancel_case == DELETED_UNCHANGED ? STATE_CANCELLED : STATE_DONE, 0, "", 0);
 	if (cancel_case == DELETED_UNHEARD)
 		client_cut(library_client());
 	if (cancel_case != DELETED_UNCHANGED)
@@ -834,38 +821,14 @@ START_TEST(writes_and_watches_are_bounded)
 }
 END_TEST
 
-/* The dead letter is invalid, and in half of the cases retention has removed the parent of its result. */
-START_TEST(discard_survives_any_fault)
-{
-	for (enum mishap_kind kind = MISHAP_NOTSENT; kind <= MISHAP_EXPIRED_AFTER; kind++)
-		for (int at = 0; at < 14; at++) {
-			set_up_tasks(1);
-			make(QUEUE "/dead/0/zzzzzzzzzzzz", "{");
-			if (at % 2)
-				ck_assert_int_eq(do_op(OP_DELETE, QUEUE "/done/0", NULL, 0), RC_OK);
-			start_trace(NULL);
-			inject(at / 2, kind, RC_OK);
-			ck_assert_str_eq(change("discard", "discarded", NO_TASK, ""), "true:true:-");
-			ck_assert_ptr_null(tree_find(ensemble_tree(ensemble), QUEUE "/dead/0/zzzzzzzzzzzz"));
-		}
-	set_up_tasks(1);
-	finish(id, STATE_DEAD, 3, "", 1, true);
-	writes_sent = cut_at_reads = 0;
-	cut_at_writes = 1;
-	world = cut_at_count;
-	ck_assert_str_eq(change("discard", "discarded", id, ""), "-:false:OutcomeUnknown");
-}
-END_TEST
-
 int
 main(void)
 {
 	return RUN_TESTS("request", invalid_requests, pending_requests, dispatcher_has_just_died, connection_lost,
 	    cancelled_call, default_states, cancel, brief_cancel_reads_no_results, update,
 	    update_that_leaves_the_task_blocked, hold_and_release, release_with_lost_replies, impossible_move,
-	    second_move, superseded_move, close_during_the_check_of_a_move, discard, discard_in_batches,
-	    tasks_of_a_segment_share_a_request, failures_while_writing, missing_task_needs_a_sync,
-	    release_writes_only_if_a_hold_is_possible, hold_survives_any_fault,
-	    only_an_unchanged_request_proves_a_cancellation, move_watches_the_segment, task_data_shows_the_time_limit,
-	    writes_and_watches_are_bounded, discard_survives_any_fault);
+	    second_move, superseded_move, close_during_the_check_of_a_move, dismiss, tasks_of_a_segment_share_a_request,
+	    failures_while_writing, missing_task_needs_a_sync, release_writes_only_if_a_hold_is_possible,
+	    hold_survives_any_fault, only_an_unchanged_request_proves_a_cancellation, move_watches_the_segment,
+	    task_data_shows_the_time_limit, writes_and_watches_are_bounded);
 }

@@ -37,7 +37,7 @@ START_TEST(ended_task)
 	kept_task = "{\"v\":1,\"argv\":[\"x\"],\"idempotency_key\":\"once\",\"more\":7,\"by\":\"bob\"}";
 	submit_one();
 	ck_assert_str_eq(retry(id, ""), "false:NotEnded");
-	finish(id, STATE_FAILED, 3, "", 1, false);
+	finish(id, STATE_FAILED, 3, "", 1);
 	ck_assert_str_eq(retry(id, ""), "false:-");
 	strcpy(first, new_id);
 	ck_assert_str_eq(get(first, "state task.more task.by task.idempotency_key"), "waiting:7:anna@desk:-");
@@ -55,12 +55,12 @@ END_TEST
 START_TEST(tasks_that_cannot_be_retried)
 {
 	submit_one();
-	finish(id, STATE_DONE, 0, "", 1, false);
+	finish(id, STATE_DONE, 0, "", 1);
 	ck_assert_str_eq(retry(id, ""), "false:Invalid");
 	ck_assert_ptr_nonnull(strstr(items_as("error.message"), "submit it again"));
 	submit_one();
 	kept_task = "{\"argv\":7}";
-	finish(id, STATE_DEAD, 0, "", 1, true);
+	finish(id, STATE_FAILED, 0, "", 1);
 	ck_assert_str_eq(retry(id, ""), "false:Invalid");
 	ck_assert_ptr_nonnull(strstr(items_as("error.message"), "its task is not valid"));
 	ck_assert_str_eq(retry("default.0.zzzzzzzzzzzz", ""), "false:NotFound");
@@ -84,7 +84,7 @@ START_TEST(forged_result_is_not_retried)
 		const size_t len = strcspn(formats[i], "%");
 
 		snprintf(text, sizeof text, "%.*s%s", (int)len, formats[i], formats[i][len] ? signature : "");
-		finish(id, STATE_FAILED, 3, "", 1, false);
+		finish(id, STATE_FAILED, 3, "", 1);
 		ck_assert_str_eq(retry(id, ""), "false:Invalid");
 		ck_assert_ptr_nonnull(strstr(items_as("error.message"), "no valid signature"));
 	}
@@ -99,7 +99,7 @@ START_TEST(signing_key_is_missing)
 {
 	kept_task = SIMPLE_TASK;
 	submit_one();
-	finish(id, STATE_FAILED, 3, "", 1, false);
+	finish(id, STATE_FAILED, 3, "", 1);
 	ck_assert_int_eq(do_op(OP_DELETE, "/zkq/queues/default/signing-key", NULL, 0), RC_OK);
 	ck_assert_str_eq(retry(id, ""), "false:Invalid");
 	ck_assert_ptr_nonnull(strstr(items_as("error.message"), "signing-key znode cannot be read"));
@@ -119,7 +119,7 @@ START_TEST(old_text_under_new_id)
 		other.seg += part == 1;
 		other.queue[0] += part == 2;
 		kept_task = signed_text(&other, SIMPLE_TASK);
-		finish(id, STATE_FAILED, 3, "", 1, false);
+		finish(id, STATE_FAILED, 3, "", 1);
 		ck_assert_str_eq(retry(id, ""), "false:Invalid");
 	}
 	kept_as_is = false;
@@ -130,37 +130,40 @@ START_TEST(task_named_twice)
 {
 	kept_task = SIMPLE_TASK;
 	submit_one();
-	finish(id, STATE_FAILED, 3, "", 1, false);
+	finish(id, STATE_FAILED, 3, "", 1);
 	ck_assert_int_eq(invoke("task.retry", "{'ids':['%s','x','%s'],'again':true}", id, id), ZKQ_OK);
 	ck_assert_str_eq(items_as("existed error.code"), "false:- -:NotFound true:-");
 	ck_assert_str_eq(get_string(item_at(0), "retried_as"), get_string(item_at(2), "retried_as"));
 }
 END_TEST
 
-START_TEST(dead_letter)
+/* The key expires after a week, but a result can stay for much longer. */
+START_TEST(retry_outlasts_its_key)
 {
-	char first[ZKQ_ID_SIZE], expected[200];
+	char first[ZKQ_ID_SIZE], key[100], path[PATH_BUFFER];
 
 	kept_task = SIMPLE_TASK;
 	for (int round = 0; round < 20; round++) {
 		submit_one();
-		finish(id, STATE_DEAD, 3, "the end", 4, true);
+		finish(id, STATE_FAILED, 3, "the end", 4);
 		ensemble_conf(ensemble)->lose_reply_ppm = round ? 300000 : 0;
 		retry(id, "");
 		ensemble_conf(ensemble)->lose_reply_ppm = 0;
 		ck_assert_str_eq(items_as("error"), "-");
 		strcpy(first, new_id);
-		snprintf(expected, sizeof expected, "discarded:retried as %s:the end:4:false", first);
-		ck_assert_str_eq(get(id, "state reason tail attempt dead"), expected);
+		snprintf(key, sizeof key, "retry of %s", id);
+		const struct node node = node_of_hash(NODE_KEY, "default", text_hash(key, strlen(key)));
+		ck_assert_int_gt(path_write("/zkq", &node, false, path, sizeof path), 0);
+		ck_assert_int_eq(do_op(OP_DELETE, path, NULL, 0), RC_OK);
+		ck_assert_str_eq(get(id, "retried_as"), first);
 		ck_assert_str_eq(get(first, "state"), "waiting");
-		/* A later call finds a discarded result that has been retried. */
 		ck_assert_str_eq(retry(id, ""), "true:-");
 		ck_assert_str_eq(new_id, first);
 	}
 }
 END_TEST
 
-/* Each costs two reads, for its key and its result, and all reads are pipelined. */
+/* Each costs three reads, for its label, its key and its result, and all reads are pipelined. */
 START_TEST(tasks_that_were_retried)
 {
 	char list[MANY * (ZKQ_ID_SIZE + 3)] = "";
@@ -168,7 +171,7 @@ START_TEST(tasks_that_were_retried)
 	kept_task = SIMPLE_TASK;
 	for (int i = 0; i < MANY; i++) {
 		submit_one();
-		finish(id, i % 2 ? STATE_DEAD : STATE_FAILED, 3, "", 1, i % 2);
+		finish(id, STATE_FAILED, 3, "", 1);
 		sprintf(list + strlen(list), "%s'%s'", i ? "," : "", id);
 	}
 	writes_sent = 0;
@@ -183,7 +186,7 @@ START_TEST(tasks_that_were_retried)
 	ck_assert_ptr_null(strstr(items_as("existed"), "false"));
 	ck_assert_str_eq(items_as("id retried_as error"), created);
 	ck_assert_int_eq(writes_sent, 0);
-	ck_assert_int_eq(reads_sent, 2 * MANY + 2); /* and a sync, and the signing key */
+	ck_assert_int_eq(reads_sent, 3 * MANY + 2); /* and a sync, and the signing key */
 	ck_assert_int_lt(link_now_ms() - began_ms, 20);
 	free(created);
 }
@@ -196,7 +199,7 @@ retry_elsewhere(void)
 	char key[100], path[PATH_BUFFER];
 	const struct record record = { .kind = REC_KEY, .key = { .seg = 0, .token = "elsewhere000", .key = key } };
 
-	if (reads_sent < 4) /* sync, key, dead letter, result */
+	if (reads_sent < 4) /* sync, signing key, label, key */
 		return;
 	world = NULL;
 	snprintf(key, sizeof key, "retry of %s", id);
@@ -212,7 +215,7 @@ START_TEST(concurrent_retry)
 {
 	kept_task = SIMPLE_TASK;
 	submit_one();
-	finish(id, STATE_FAILED, 3, "", 1, false);
+	finish(id, STATE_FAILED, 3, "", 1);
 	reads_sent = 0;
 	world = retry_elsewhere;
 	ck_assert_str_eq(retry(id, ""), "true:-");
@@ -233,7 +236,7 @@ START_TEST(connection_lost)
 	kept_task = SIMPLE_TASK;
 	submit_many(2);
 	for (int i = 0; i < 2; i++)
-		finish(ids[i], STATE_FAILED, 3, "", 1, false);
+		finish(ids[i], STATE_FAILED, 3, "", 1);
 	writes_sent = 0;
 	world = cut_at_write;
 	ck_assert_int_eq(invoke("task.retry", "{'ids':['%s','%s']}", ids[0], ids[1]), ZKQ_OK);
@@ -281,7 +284,7 @@ add_step(int n, enum task_state state, const char *fields)
 	strcpy(steps[n].id, id);
 	kept_task = json;
 	if (state != STATE_WAITING)
-		finish(id, state, 1, "", state != STATE_SKIPPED, false);
+		finish(id, state, 1, "", state != STATE_SKIPPED);
 	kept_task = NULL;
 }
 
@@ -422,8 +425,8 @@ int
 main(void)
 {
 	return RUN_TESTS("retry", ended_task, tasks_that_cannot_be_retried, forged_result_is_not_retried,
-	    signing_key_is_missing, old_text_under_new_id, task_named_twice, dead_letter, tasks_that_were_retried,
-	    concurrent_retry, connection_lost, order_is_kept, task_with_two_failed_dependencies,
-	    result_of_a_dependency_is_gone, start_deadline_has_passed, without_dependencies,
-	    before_the_dependent_is_skipped);
+	    signing_key_is_missing, old_text_under_new_id, task_named_twice, retry_outlasts_its_key,
+	    tasks_that_were_retried, concurrent_retry, connection_lost, order_is_kept,
+	    task_with_two_failed_dependencies, result_of_a_dependency_is_gone, start_deadline_has_passed,
+	    without_dependencies, before_the_dependent_is_skipped);
 }

@@ -219,9 +219,9 @@ START_TEST(history_has_manual_runs_and_retries)
 	ck_assert_int_eq(change("schedule.run"), ZKQ_OK);
 	strcpy(id, get_string(reply, "id"));
 	kept_task = "{\"v\":1,\"argv\":[\"x\"],\"schedule\":\"nightly\"}";
-	finish(id, STATE_FAILED, 1, "", 1, false);
+	finish(id, STATE_FAILED, 1, "", 1);
 	ck_assert_int_eq(invoke("task.retry", "{'ids':['%s']}", id), ZKQ_OK);
-	finish(get_string(item_at(0), "retried_as"), STATE_DONE, 0, "", 1, false);
+	finish(get_string(item_at(0), "retried_as"), STATE_DONE, 0, "", 1);
 	ck_assert_int_eq(invoke("task.retry", "{'ids':['%s']}", id), ZKQ_OK); /* adds nothing */
 	ck_assert_int_eq(invoke("schedule.list", "{'history':10}"), ZKQ_OK);
 	ck_assert_str_eq(members_of(json_object_get(item_at(0), "last"), "trigger state"), "retry:done manual:failed");
@@ -280,8 +280,8 @@ START_TEST(success_that_the_leader_has_not_recorded)
 	ck_assert_int_eq(set_schedule("nightly", "@every 1m"), ZKQ_OK);
 	submit_many(10);
 	for (int i = 0; i < 8; i++)
-		finish(ids[i], STATE_DONE, 0, "", 1, false);
-	finish(ids[8], STATE_FAILED, 1, "", 1, false);
+		finish(ids[i], STATE_DONE, 0, "", 1);
+	finish(ids[8], STATE_FAILED, 1, "", 1);
 	reads_with_runs(2, 10);
 	ck_assert_int_eq(get_time(item_at(0), "last_done"), 0);
 	const int reads = reads_with_runs(3, 10);

@@ -156,7 +156,7 @@ START_TEST(idempotency_keys)
 	ck_assert_ptr_null(get_string(item_at(2), "id"));
 	ck_assert_str_eq(get_string(json_object_get(item_at(2), "error"), "existing_id"), id);
 	ck_assert_int_eq(submit("{'argv':['false'],'idempotency_key':'once'}"), ZKQ_EKEYREUSED);
-	finish(id, STATE_FAILED, 3, "", 1, false);
+	finish(id, STATE_FAILED, 3, "", 1);
 	submit_json("'idempotency_key':'once'");
 	ck_assert_str_eq(items_as("state result.exit"), "failed:3");
 	ck_assert_int_eq(submit("{'noop':true,'idempotency_key':7}"), ZKQ_EINVAL);
@@ -170,7 +170,7 @@ START_TEST(dependencies)
 	char expected[3 * ZKQ_ID_SIZE], many[101 * (ZKQ_ID_SIZE + 3)] = "";
 
 	submit_many(12);
-	finish(ids[3], STATE_DONE, 0, "", 1, false);
+	finish(ids[3], STATE_DONE, 0, "", 1);
 	snprintf(expected, sizeof expected, "[\"%.40s\",\"%.40s\"]", ids[3], ids[4]);
 	ck_assert_int_eq(invoke("task.submit", "{'tasks':['{\\'noop\\':true,\\'after\\':[\\'%s\\',\\'%s\\']}']}",
 			     ids[3], ids[4]),
@@ -255,7 +255,7 @@ static void
 finish_soon(void)
 {
 	if (--ms_until_finish == 0)
-		finish(id, STATE_DONE, 0, "hello\n", 1, false);
+		finish(id, STATE_DONE, 0, "hello\n", 1);
 }
 
 static void
@@ -290,7 +290,7 @@ END_TEST
 START_TEST(wait_for_a_selection)
 {
 	submit_many(3);
-	finish(ids[0], STATE_FAILED, 2, "", 1, false);
+	finish(ids[0], STATE_FAILED, 2, "", 1);
 	ck_assert_int_eq(invoke("task.wait", "{'queue':'default','announce':true,'timeout_seconds':1}"), ZKQ_ETIMEOUT);
 	ck_assert_str_eq(items_as("selected state"), "3:- -:failed");
 	strcpy(id, ids[2]);
@@ -308,7 +308,7 @@ START_TEST(wait_for_many)
 	ck_assert_int_eq(zkq_call(handle, "task.wait", "{\"queue\":\"default\"}", count_item, count_reply, NULL, NULL),
 	    ZKQ_OK);
 	for (int i = 0; i < 1000; i++) {
-		finish(ids[i], STATE_DONE, 0, "", 1, i % 100 == 7);
+		finish(ids[i], STATE_DONE, 0, "", 1);
 		zkq_dispatch(handle);
 	}
 	ck_assert_int_gt(items_seen, 0);

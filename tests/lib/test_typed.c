@@ -121,7 +121,7 @@ START_TEST(wait_get_and_cancel)
 	ck_assert_ptr_null(info);
 	ck_assert_int_eq(zkq_cancel(handle, id, "no more"), ZKQ_ETIMEOUT); /* there is no dispatcher */
 	ck_assert_ptr_nonnull(strstr(asked_of(id), "no more"));
-	finish(id, STATE_FAILED, 3, "\xff\n", 2, false);
+	finish(id, STATE_FAILED, 3, "\xff\n", 2);
 	ck_assert_int_eq(zkq_wait(handle, id, 0, &info), ZKQ_OK);
 	ck_assert(info->ended && info->exit_code == 3 && info->attempt == 2 && info->tail_size == 2);
 	ck_assert_str_eq(info->id, id);

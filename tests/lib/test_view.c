@@ -202,7 +202,7 @@ START_TEST(schedules_are_judged_by_their_last_runs)
 		ck_assert_str_eq(rows("problems", "code action.count"), cases[i].problem);
 		/* A retry, or a run by hand, is not in the cursor. */
 		ck_assert_int_eq(invoke("schedule.run", "{'name':'import'}"), ZKQ_OK);
-		finish(get_string(reply, "id"), STATE_DONE, 0, "", 1, false);
+		finish(get_string(reply, "id"), STATE_DONE, 0, "", 1);
 		ck_assert_str_eq(problems(), "");
 	}
 }
@@ -214,9 +214,9 @@ START_TEST(schedules_with_one_cause_are_one_problem_until_it_is_dismissed)
 	make_schedule("a", "f");
 	make_schedule("b", "ff");
 	ck_assert_str_eq(rows("problems", "code count"), "ScheduleFailed:3");
-	ck_assert_int_eq(invoke("task.discard", "{'schedule':'a'}"), ZKQ_OK);
+	ck_assert_int_eq(invoke("task.dismiss", "{'schedule':'a'}"), ZKQ_OK);
 	ck_assert_str_eq(problems(), "AlwaysFails:b");
-	ck_assert_int_eq(invoke("task.discard", "{'schedule':'b'}"), ZKQ_OK);
+	ck_assert_int_eq(invoke("task.dismiss", "{'schedule':'b'}"), ZKQ_OK);
 	ck_assert_str_eq(problems(), "");
 }
 END_TEST

@@ -116,7 +116,7 @@ START_TEST(delivers_only_changes)
 	run_for(1000);
 	ck_assert_str_eq(last_items("name state"), "first:waiting second:running");
 	/* No data watch reports the number of results. */
-	finish(id, STATE_DONE, 0, "", 1, false);
+	finish(id, STATE_DONE, 0, "", 1);
 	run_for(1000);
 	ck_assert_str_eq(last_items("name"), "first");
 	ck_assert_int_eq(get_int(last_reply(), "results", 0), 1);

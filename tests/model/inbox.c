@@ -45,7 +45,7 @@ read_it(const struct state *state, struct steps *steps)
 }
 
 /*
- * multi[check candidate, check tasks/<tail> at version 0, create the task or a dead letter, delete inbox/... at version
+ * multi[check candidate, check tasks/<tail> at version 0, create the task or its result, delete inbox/... at version
  * 0]
  */
 static void
@@ -68,9 +68,9 @@ move(const struct state *state, struct steps *steps)
 	next.task[setup.boxed].flags |= TASK_ACCEPTED;
 	next.inbox = INBOX_LEFT;
 	if (changed)
-		next.task[setup.boxed].place = PLACE_DEAD;
+		next.task[setup.boxed].place = PLACE_FAILED;
 	steps_take(steps, &next, false, "leader: moves t%d from the inbox to %s/%d", setup.boxed,
-	    changed ? "dead" : "tasks", tail);
+	    changed ? "done" : "tasks", tail);
 }
 
 void

@@ -58,7 +58,7 @@
 	X(FAULT_CANCEL, "cancel", "a user cancels the job") \
 	X(FAULT_HOLD, "hold", "a user holds the job, and releases it later") \
 	X(FAULT_LOWER, "lower", "a user sets max-running to 1") \
-	X(FAULT_DEADLINE, "late", "the start-by time of the job passes")
+	X(FAULT_FINALLINE, "late", "the start-by time of the job passes")
 
 enum fault {
 #define X(constant, name, text) constant,

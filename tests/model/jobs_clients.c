@@ -198,6 +198,6 @@ clients_step(const struct state *state, struct steps *steps)
 		worker_step(state, steps, member);
 	user_step(state, steps);
 	next.deadline_passed = true;
-	if (state->entry == PLACE_WAITING && spend(&next, FAULT_DEADLINE))
+	if (state->entry == PLACE_WAITING && spend(&next, FAULT_FINALLINE))
 		steps_take(steps, &next, true, "the start-by time passes");
 }

@@ -206,7 +206,7 @@ assign(const struct state *state, struct steps *steps, int member, enum loss los
 		next.place[member] = PLACE_CLAIMED;
 	}
 	next.leader.view[member] = loss == LOSS_NONE ? VIEW_CLAIMED : VIEW_DOUBT;
-	next.leader.has_assigned = setup.budget[FAULT_DEADLINE] > 0;
+	next.leader.has_assigned = setup.budget[FAULT_FINALLINE] > 0;
 	steps_take(steps, &next, loss != LOSS_NONE, "the leader assigns member %d%s", member, loss_words(loss));
 }
 
@@ -240,7 +240,7 @@ give_up(const struct state *state, struct steps *steps, int member)
 	struct state next = *state;
 
 	next.leader.view[member] = VIEW_ENDING;
-	next.leader.has_assigned = setup.budget[FAULT_DEADLINE] > 0;
+	next.leader.has_assigned = setup.budget[FAULT_FINALLINE] > 0;
 	if (spend(&next, FAULT_WORKER_DOWN))
 		steps_take(steps, &next, true, "the leader finds that the worker of member %d is down", member);
 }

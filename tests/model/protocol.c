@@ -102,7 +102,7 @@ choose_used(void)
 	USE(tail);
 	USE(submitted);
 	USE(flight);
-	USE(reads_letter);
+	USE(reads_failure);
 	USE(budget);
 	if (used_count % 2)
 		used[used_count] = used[used_count - 1]; /* packed twice */

@@ -122,22 +122,30 @@ remove_results(const struct state *state, struct steps *steps, int segment)
 	TOLD("leader: retention deletes done/%d", segment);
 }
 
+static bool
+has_result(const struct state *state, int task, int segment)
+{
+	const struct task *there = &state->task[task];
+
+	return (there->place == PLACE_DONE || there->place == PLACE_FAILED) && there->segment == segment;
+}
+
 static int
-count_left(const struct state *state, int segment, enum place place)
+count_left(const struct state *state, int segment)
 {
 	int count = 0;
 
 	for (int task = 0; task < setup.tasks; task++)
-		count += state->task[task].place == place && state->task[task].segment == segment;
+		count += has_result(state, task, segment);
 	return count;
 }
 
-/* What lies in done/<seg> or dead/<seg> goes one by one. */
+/* The results go one by one and in any order, which includes that open failures outlast the others. */
 static void
-remove_some(const struct state *state, struct steps *steps, int segment, enum place place)
+remove_some(const struct state *state, struct steps *steps, int segment)
 {
 	for (int task = 0; task < setup.tasks; task++)
-		if (state->task[task].place == place && state->task[task].segment == segment)
+		if (has_result(state, task, segment))
 			remove_record(state, steps, task);
 }
 
@@ -151,7 +159,7 @@ is_asked_about(const struct state *state, int segment)
 	return false;
 }
 
-/* Of a deleted segment; when is not the model's business. Dead letters have a retention of their own. */
+/* Of a deleted segment; when is not the model's business. */
 static void
 retention(const struct state *state, struct steps *steps, int segment)
 {
@@ -162,28 +170,22 @@ retention(const struct state *state, struct steps *steps, int segment)
 	if (setup.retmark && (results == RESULTS_STAMPED || results == RESULTS_THINNED))
 		mark_results(state, steps, segment, RESULTS_MARKED);
 	if (results == RESULTS_MARKED || (!setup.retmark && results != RESULTS_DELETED)) {
-		remove_some(state, steps, segment, PLACE_DONE);
-		if (!count_left(state, segment, PLACE_DONE))
+		remove_some(state, steps, segment);
+		if (!count_left(state, segment))
 			remove_results(state, steps, segment);
 	}
-	if (!count_left(state, segment, PLACE_DEAD))
-		return;
-	if (setup.deadmark && results == RESULTS_STAMPED)
-		mark_results(state, steps, segment, RESULTS_THINNED);
-	else
-		remove_some(state, steps, segment, PLACE_DEAD);
 }
 
 /* Of a closed segment that still has tasks. */
 static void
 live_retention(const struct state *state, struct steps *steps, int segment)
 {
-	if (!is_asked_about(state, segment) || !count_left(state, segment, PLACE_DONE))
+	if (!is_asked_about(state, segment) || !count_left(state, segment))
 		return;
 	if (setup.retmark && state->results[segment] == RESULTS_OPEN)
 		mark_results(state, steps, segment, RESULTS_THINNED);
 	else
-		remove_some(state, steps, segment, PLACE_DONE);
+		remove_some(state, steps, segment);
 }
 
 static void

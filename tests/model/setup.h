@@ -42,7 +42,6 @@
 	X(looklast, "Unknown outcomes: whether done/<seg> is being removed is read last") \
 	X(closefirst, "Unknown outcomes: of a submit in a new session: its segment is closed first") \
 	X(retmark, "Segments: retention marks done/<seg> before it deletes from it") \
-	X(deadmark, "Segments: it marks it, too, before it deletes dead letters of that segment") \
 	X(stages, "Segments: the stamp of a deleted segment is not the mark of retention") \
 	X(requestlist, "Requests: the segment of an unknown task is listed before a request about it is dropped") \
 	X(readall, "Requests: none of a listing is fulfilled before all of it are read, but to cancel") \
@@ -59,7 +58,7 @@
 	X(recordholds, "Hold: ... and when the retry record of a task that came back asks for it") \
 	X(releaseclaim, "Release: of a task that a worker has the request is dropped with a check of the claim") \
 	X(conditionlist, "Conditions: after an unknown outcome a listing tells which there are") \
-	X(retryone, "Dead: the new task is made in the multi that takes the dead letter away") \
+	X(retryone, "Retries: the new task is made in the multi that labels the old result") \
 	X(renameone, "Update: the old name of a task goes in the multi that makes the new one") \
 	X(renamewaits, "Update: only a task without a claim gets another name") \
 	X(renamelist, "Update: after an unknown outcome a listing tells the name") \
@@ -82,7 +81,7 @@
 	X(overlap, NO_TASK, "the task that may overlap") \
 	X(onhold, NO_TASK, "the task that is held when its worker is lost") \
 	X(bornheld, NO_TASK, "the task that is submitted with a hold") \
-	X(slot, NO_TASK, "the last task: made when a dead letter is retried") \
+	X(slot, NO_TASK, "the last task: made when a failure is retried") \
 	X(boxed, NO_TASK, "the last task: it comes through the inbox") \
 	X(delays, 0, "whether failed attempts delay the next one") \
 	X(runs, 0, "whether no two attempts of a task may have the same number") \

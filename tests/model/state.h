@@ -15,7 +15,7 @@
 #define WORKERS 2
 #define SUBMITTERS 2
 #define DISPATCHERS 2
-#define PEOPLE 2    /* who retry dead letters */
+#define PEOPLE 2    /* who retry failures */
 #define LIVES_MAX 3 /* incarnations of one worker */
 #define FOLDERS_MAX (WORKERS * LIVES_MAX)
 #define NUMBER_MAX 15 /* claim numbers in a folder; leaders share them, as setup_numbers() says */
@@ -28,7 +28,7 @@ enum place {        /* of a task */
 	PLACE_NONE, /* not submitted, as far as the tree knows */
 	PLACE_TASKS,
 	PLACE_DONE,   /* its result is there */
-	PLACE_DEAD,   /* its dead letter is there */
+	PLACE_FAILED, /* its result is there, and is an open failure */
 	PLACE_GONE,   /* retention took that away */
 	PLACE_REMOVED /* somebody deleted tasks/<seg>/<name> by hand */
 };
@@ -40,8 +40,8 @@ enum segment {
 	SEGMENT_DELETED
 };
 /*
- * done/<seg>: its data version is 0; 1: its segment is deleted; 2 or more: retention removes dead letters of that
- * segment, or results while it still has tasks (THINNED), or all of it (MARKED).
+ * done/<seg>: its data version is 0; 1: its segment is deleted; 2 or more: retention removes results of that segment
+ * while it still has tasks (THINNED), or all of it (MARKED).
  */
 enum results {
 	RESULTS_NEVER,
@@ -160,11 +160,11 @@ enum attempt { /* what a worker knows of a task */
 	ATTEMPT_OK,      /* ended well; not recorded */
 	ATTEMPT_FAILED,  /* ended badly, to be tried again */
 	ATTEMPT_KILLED,  /* by its lease */
-	ATTEMPT_DEAD,    /* to become a dead letter */
+	ATTEMPT_FINAL,   /* ended badly, with no retry left */
 	ATTEMPT_OK_SENT, /* the same four, sent: the outcome is unknown */
 	ATTEMPT_FAILED_SENT,
 	ATTEMPT_KILLED_SENT,
-	ATTEMPT_DEAD_SENT,
+	ATTEMPT_FINAL_SENT,
 	ATTEMPT_STRANDED, /* no rule says what to do with it */
 	ATTEMPT_PAUSED,   /* frozen; it makes no progress */
 	ATTEMPT_THAWING,  /* frozen, and a thaw is on its way to the watchdog */
@@ -192,7 +192,7 @@ enum fault {
 	FAULT_LOST_WORKER,
 	FAULT_RELEASE,
 	FAULT_FAIL,
-	FAULT_DEAD,
+	FAULT_FINAL,
 	FAULT_CANCEL,
 	FAULT_REMOVE,
 	FAULT_HOLD,
@@ -283,7 +283,7 @@ struct state {
 	/* Submitters. */
 	uint8_t step[SUBMITTERS], tail[SUBMITTERS], submitted[SUBMITTERS];
 	struct flight flight[SUBMITTERS];
-	uint8_t reads_letter[PEOPLE]; /* task + 1: this person has read its dead letter, and is about to retry it */
+	uint8_t reads_failure[PEOPLE]; /* task + 1: this person has read its failure, and is about to retry it */
 	/* What may still happen. */
 	uint8_t budget[FAULTS];
 };

@@ -235,14 +235,14 @@ look_for_token(const struct state *state, struct steps *steps, int submitter, in
 	bool in_tasks = state->step[submitter] == LOOKS_IN_TASKS;
 	enum place place = state->task[task].place;
 	bool found = state->task[task].segment == segment &&
-	    (in_tasks ? place == PLACE_TASKS : place == PLACE_DONE || place == PLACE_DEAD);
+	    (in_tasks ? place == PLACE_TASKS : place == PLACE_DONE || place == PLACE_FAILED);
 
 	if (found)
 		accepted(&next, submitter, task, SUBMITS);
 	else
 		look_on(&next, submitter);
 	steps_take(steps, &next, false, "submitter %d: t%d is %s %s/%d", submitter, task, found ? "in" : "not in",
-	    in_tasks ? "tasks" : "done or dead", segment);
+	    in_tasks ? "tasks" : "done", segment);
 }
 
 /* done/<seg>: version 0 or 1: no result is missing; otherwise nobody can know. */
@@ -377,40 +377,37 @@ delay_ends(const struct state *state, struct steps *steps, int task)
 	steps_take(steps, &next, false, "the delay of t%d is over", task);
 }
 
-/*
- * ---- a dead letter is retried: multi[check tasks/<tail>, create the new task, delete dead/..., create done/...
- * discarded] ----
- */
+/* ---- a failure is retried: multi[check tasks/<tail>, create the new task, create done/....retried] ---- */
 
 static void
-read_letter(const struct state *state, struct steps *steps, int person, int task)
+read_failure(const struct state *state, struct steps *steps, int person, int task)
 {
 	struct state next = *state;
 
 	next.budget[FAULT_AGAIN]--;
-	next.reads_letter[person] = (uint8_t)(task + 1);
-	steps_take(steps, &next, true, "person %d: reads the dead letter of t%d, to retry it", person, task);
+	next.reads_failure[person] = (uint8_t)(task + 1);
+	steps_take(steps, &next, true, "person %d: reads the failure of t%d, to retry it", person, task);
 }
 
 static void
-retry_letter(const struct state *state, struct steps *steps, int person)
+retry_failure(const struct state *state, struct steps *steps, int person)
 {
 	struct state next = *state;
-	int letter = state->reads_letter[person] - 1, tail = tree_tail(state);
-	bool there = state->task[letter].place == PLACE_DEAD && !state->queue;
+	int old = state->reads_failure[person] - 1, tail = tree_tail(state);
+	bool there = state->task[old].place == PLACE_FAILED && !state->queue;
 
-	next.reads_letter[person] = 0;
+	next.reads_failure[person] = 0;
 	if (there || !setup.retryone) {
 		if (state->task[setup.slot].place)
-			steps->broken = "a dead letter was retried twice";
+			steps->broken = "a failure was retried twice";
 		else
 			task_create(&next, steps, setup.slot, tail);
 		next.task[setup.slot].flags |= TASK_ACCEPTED;
 	}
 	if (there)
-		next.task[letter].place = PLACE_DONE;
-	steps_take(steps, &next, false, "person %d: retries the dead letter of t%d: %s", person, letter,
-	    there ? "applied" : "refused, there is none");
+		next.task[old].place = PLACE_DONE;
+	steps_take(steps, &next, false, "person %d: retries the failure of t%d: %s", person, old,
+	    there ? "applied" : "refused, it is not open");
 }
 
 /* What was asked last: WANTS_HOLD, WANTS_RELEASE or neither. */
@@ -445,9 +442,9 @@ people_step(const struct state *state, struct steps *steps, int task)
 	if (there->delayed)
 		delay_ends(state, steps, task);
 	for (int person = 0; person < PEOPLE; person++)
-		if (budget[FAULT_AGAIN] && setup.slot != NO_TASK && !state->reads_letter[person] &&
-		    there->place == PLACE_DEAD)
-			read_letter(state, steps, person, task);
+		if (budget[FAULT_AGAIN] && setup.slot != NO_TASK && !state->reads_failure[person] &&
+		    there->place == PLACE_FAILED)
+			read_failure(state, steps, person, task);
 	if (!tree_segment_there(state->segment[there->segment]) || !(there->flags & TASK_ACCEPTED))
 		return;
 	release(state, steps, task);
@@ -487,8 +484,8 @@ submitters_step(const struct state *state, struct steps *steps)
 	if (state->budget[FAULT_DELETE] && !state->queue)
 		delete_queue(state, steps);
 	for (int person = 0; person < PEOPLE; person++)
-		if (state->reads_letter[person])
-			retry_letter(state, steps, person);
+		if (state->reads_failure[person])
+			retry_failure(state, steps, person);
 	for (int task = 0; task < setup.tasks; task++) {
 		uint8_t flags = state->task[task].flags;
 

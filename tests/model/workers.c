@@ -190,8 +190,8 @@ ends(const struct view *view, int task, enum attempt how, const char *why)
 	next.attempt[view->worker][task] = (uint8_t)how;
 	if (how == ATTEMPT_FAILED && !(view->state->task[task].move & MOVE_ORDER))
 		next.budget[FAULT_FAIL]--;
-	else if (how == ATTEMPT_DEAD)
-		next.budget[FAULT_DEAD]--;
+	else if (how == ATTEMPT_FINAL)
+		next.budget[FAULT_FINAL]--;
 	steps_take(view->steps, &next, false, "worker %d.%d: t%d %s", view->worker, view->life, task, why);
 }
 
@@ -220,7 +220,7 @@ start(const struct view *view, int task)
 	next.attempt[view->worker][task] = ATTEMPT_RUNS;
 	if (started->starts < 2)
 		started->starts++;
-	if (started->place == PLACE_DONE || started->place == PLACE_DEAD || started->place == PLACE_GONE)
+	if (started->place == PLACE_DONE || started->place == PLACE_FAILED || started->place == PLACE_GONE)
 		view->steps->broken = "a task was started after its result was recorded";
 	else if (setup_exclusive(task) && !mine && started->place != PLACE_REMOVED)
 		view->steps->broken = "an exclusive task was started under a revoked claim";
@@ -321,7 +321,7 @@ thawing(const struct view *view, int task)
 static bool
 has_ended(enum attempt attempt)
 {
-	return attempt >= ATTEMPT_OK && attempt <= ATTEMPT_DEAD;
+	return attempt >= ATTEMPT_OK && attempt <= ATTEMPT_FINAL;
 }
 
 /* What it does to the tree, once it is applied. */
@@ -331,8 +331,8 @@ record(struct state *next, int task, enum attempt attempt)
 	struct claim claim = next->task[task].claim;
 	bool there = tree_claimed_there(next, task);
 	/* Started at most once means that it ends here, whatever stopped it. */
-	bool ends =
-	    attempt == ATTEMPT_OK || attempt == ATTEMPT_DEAD || (attempt == ATTEMPT_KILLED && task == setup.atmostonce);
+	bool ends = attempt == ATTEMPT_OK || attempt == ATTEMPT_FINAL ||
+	    (attempt == ATTEMPT_KILLED && task == setup.atmostonce);
 
 	if (!ends && (attempt == ATTEMPT_FAILED ? setup.retrymulti : setup.runkept))
 		tree_record_run(next, task, attempt == ATTEMPT_FAILED);
@@ -341,7 +341,7 @@ record(struct state *next, int task, enum attempt attempt)
 	tree_unclaim(next, task);
 	tree_resolve(next, claim_folder(claim), claim.n, !ends && there);
 	if (there && ends)
-		next->task[task].place = attempt == ATTEMPT_DEAD ? PLACE_DEAD : PLACE_DONE;
+		next->task[task].place = attempt == ATTEMPT_FINAL ? PLACE_FAILED : PLACE_DONE;
 }
 
 static void
@@ -483,8 +483,8 @@ holding(const struct view *view, int task)
 		ends(view, task, ATTEMPT_OK, "ends well");
 		if (view->state->budget[FAULT_FAIL] && task != setup.atmostonce)
 			ends(view, task, ATTEMPT_FAILED, "fails and will be tried again");
-		if (view->state->budget[FAULT_DEAD])
-			ends(view, task, ATTEMPT_DEAD, "fails and becomes a dead letter");
+		if (view->state->budget[FAULT_FINAL])
+			ends(view, task, ATTEMPT_FINAL, "fails for good");
 		if (setup.pauses && setup_exclusive(task) && !view->can_write)
 			change_attempt(view, task, ATTEMPT_PAUSED, true, "is paused shortly before its lease ends");
 	} else if (attempt == ATTEMPT_PAUSED) {
@@ -493,7 +493,7 @@ holding(const struct view *view, int task)
 		thawing(view, task);
 	} else if (has_ended(attempt) && (view->can_write || !setup.finlive)) {
 		ended(view, task);
-	} else if (attempt >= ATTEMPT_OK_SENT && attempt <= ATTEMPT_DEAD_SENT && view->can_write) {
+	} else if (attempt >= ATTEMPT_OK_SENT && attempt <= ATTEMPT_FINAL_SENT && view->can_write) {
 		look_at_claim(view, task);
 	}
 	if (stops && view->can_write && !mine)

@@ -148,7 +148,6 @@ count_at(struct campaign *campaign, int index, const char **word)
 		{ "faults", &campaign->faults },
 		{ "tasks accepted", &counts->accepted },
 		{ "results", &counts->results },
-		{ "dead letters", &counts->dead },
 		{ "claims", &counts->claims },
 		{ "starts", &counts->starts },
 		{ "multis refused", &counts->refused },
@@ -259,7 +258,6 @@ add(struct campaign *campaign, const struct summary *summary)
 	reached_add(&campaign->reached, &summary->reached);
 	to->accepted += counts->accepted;
 	to->results += counts->results;
-	to->dead += counts->dead;
 	to->claims += counts->claims;
 	to->starts += counts->starts;
 	to->refused += counts->refused;

@@ -11,7 +11,7 @@
 #include "codec/path.h"
 
 uint32_t sim_segment_size = 500;
-int64_t sim_dead_count = 10000;
+int64_t sim_failure_count = 10000;
 
 void *
 need(void *memory)
@@ -70,7 +70,7 @@ cluster_conf_default(struct cluster_conf *conf, uint64_t seed)
 		.session_timeout_ms = SESSION_TIMEOUT_MS,
 		.lost_after_ms = LOST_AFTER_MS,
 		.segment_size = 500,
-		.dead_count = 10000,
+		.failure_count = 10000,
 		.task_min_us = 100000,
 		.task_max_us = 100000,
 		.freeze_max_us = 10000,
@@ -116,7 +116,7 @@ cluster_new(const struct cluster_conf *conf)
 
 	cluster->conf = *conf;
 	sim_segment_size = (uint32_t)conf->segment_size;
-	sim_dead_count = conf->dead_count;
+	sim_failure_count = conf->failure_count;
 	agenda_init(&cluster->agenda, conf->seed);
 	cluster->ensemble = ensemble_new(&conf->ensemble, &cluster->agenda, trace_txn, cluster);
 	cluster->invariant = invariant_new(SIM_ROOT, ensemble_tree(cluster->ensemble), cluster->conf.slots);
@@ -372,10 +372,10 @@ cluster_print(struct cluster *cluster, FILE *stream)
 	const struct znode *assign = tree_find(ensemble_tree(cluster->ensemble), SIM_ROOT "/assign");
 
 	invariant_counts(cluster->invariant, &counts);
-	fprintf(stream, "  at %.3f s, zxid %lld: %llu accepted, %llu results, %llu dead, %llu claims, %llu starts\n",
+	fprintf(stream, "  at %.3f s, zxid %lld: %llu accepted, %llu results, %llu claims, %llu starts\n",
 	    (double)cluster->agenda.now_us / 1e6, (long long)ensemble_zxid(cluster->ensemble),
-	    (unsigned long long)counts.accepted, (unsigned long long)counts.results, (unsigned long long)counts.dead,
-	    (unsigned long long)counts.claims, (unsigned long long)counts.starts);
+	    (unsigned long long)counts.accepted, (unsigned long long)counts.results, (unsigned long long)counts.claims,
+	    (unsigned long long)counts.starts);
 	for (int i = 0; i < cluster->actor_count; i++) {
 		const struct actor *actor = cluster->actors[i];
 

@@ -21,9 +21,9 @@
 #define SIM_ROOT "/zkq"
 #define ACTORS_MAX 64
 
-/* The core's SEGMENT_SIZE and RETAIN_DEAD_COUNT in these programs (small.h). */
+/* The core's SEGMENT_SIZE and RETAIN_FAILURE_COUNT in these programs (small.h). */
 extern uint32_t sim_segment_size;
-extern int64_t sim_dead_count;
+extern int64_t sim_failure_count;
 
 struct cluster_conf {
 	uint64_t seed;
@@ -34,7 +34,7 @@ struct cluster_conf {
 	int64_t lost_after_ms;
 	int64_t idle_exit_ms; /* of the workers that start from now on; 0 = never */
 	int segment_size;
-	int64_t dead_count;               /* dead letters that are kept */
+	int64_t failure_count;            /* open failures that are kept */
 	int64_t task_min_us, task_max_us; /* run times */
 	uint32_t long_ppm;                /* of the tasks: run 20 times task_max_us */
 	uint32_t fail_ppm;                /* of the tasks: exit 1 */
@@ -200,10 +200,10 @@ struct wanted {
 	bool batch, hold;
 	int priority;
 	enum task_class class;
-	const char *key;                 /* of idempotency, or NULL */
-	const struct rec_result *letter; /* in whose place, or NULL */
-	const char *asks;                /* further fields of the task: ",\"retries\":2", or NULL */
-	bool says_class;                 /* these say the class */
+	const char *key;         /* of idempotency, or NULL */
+	struct task_id replaces; /* the task that it retries; token "" = none */
+	const char *asks;        /* further fields of the task: ",\"retries\":2", or NULL */
+	bool says_class;         /* these say the class */
 };
 
 /* Submits count tasks through the submitter; returns the serial number of the first one ("t<serial>" in traces).
@@ -225,8 +225,8 @@ uint64_t user_submit_held(struct actor *actor, int count, bool batch);
  * Returns the serial number of its entry; those of its members follow in order.
  */
 uint64_t user_submit_job(struct actor *actor, const char *job);
-/* A new task in the place of a dead letter. */
-uint64_t user_retry(struct actor *actor, const char *dead_id);
+/* Submits a new task as the retry of another. */
+uint64_t user_retry(struct actor *actor, const char *old_id);
 /* Cancels the task with that serial number, if its id is known. */
 bool user_cancel(struct actor *actor, uint64_t serial);
 /* ... and those that were submitted after it, count in all, with one call; then waits for what becomes of them. */
@@ -244,8 +244,8 @@ const char *user_hold_knows(struct actor *actor, uint64_t serial);
 bool user_migrate(struct actor *actor, uint64_t serial, const char *to);
 /* What the last of these came to: "requested", "moved", "released", "free", "ended", "refused", or "" as above. */
 const char *user_migrate_knows(struct actor *actor, uint64_t serial);
-/* Discards its dead letter, if it is one. */
-bool user_discard(struct actor *actor, uint64_t serial);
+/* Dismisses its result, if it has one. */
+bool user_dismiss(struct actor *actor, uint64_t serial);
 /* One of the tasks that are accepted and not known to have ended, or 0. */
 uint64_t user_pick(struct actor *actor, struct rng *rng);
 /* One of the last jobs that it has begun to submit, or 0. */
@@ -277,8 +277,8 @@ void person_release(struct cluster *cluster, const char *id);
 /* also those that wait for a time: it may be far since the clock was set */
 void person_release_all(struct cluster *cluster);
 void person_move_none(struct cluster *cluster);
-/* Id of one of the dead letters of the queue; false when there is none. */
-bool person_sees_letter(struct cluster *cluster, const char *queue, struct rng *rng, char id[64]);
+/* Id of one of the failed tasks of the queue; false when there is none. */
+bool person_sees_failure(struct cluster *cluster, const char *queue, struct rng *rng, char id[64]);
 /* Marks the queue as one to be deleted; makes one as zkq queue create does, when there is none. */
 void person_delete_queue(struct cluster *cluster, const char *queue, bool force);
 void person_create_queue(struct cluster *cluster, const char *queue);

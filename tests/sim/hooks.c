@@ -97,8 +97,7 @@ check_end(struct check *check, const struct change *change, const struct node *n
 	if ((!hooks && !recorded) || !decode(check, change->blob, REC_RESULT, &record))
 		return;
 	const enum task_state state = record.result.outcome.state;
-	const bool silent = state == STATE_CANCELLED || state == STATE_SKIPPED || state == STATE_DISCARDED ||
-	    (hooks && hooks->notification);
+	const bool silent = state == STATE_CANCELLED || state == STATE_SKIPPED || (hooks && hooks->notification);
 	const bool fires = hooks && !silent &&
 	    (hooks->on_end || (state == STATE_DONE ? hooks->on_done != NULL : hooks->on_fail || hooks->notify_count));
 
@@ -208,7 +207,7 @@ hooks_txn(struct invariant *invariant, const struct tree *tree, const char *root
 				check.consumes = true;
 				count_record(&check, &node, change->old, 1);
 			}
-		} else if (node.kind == NODE_RESULT || node.kind == NODE_DEAD) {
+		} else if (node.kind == NODE_RESULT) {
 			check_end(&check, change, &node);
 		} else if (node.kind == NODE_REPORTED && by_leader) {
 			check.events++;

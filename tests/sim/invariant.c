@@ -48,7 +48,7 @@ struct itask {
 	uint32_t seg;
 	struct task_name name;
 	uint64_t serial; /* 0 = not known */
-	bool in_tasks, in_done, in_dead, accepted, cancelled, by_hand, deleted_now, stopping;
+	bool in_tasks, in_done, accepted, cancelled, by_hand, deleted_now, stopping;
 	bool ended_cancelled; /* its result says so */
 	bool suspect;         /* its retry record says so */
 	/* In this transaction the leader has taken it out of a request to cancel, to hold or to release it. */
@@ -57,8 +57,6 @@ struct itask {
 	uint32_t ran;        /* the highest run that was started */
 	uint32_t priorities; /* bits of those that it ever had */
 	char limit[24];      /* "time_limit" of its own data, as text */
-	bool letter_gone;    /* its dead letter was removed, */
-	bool untold;         /* and done/<seg> did not tell that such things are */
 	int claims, results, claims_ever, starts, running, running_exclusive;
 	char claim[PATH_BUFFER];           /* the present one: its path, or the one that it would have alone */
 	char running_claim[PATH_BUFFER];   /* the same of the claim whose exclusive attempt runs */
@@ -518,7 +516,7 @@ task_changed(struct invariant *invariant, struct itask *task, const struct blob 
 static bool
 is_change(const struct itask *task, const struct node *node)
 {
-	return task->deleted_now && !task->in_done && !task->in_dead && task->name.seq == node->task.seq &&
+	return task->deleted_now && !task->in_done && task->name.seq == node->task.seq &&
 	    task->name.class_hash == node->task.class_hash && task->name.key_hash == node->task.key_hash;
 }
 
@@ -836,7 +834,7 @@ folder_gone(struct invariant *invariant, const struct node *node)
 		folder->last_n = 0;
 }
 
-/* Whether nobody can take "not there" for "never was" in the segment of that result or dead letter. */
+/* Whether nobody can take "not there" for "never was" in the segment of that result. */
 static bool
 tells_of_retention(const struct invariant *invariant, const struct node *node)
 {
@@ -983,7 +981,7 @@ look_at_unclaimed(struct invariant *invariant, struct itask *task)
 	task->unclaimed_now = false;
 }
 
-/* What a stranger has changed in the inbox leaves it as a dead letter; ops: create, moved, delete, for each. */
+/* What a stranger has changed in the inbox leaves it as a failure; ops: create, moved, delete, for each. */
 static void
 spoilt_gone(struct invariant *invariant, const struct change *gone, const struct txn *txn)
 {
@@ -1112,7 +1110,7 @@ after_fail_of(const struct invariant *invariant, const struct itask *task)
 		group.remains |= !wait->gone_now;
 		group.pending |= other && other->in_tasks;
 		group.failed |= other && other->ended_failed;
-		group.proven |= other && other->ended_failed && (other->in_done || other->in_dead);
+		group.proven |= other && other->ended_failed && other->in_done;
 	}
 	return group;
 }
@@ -1364,11 +1362,40 @@ check_label(struct invariant *invariant, const struct node *result, const struct
 		const enum task_state state = record.result.outcome.state;
 		const struct node label = node_label(&id, state);
 
-		if (state != STATE_DONE && state != STATE_CANCELLED && state != STATE_DISCARDED &&
-		    !find_node(invariant, &label))
+		if (state != STATE_DONE && state != STATE_CANCELLED && !find_node(invariant, &label))
 			invariant_break(invariant, "the result of %s has no label", task->key);
 	}
 	arena_free(&arena);
+}
+
+/* Whether the result is that of an inbox entry or a hook that the leader has rejected. */
+static bool
+is_rejection(const struct blob *result)
+{
+	return strstr(result->data, "\"reason_code\":\"Invalid\"") ||
+	    strstr(result->data, "\"reason_code\":\"QueueFull\"") ||
+	    strstr(result->data, "\"reason_code\":\"Unsigned\"");
+}
+
+/* The idempotency key of a retry expires, so the old result needs its label from the start. */
+static void
+check_retry_label(struct invariant *invariant, const struct blob *key)
+{
+	char text[ID_MAX + 1];
+	const char *of = strstr(key->data, "\"retry of ");
+	struct task_id id;
+
+	if (!of)
+		return;
+	of += strlen("\"retry of ");
+	snprintf(text, sizeof text, "%.*s", (int)strcspn(of, "\""), of);
+	if (!id_parse(text, &id))
+		return;
+	const struct node result = node_of_token(NODE_RESULT, id.queue, id.seg, id.token);
+	const struct node label = node_label(&id, LABEL_RETRIED);
+
+	if (find_node(invariant, &result) && !find_node(invariant, &label))
+		invariant_break(invariant, "%s is retried, and its result has no label that shows it", text);
 }
 
 static void
@@ -1404,6 +1431,13 @@ look_at_change(struct invariant *invariant, const struct change *change, const s
 		if (create) {
 			task->in_done = true;
 			invariant->counts.results++;
+			if (!task->accepted && is_rejection(change->blob)) {
+				const char *at = change->blob->data;
+
+				task->accepted = true;
+				(*inbox_kept)++;
+				set_serial(invariant, task, next_serial(&at));
+			}
 			if (!task->accepted)
 				invariant_break(invariant, "a result of %s, which was never accepted", task->key);
 			if (task->results++)
@@ -1427,33 +1461,18 @@ look_at_change(struct invariant *invariant, const struct change *change, const s
 		break;
 	case NODE_LABEL:
 		node.kind = NODE_RESULT;
-		if (create && !find_node(invariant, &node))
+		/* A client may label a result that has just been removed, or the members of a job. */
+		if (create && node.state != LABEL_RETRIED && node.state != LABEL_DISMISSED &&
+		    !find_node(invariant, &node))
 			invariant_break(invariant, "the label %s is created without a result", change->path);
 		if (delete &&!tells_of_retention(invariant, &node))
 			invariant_break(invariant, "the label %s is removed before retention has begun", change->path);
+		if (delete &&find_node(invariant, &node))
+			invariant_break(invariant, "the label %s is removed before its result", change->path);
 		break;
-	case NODE_DEAD:
-		task = task_touch(invariant, &node);
-		if (create) {
-			if (!task->accepted) {
-				/* An inbox task that was no task. */
-				task->accepted = true;
-				(*inbox_kept)++;
-				const char *at = change->blob ? change->blob->data : "";
-				set_serial(invariant, task, next_serial(&at));
-			}
-			task->in_dead = task->ended_failed = true;
-			job_task_ended(invariant, task, change->blob);
-			invariant->counts.dead++;
-			if (task->results++)
-				invariant_break(invariant, "a second result of %s", task->key);
-		} else if (delete) {
-			task->in_dead = false;
-			task->letter_gone = true;
-			task->untold = !tells_of_retention(invariant, &node);
-			task->results--;
-			task->by_hand |= queue_says(invariant, node.queue, "\"deleted\":true");
-		}
+	case NODE_KEY:
+		if (create && change->blob)
+			check_retry_label(invariant, change->blob);
 		break;
 	case NODE_ASSIGNMENT:
 		if (delete)
@@ -1523,7 +1542,7 @@ look_at_change(struct invariant *invariant, const struct change *change, const s
 static void
 look_at_task(struct invariant *invariant, struct itask *task, const struct txn *txn)
 {
-	int places = task->in_tasks + task->in_done + task->in_dead;
+	int places = task->in_tasks + task->in_done;
 
 	if (task->job)
 		look_at_job_task(invariant, task);
@@ -1538,16 +1557,7 @@ look_at_task(struct invariant *invariant, struct itask *task, const struct txn *
 	if (task->unclaimed_now)
 		look_at_unclaimed(invariant, task);
 	if (places > 1)
-		invariant_break(invariant, "task %s is in %s%s%s", task->key, task->in_tasks ? "tasks " : "",
-		    task->in_done ? "done " : "", task->in_dead ? "dead" : "");
-	/* Results go away with retention only, which the change itself was asked about; so do dead letters. */
-	if (places == 0 && task->letter_gone && task->results == 0) {
-		if (task->untold)
-			invariant_break(invariant, "the dead letter of %s is removed, and its done folder is unmarked",
-			    task->key);
-		task->results++;
-		invariant->counts.retention++;
-	}
+		invariant_break(invariant, "task %s is in tasks and done", task->key);
 	if (places == 0 && task->accepted && task->results == 0 && !task->by_hand)
 		invariant_break(invariant, "task %s is nowhere", task->key);
 	if (task->claims > 1)
@@ -1639,8 +1649,6 @@ is_structure(enum node_kind kind)
 	case NODE_RETRY_SEG:
 	case NODE_DONE_ALL:
 	case NODE_DONE_SEG:
-	case NODE_DEAD_ALL:
-	case NODE_DEAD_SEG:
 	case NODE_REQUESTS:
 	case NODE_KEYS:
 	case NODE_HOOKS:

@@ -107,7 +107,7 @@ bool invariant_treated(const struct invariant *invariant, const char *queue, uin
 enum phase invariant_phase(const struct invariant *invariant, const char *queue, uint32_t seg, const char *token);
 
 struct invariant_counts {
-	uint64_t accepted, results, dead, claims, revoked, refused, starts, segments, retention, moved, cancelled;
+	uint64_t accepted, results, claims, revoked, refused, starts, segments, retention, moved, cancelled;
 };
 
 void invariant_counts(const struct invariant *invariant, struct invariant_counts *counts);

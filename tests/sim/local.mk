@@ -99,6 +99,7 @@ endif
 	%D%/story_queue.c \
 	%D%/story_races.c \
 	%D%/story_restore.c \
+	%D%/story_retention.c \
 	%D%/story_retry.c \
 	%D%/story_scale.c \
 	%D%/story_schedule.c \

@@ -174,9 +174,9 @@ person_delete_queue(struct cluster *cluster, const char *queue, bool force)
 void
 person_create_queue(struct cluster *cluster, const char *queue)
 {
-	static const char *const parts[] = { "", "/tasks", "/classes", "/inbox", "/moved", "/retry", "/done", "/dead",
+	static const char *const parts[] = { "", "/tasks", "/classes", "/inbox", "/moved", "/retry", "/done",
 		"/requests", "/keys", "/pause", "/signing-key" };
-	static const char *const firsts[] = { "tasks", "retry", "done", "dead" };
+	static const char *const firsts[] = { "tasks", "retry", "done" };
 	struct raw_op ops[20];
 	char paths[20][PATH_BUFFER], tail[64], key[SIGNING_KEY_LEN + 1];
 	struct node node = node_of_queue(NODE_RETIRED, queue);
@@ -433,17 +433,18 @@ person_remove_classless(struct cluster *cluster)
 }
 
 bool
-person_sees_letter(struct cluster *cluster, const char *queue, struct rng *rng, char id[64])
+person_sees_failure(struct cluster *cluster, const char *queue, struct rng *rng, char id[64])
 {
 	char path[PATH_BUFFER];
-	struct node node = node_of_queue(NODE_DEAD_ALL, queue);
+	struct node node = node_of_queue(NODE_DONE_ALL, queue);
 	int count = 0;
 
 	path_write(SIM_ROOT, &node, false, path, sizeof path);
 	const struct znode *all = tree_find(ensemble_tree(cluster->ensemble), path);
 	for (const struct znode *segment = all ? all->children : NULL; segment; segment = segment->next)
-		for (const struct znode *letter = segment->children; letter; letter = letter->next)
-			if (rng_below(rng, (uint64_t)++count) == 0)
-				snprintf(id, 64, "%s.%s.%s", queue, segment->name, letter->name);
+		for (const struct znode *child = segment->children; child; child = child->next)
+			if (path_parse(SIM_ROOT, child->path, &node) && node.kind == NODE_LABEL &&
+			    node.state == STATE_FAILED && rng_below(rng, (uint64_t)++count) == 0)
+				snprintf(id, 64, "%s.%s.%s", queue, segment->name, node.task.token);
 	return count > 0;
 }

@@ -56,11 +56,11 @@ reached_phrase(enum reached_kind kind)
 		[REACHED_LOST] = "result: lost",
 		[REACHED_LOST_FAIL] = "result: lost, as its class asks for",
 		[REACHED_LOST_HELD] = "held when its worker was lost, as its class asks for",
-		[REACHED_DEAD_RETRIES] = "dead letter: retries used up",
-		[REACHED_DEAD_CRASHES] = "dead letter: crash limit",
-		[REACHED_DEAD_INVALID] = "dead letter: no task",
+		[REACHED_FAILED_RETRIES] = "result: failed, retries used up",
+		[REACHED_FAILED_CRASHES] = "result: failed, crash limit",
+		[REACHED_FAILED_INVALID] = "result: failed, no task",
 		[REACHED_RESTORE] = "ZooKeeper restored from a copy",
-		[REACHED_RETENTION] = "result or dead letter removed by retention",
+		[REACHED_RETENTION] = "result removed by retention",
 		[REACHED_SEGMENT_DELETED] = "segment deleted",
 		[REACHED_CANCEL_WAITING] = "cancel: waiting",
 		[REACHED_CANCEL_DELAYED] = "cancel: delayed",
@@ -83,7 +83,7 @@ reached_phrase(enum reached_kind kind)
 		[REACHED_AT] = "submitted for a later time",
 		[REACHED_EXPIRED] = "result: expired, by the leader",
 		[REACHED_EXPIRED_CLAIMED] = "result: expired, by a worker",
-		[REACHED_LETTER_RETRIED] = "task in the place of a dead letter",
+		[REACHED_FAILURE_RETRIED] = "retry of a failed task",
 		[REACHED_UPDATED] = "update of a waiting task",
 		[REACHED_UPDATE_BUSY] = "update that comes too late",
 		[REACHED_KEY_EXISTS] = "submit with a key that stands for a task",
@@ -246,7 +246,7 @@ claim_deleted(struct cluster *cluster, const struct txn *txn, const struct node 
 		reached(cluster, REACHED_MANY_REVOKED);
 	else if (actor && node->range_size > 1 && !runner_is(actor->runner, node->inc))
 		reached(cluster, REACHED_MANY_HANDED_BACK);
-	if (!actor || creates(txn, NODE_RESULT, token) || creates(txn, NODE_DEAD, token))
+	if (!actor || creates(txn, NODE_RESULT, token))
 		return;
 	if (actor->kind == ACTOR_DISPATCHER)
 		reached(cluster, REACHED_REQUEUE);
@@ -311,14 +311,12 @@ ended(struct cluster *cluster, const struct change *change, const struct node *n
 		reached(cluster, REACHED_TIMEOUT);
 	if (node->kind == NODE_RESULT && has(change, "\"state\":\"expired\""))
 		reached(cluster, actor && actor->kind == ACTOR_WORKER ? REACHED_EXPIRED_CLAIMED : REACHED_EXPIRED);
-	if (node->kind == NODE_RESULT && has(change, "retried as"))
-		reached(cluster, REACHED_LETTER_RETRIED);
-	if (node->kind == NODE_DEAD && has(change, "retries used up"))
-		reached(cluster, REACHED_DEAD_RETRIES);
-	if (node->kind == NODE_DEAD && has(change, "crash"))
-		reached(cluster, REACHED_DEAD_CRASHES);
-	if (node->kind == NODE_DEAD && has(change, "\"reason\":\"invalid"))
-		reached(cluster, REACHED_DEAD_INVALID);
+	if (node->kind == NODE_RESULT && has(change, "retries used up"))
+		reached(cluster, REACHED_FAILED_RETRIES);
+	if (node->kind == NODE_RESULT && has(change, "CrashLimit"))
+		reached(cluster, REACHED_FAILED_CRASHES);
+	if (node->kind == NODE_RESULT && has(change, "\"reason\":\"invalid"))
+		reached(cluster, REACHED_FAILED_INVALID);
 	if (has(change, "\"dropped_bytes\":") && !has(change, "\"dropped_bytes\":0"))
 		reached(cluster, REACHED_LOG_QUOTA);
 }
@@ -372,8 +370,11 @@ applied(struct cluster *cluster, const struct txn *txn, const struct change *cha
 		if (delete)
 			candidate_deleted(cluster, change);
 		break;
+	case NODE_LABEL:
+		if (create && node.state == LABEL_RETRIED)
+			reached(cluster, REACHED_FAILURE_RETRIED);
+		break;
 	case NODE_RESULT:
-	case NODE_DEAD:
 		if (create)
 			ended(cluster, change, &node, actor);
 		else if (delete &&actor && actor->kind == ACTOR_DISPATCHER)

@@ -159,9 +159,6 @@ node_word(enum node_kind kind)
 		[NODE_DONE_SEG] = "done-seg",
 		[NODE_RESULT] = "result",
 		[NODE_LABEL] = "label",
-		[NODE_DEAD_ALL] = "deads",
-		[NODE_DEAD_SEG] = "dead-seg",
-		[NODE_DEAD] = "dead",
 		[NODE_CONDITION] = "condition",
 		[NODE_REQUESTS] = "requests",
 		[NODE_REQUEST] = "request",
@@ -460,7 +457,6 @@ believed(const struct scenario *scenario, const char *why)
 		{ RC_NONODE, NODE_SEGMENT },
 		/* Its result is there: the task can go. */
 		{ RC_NODEEXISTS, NODE_RESULT },
-		{ RC_NODEEXISTS, NODE_DEAD },
 		/* Retention has removed the folder of the results. */
 		{ RC_NONODE, NODE_RESULT },
 		{ RC_NONODE, NODE_DONE_SEG },

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The scene for waiting tasks: failed and retried attempts, held and released tasks, and dead letters. */
+/* The scene for waiting tasks: failed and retried attempts, held and released tasks, and failures. */
 #include "replies.h"
 
 #include <stdio.h>
@@ -90,29 +90,29 @@ say(struct cluster *cluster, int worker)
 	actor_says(cluster_actor(cluster, worker == 1 ? "w1" : "w2"), "half of it");
 }
 
-/* ---- dead letters ---- */
+/* ---- failures ---- */
 
 static void
-retry_letter(struct cluster *cluster, int number)
+retry_failure(struct cluster *cluster, int number)
 {
 	char id[64];
 
 	(void)number;
-	if (person_sees_letter(cluster, "default", &cluster->agenda.rng, id))
+	if (person_sees_failure(cluster, "default", &cluster->agenda.rng, id))
 		user_retry(scene_user(cluster, 1), id);
 }
 
 static void
-discard(struct cluster *cluster, int back)
+dismiss(struct cluster *cluster, int back)
 {
-	user_discard(holder(cluster), known(cluster, "dead", back));
+	user_dismiss(holder(cluster), known(cluster, "failed", back));
 }
 
 /* It is none. */
 static void
-discard_live(struct cluster *cluster, int back)
+dismiss_live(struct cluster *cluster, int back)
 {
-	user_discard(holder(cluster), known(cluster, "accepted", back));
+	user_dismiss(holder(cluster), known(cluster, "accepted", back));
 }
 
 /* ---- workers ---- */
@@ -175,21 +175,21 @@ scene_patience(struct cluster *cluster)
 		{ 5000, release, 0 },
 		{ 5500, release, 1 },
 		{ 6000, release, 1 },
-		{ 7000, discard, 0 },
+		{ 7000, dismiss, 0 },
 		{ 8000, scene_run_ms, 4000 },
 		{ 8100, fails, 2 },
 		{ 8200, fails, 0 },
 		{ 8300, submit_held, 3 },
-		{ 9000, discard_live, 0 },
+		{ 9000, dismiss_live, 0 },
 		{ 9500, hold, 3 },
 		{ 9600, hold, 4 },
 		{ 9700, hold, 5 },
 		{ 9800, say, 1 },
 		{ 9801, say, 2 },
 		{ 11000, release, 3 },
-		{ 12000, retry_letter, 0 },
-		{ 12500, discard, 0 },
-		{ 13000, discard, 1 },
+		{ 12000, retry_failure, 0 },
+		{ 12500, dismiss, 0 },
+		{ 13000, dismiss, 1 },
 		{ 16000, release_all, 0 },
 		{ 20000, held_if_lost, 4 },
 		{ 21500, lose, 1 },
@@ -202,13 +202,13 @@ scene_patience(struct cluster *cluster)
 		{ 34000, fails, 1 },
 		{ 34100, fails, 1 },
 		{ 34200, fails, 3 },
-		{ 42000, retry_letter, 0 },
-		{ 42500, discard, 0 },
-		{ 43000, discard, 1 },
+		{ 42000, retry_failure, 0 },
+		{ 42500, dismiss, 0 },
+		{ 43000, dismiss, 1 },
 		{ 44000, submit_held, 6 },
 		{ 46000, release, 2 },
 		{ 50000, release_all, 0 },
-		{ 52000, discard, 0 },
+		{ 52000, dismiss, 0 },
 		/* They are given to it just when it leaves. */
 		{ 56000, singles, 8 },
 		{ 56001, drain, 1 },

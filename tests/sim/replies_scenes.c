@@ -365,7 +365,7 @@ small_cluster(struct cluster_conf *conf)
 	conf->session_timeout_ms = 4000;
 	conf->lost_after_ms = 6000;
 	conf->segment_size = 6;
-	conf->dead_count = 2;
+	conf->failure_count = 2;
 	conf->fail_ppm = 100000;
 	conf->ensemble.reconnect_us = 300000;
 }
@@ -524,7 +524,7 @@ losses(struct cluster *cluster)
 	PLAY(cluster, cues);
 }
 
-/* A task that takes its worker with it, again and again, until it is a dead letter. */
+/* A task that takes its worker with it, again and again, until it fails. */
 static void
 poison(struct cluster *cluster)
 {

@@ -19,8 +19,7 @@ enum step {
 	STEP_CHECK_LISTING,
 	STEP_CHECK_DATA,
 	STEP_CHECK_RESULTS,
-	STEP_READ_LETTER,
-	STEP_DISCARD,
+	STEP_DISMISS,
 	STEP_DONE,
 };
 
@@ -33,9 +32,7 @@ struct user_request {
 	enum step step;
 	int64_t due_ms; /* NEVER while it waits for a reply or a watch event */
 	bool watching;
-	struct task_name name;    /* for STEP_CHECK_DATA */
-	struct rec_result letter; /* for STEP_DISCARD */
-	bool no_result;
+	struct task_name name; /* for STEP_CHECK_DATA */
 	const char *outcome;
 };
 
@@ -70,12 +67,9 @@ send_step(const struct user_request *request, int64_t wall_ms, struct plan *plan
 	case STEP_CHECK_RESULTS:
 		plan_list(plan, TAG_REQUESTER, arg, node_of_segment(NODE_DONE_SEG, id->queue, id->seg), false);
 		break;
-	case STEP_READ_LETTER:
-		plan_get(plan, TAG_REQUESTER, arg, request_node(request, NODE_DEAD), REC_RESULT, false);
-		break;
-	case STEP_DISCARD:
-		add_discard(plan, plan_multi(plan, "discard", TAG_REQUESTER, arg), &request->letter,
-		    !request->no_result, END_DISCARDED, "test", request->wanted.by, wall_ms);
+	case STEP_DISMISS:
+		add_create(plan, plan_multi(plan, "dismiss", TAG_REQUESTER, arg), node_label(id, LABEL_DISMISSED), 0,
+		    NULL);
 		break;
 	default:
 		plan_list(plan, TAG_REQUESTER, arg, segment, false);
@@ -235,14 +229,8 @@ on_reply(struct requester *requester, struct user_request *request, const struct
 			reply->record.task.time_limit_ms == request->wanted.time_limit_ms);
 	case STEP_CHECK_RESULTS:
 		return on_results(cluster, request, reply);
-	case STEP_READ_LETTER:
-		if (rc == RC_NONODE || reply->bad)
-			return STEP_DONE;
-		result_copy(&requester->arena, &reply->record.result, &request->letter);
-		return STEP_DISCARD;
 	default:
-		request->no_result = reply_refused(reply, OP_CREATE, NODE_RESULT, RC_NONODE);
-		return request->no_result ? STEP_DISCARD : STEP_DONE;
+		return STEP_DONE;
 	}
 }
 
@@ -291,7 +279,7 @@ requester_start(struct requester *requester, const struct task_id *ids, int coun
 
 	*request = (struct user_request){ .id = *ids,
 		.count = count,
-		.step = wanted ? STEP_FIND : STEP_READ_LETTER,
+		.step = wanted ? STEP_FIND : STEP_DISMISS,
 		.due_ms = actor_now_ms(requester->actor),
 		.outcome = "" };
 	if (wanted)

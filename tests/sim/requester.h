@@ -18,8 +18,8 @@ struct requester {
 };
 
 /*
- * Starts a request about tasks of one segment. Only a cancellation may have several. If wanted is NULL, it discards a
- * dead letter. Returns the address of the outcome, a word of user_update_knows() and the like, in requester->arena.
+ * Starts a request about tasks of one segment. Only a cancellation may have several. If wanted is NULL, it dismisses
+ * the result. Returns the address of the outcome, a word of user_update_knows() and the like, in requester->arena.
  */
 const char *const *requester_start(struct requester *requester, const struct task_id *ids, int count,
     const struct rec_request *wanted);

@@ -24,7 +24,7 @@ is_valid(struct arena *arena, const char *key, const struct node *node, const st
 		signature_verify_hook(key, &id, &record.hook);
 		return !record.hook.rejected;
 	}
-	if (node->kind != NODE_RESULT && node->kind != NODE_DEAD)
+	if (node->kind != NODE_RESULT)
 		return true;
 	return record_decode(arena, REC_RESULT, blob->data, blob->len, &record, &why) &&
 	    (!record.result.task || signature_verify_task(key, &id, record.result.task)) &&

@@ -777,7 +777,7 @@ START_TEST(poison_task_is_isolated)
 			crash(story);
 		}
 	}
-	ck_assert_str_eq(user_knows(s1, 1), "dead");
+	ck_assert_str_eq(user_knows(s1, 1), "failed");
 	ck_assert_int_eq(killed, CRASH_LIMIT);
 	for (uint64_t serial = 2; serial <= 4; serial++)
 		ck_assert_str_eq(user_knows(s1, serial), "done");

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Scenarios of holding and releasing tasks, and of retrying dead letters. */
+/* Scenarios of holding and releasing tasks, and of retrying failures. */
 #include "story.h"
 
 #include <stdio.h>
@@ -552,53 +552,44 @@ START_TEST(held_in_a_deleted_queue)
 }
 END_TEST
 
-/* ---- dead letters ---- */
+/* ---- retries ---- */
 
-/* An inbox task that is none, as a dead letter, the only one; its id. */
+/* Creates a failure from an invalid inbox entry, and returns its id. */
 static void
-dead_letter(struct story *story, char id[64])
+make_failure(struct story *story, char id[64])
 {
-	const struct znode *dead;
-	char path[80];
-
 	person_inbox(story_cluster(story), false);
 	story_run_ms(story, 1000);
-	for (int seg = 1; seg >= 0; seg--) {
-		snprintf(path, sizeof path, SIM_ROOT "/queues/default/dead/%d", seg);
-		dead = tree_find(ensemble_tree(story_cluster(story)->ensemble), path);
-		if (!dead || !dead->children)
-			continue;
-		ck_assert_ptr_null(dead->children->next);
-		snprintf(id, 64, "default.%d.%s", seg, dead->children->name);
-		return;
-	}
-	ck_abort_msg("no dead letter");
+	const struct tree *tree = ensemble_tree(story_cluster(story)->ensemble);
+	const struct znode *newest = tree_find(tree, SIM_ROOT "/queues/default/moved/0")->children;
+
+	for (const struct znode *entry = newest; entry; entry = entry->next)
+		if (entry->stat.czxid > newest->stat.czxid)
+			newest = entry;
+	ck_assert_int_eq(sscanf(strstr(newest->blob->data, "default."), "%63[^\"]", id), 1);
 }
 
-static const char *
-retried(const char *id)
-{
-	static char line[160];
-	const char *token = strrchr(id, '.') + 1;
-
-	snprintf(line, sizeof line, "s1: +task t2 -dead %s +result %s discarded", token, token);
-	return line;
-}
-
-/* One transaction creates the new task and deletes the dead letter, so a second retry is refused. */
-START_TEST(dead_letter_retried_once)
+/* One transaction creates the new task and labels the old result, so a second retry only finds the first. */
+START_TEST(failure_is_retried_once)
 {
 	struct story *story = begin_idle();
 	char id[64];
 
-	dead_letter(story, id);
+	make_failure(story, id);
 	story_forget(story);
 	uint64_t first = user_retry(story_actor(story, "s1"), id);
+	story_drain(story);
+	/* The idempotency key has expired. */
+	person_delete(story_cluster(story),
+	    tree_find(ensemble_tree(story_cluster(story)->ensemble), SIM_ROOT "/queues/default/keys")
+		->children->children->path);
+	story_run_ms(story, 1000);
 	uint64_t second = user_retry(story_actor(story, "s1"), id);
 	story_drain(story);
 	ck_assert_str_eq(user_knows(story_actor(story, "s1"), first), "done");
-	ck_assert_str_eq(user_knows(story_actor(story, "s1"), second), "refused");
-	ck_assert_int_eq(story_count(story, retried(id)), 1);
+	ck_assert_str_eq(user_knows(story_actor(story, "s1"), second), "done");
+	ck_assert_int_eq(story_count(story, "w1: starts t2"), 1);
+	ck_assert_int_eq(story_count(story, "w1: starts t3"), 0);
 	story_end(story);
 }
 END_TEST
@@ -611,9 +602,9 @@ START_TEST(outcome_of_a_retry_is_unknown)
 		struct actor *s1 = story_actor(story, "s1");
 		char id[64];
 
-		dead_letter(story, id);
+		make_failure(story, id);
 		uint64_t serial = user_retry(s1, id);
-		story_until(story, retried(id));
+		story_until(story, "s1: +key +task t2");
 		if (expires)
 			client_expire(actor_client(s1));
 		else
@@ -622,7 +613,7 @@ START_TEST(outcome_of_a_retry_is_unknown)
 		ck_assert_str_eq(user_knows(s1, serial), "done");
 		ck_assert_int_eq(story_count(story, "w1: starts t2"), 1);
 		/* And it never arrives: sent once more. */
-		dead_letter(story, id);
+		make_failure(story, id);
 		ensemble_conf(story_cluster(story)->ensemble)->lose_request_ppm = 1000000;
 		serial = user_retry(s1, id);
 		story_run_ms(story, 500);
@@ -692,7 +683,7 @@ story_hold(void)
 	tcase_add_test(tcase, held_in_a_closed_segment);
 	tcase_add_loop_test(tcase, held_and_deleted_by_hand, 0, 2);
 	tcase_add_test(tcase, held_in_a_deleted_queue);
-	tcase_add_test(tcase, dead_letter_retried_once);
+	tcase_add_test(tcase, failure_is_retried_once);
 	tcase_add_test(tcase, outcome_of_a_retry_is_unknown);
 	tcase_add_test(tcase, hold_seen_before_its_segment);
 	suite_add_tcase(suite, tcase);

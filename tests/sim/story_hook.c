@@ -137,7 +137,7 @@ START_TEST(each_end_fires_its_hooks)
 	ck_assert(user_cancel(user, cancelled));
 	story_drain(story);
 	ck_assert_int_eq(count_tasks("D", "\"state\":\"done\""), 2);
-	ck_assert_int_eq(count_tasks("F", "\"state\":\"dead\""), 1);
+	ck_assert_int_eq(count_tasks("F", "RetriesExhausted"), 1);
 	ck_assert_int_eq(count_tasks("F", "\"state\":\"timeout\""), 1);
 	ck_assert_int_eq(count_tasks("F", "\"state\":\"expired\""), 1);
 	ck_assert_int_eq(count_tasks("F", ""), 4);
@@ -570,14 +570,14 @@ forge_record(const char *name, const char *actions, const char *id)
 }
 
 static int
-count_dead_letters(const char *text)
+count_results(const char *text)
 {
-	const struct znode *dead = tree_find(ensemble_tree(cluster->ensemble), SIM_ROOT "/queues/default/dead");
+	const struct znode *done = tree_find(ensemble_tree(cluster->ensemble), SIM_ROOT "/queues/default/done");
 	int count = 0;
 
-	for (const struct znode *segment = dead->children; segment; segment = segment->next)
-		for (const struct znode *letter = segment->children; letter; letter = letter->next)
-			count += strstr(letter->blob->data, text) != NULL;
+	for (const struct znode *segment = done->children; segment; segment = segment->next)
+		for (const struct znode *result = segment->children; result; result = result->next)
+			count += result->blob && strstr(result->blob->data, text);
 	return count;
 }
 
@@ -599,8 +599,8 @@ START_TEST(worker_forges_hook)
 	    arena_printf(&arena, "default.%s", name));
 	story_run_ms(story, 10000);
 	ck_assert_int_eq(seen_count, 1);
-	ck_assert_int_eq(count_dead_letters("\"Unsigned\""), 4);
-	ck_assert_int_eq(count_dead_letters("\"task\""), 0);
+	ck_assert_int_eq(count_results("\"Unsigned\""), 4);
+	ck_assert_int_eq(count_results("\"task\""), 1);
 	end();
 }
 END_TEST

@@ -167,8 +167,8 @@ START_TEST(queue_is_full_by_bytes)
 }
 END_TEST
 
-/* Dead letters in the open segment, where they cannot be removed, must not keep a queue full forever. */
-START_TEST(dead_letters_do_not_keep_a_queue_full)
+/* Failures in the open segment, where they cannot be removed, must not keep a queue full forever. */
+START_TEST(failures_do_not_keep_a_queue_full)
 {
 	struct cluster_conf conf;
 
@@ -697,7 +697,7 @@ story_load(void)
 	tcase_add_loop_test(tcase, exclusive_tasks_cost_six_requests, 0, 3);
 	tcase_add_test(tcase, rate_limit_is_met);
 	tcase_add_test(tcase, queue_is_full_by_bytes);
-	tcase_add_test(tcase, dead_letters_do_not_keep_a_queue_full);
+	tcase_add_test(tcase, failures_do_not_keep_a_queue_full);
 	tcase_add_test(tcase, short_tasks_share_claims);
 	tcase_add_test(tcase, finished_batches_delay_no_task);
 	tcase_add_loop_test(tcase, worker_that_fails_all_tasks_is_avoided, 0, 2);

@@ -225,7 +225,7 @@ count_keys(struct story *story)
 }
 
 /*
- * A result, a dead letter and an idempotency key are written while the servers' clock is 400 days behind. In the second
+ * A result, a failure and an idempotency key are written while the servers' clock is 400 days behind. In the second
  * run, the clock of the dispatcher's machine is too. Then the clocks are corrected, and the dispatcher is restarted
  * every 10 minutes. The result must live for about its 60 minutes, and the others for longer.
  */
@@ -251,16 +251,20 @@ START_TEST(written_while_the_servers_clock_was_behind)
 	}
 	ensemble_jump(story_cluster(story)->ensemble, behind_ms);
 	actor_jump(d1, behind_ms * _i);
+	char id[64], result[128];
+
+	ck_assert(invariant_accepted(story_cluster(story)->invariant, 1, id));
+	snprintf(result, sizeof result, SIM_ROOT "/queues/default/done/0/%s", strrchr(id, '.') + 1);
 	for (int minutes = 0; minutes < 80; minutes += 10) {
 		if (minutes <= 50)
-			ck_assert(exists(story, SIM_ROOT "/queues/default/done/0"));
+			ck_assert(exists(story, result));
 		actor_kill(d1);
 		actor_start(d1);
 		story_run_ms(story, 10 * 60000 + 30000);
 	}
-	ck_assert(!exists(story, SIM_ROOT "/queues/default/done/0"));
-	story_run_ms(story, 30 * 60000); /* a new leader begins with moved, then dead letters, then keys */
-	ck_assert(exists(story, SIM_ROOT "/queues/default/dead/0") && exists(story, SIM_ROOT "/queues/default/dead/1"));
+	ck_assert(!exists(story, result));
+	story_run_ms(story, 30 * 60000); /* a new leader begins with moved, then keys */
+	ck_assert(exists(story, SIM_ROOT "/queues/default/done/0") && exists(story, SIM_ROOT "/queues/default/done/1"));
 	ck_assert_int_eq(count_keys(story), 1);
 	story_end(story);
 }

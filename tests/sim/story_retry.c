@@ -153,16 +153,16 @@ START_TEST(retries_used_up)
 	    "w1: -claim w1#1 t1 =retry t1\n"
 	    "leader: +claim w1#1 t1\n"
 	    "w1: starts t1\n"
-	    "w1: -claim w1#1 t1 -task t1 -retry t1 +dead t1 retries used up\n");
-	says(story, "dead", 1,
-	    "\"state\":\"dead\",\"exit\":3,\"signal\":null,"
+	    "w1: -claim w1#1 t1 -task t1 -retry t1 +result t1 failed\n");
+	says(story, "done", 1,
+	    "\"state\":\"failed\",\"exit\":3,\"signal\":null,"
 	    "\"reason_code\":\"RetriesExhausted\",\"reason\":\"retries used up\",\"attempt\":4");
-	says(story, "dead", 1, "{\"attempt\":2,\"worker\":\"w1\",\"state\":\"failed\",\"exit\":75");
-	says(story, "dead", 1, "{\"attempt\":3,\"worker\":\"w1\",\"state\":\"failed\",\"signal\":9");
-	says(story, "dead", 1, "\"task\":{\"argv\":[\"S1\"]");
-	says(story, "dead", 1, "\"class\":\"");
-	says(story, "dead", 1, "\"priority\":5");
-	ck_assert_str_eq(user_knows(story_actor(story, "s1"), 1), "dead");
+	says(story, "done", 1, "{\"attempt\":2,\"worker\":\"w1\",\"state\":\"failed\",\"exit\":75");
+	says(story, "done", 1, "{\"attempt\":3,\"worker\":\"w1\",\"state\":\"failed\",\"signal\":9");
+	says(story, "done", 1, "\"task\":{\"argv\":[\"S1\"]");
+	says(story, "done", 1, "\"class\":\"");
+	says(story, "done", 1, "\"priority\":5");
+	ck_assert_str_eq(user_knows(story_actor(story, "s1"), 1), "failed");
 	story_end(story);
 }
 END_TEST
@@ -204,11 +204,11 @@ START_TEST(retried_a_hundred_times)
 	for (int i = 0; i < story_lines(story); i++)
 		retries += strstr(story_line(story, i), "retry t1") && !strstr(story_line(story, i), "-retry");
 	ck_assert_int_eq(retries, 100);
-	says(story, "dead", 1, "\"state\":\"dead\",\"exit\":75");
-	says(story, "dead", 1, "\"attempt\":101");
-	says(story, "dead", 1, "{\"attempt\":8,");
-	says(story, "dead", 1, "{\"attempt\":93,");
-	ck_assert_ptr_null(strstr(record_of(story, "dead", 1)->blob->data, "{\"attempt\":9,"));
+	says(story, "done", 1, "\"state\":\"failed\",\"exit\":75");
+	says(story, "done", 1, "\"attempt\":101");
+	says(story, "done", 1, "{\"attempt\":8,");
+	says(story, "done", 1, "{\"attempt\":93,");
+	ck_assert_ptr_null(strstr(record_of(story, "done", 1)->blob->data, "{\"attempt\":9,"));
 	story_end(story);
 }
 END_TEST
@@ -232,7 +232,7 @@ START_TEST(drain_uses_no_retry)
 	    "{\"attempt\":1,\"worker\":\"w1\",\"state\":\"returned\",\"signal\":9,"
 	    "\"reason_code\":\"Drained\",\"reason\":\"worker drained\"");
 	story_drain(story);
-	says(story, "dead", 1,
+	says(story, "done", 1,
 	    "\"exit\":3,\"signal\":null,"
 	    "\"reason_code\":\"RetriesExhausted\",\"reason\":\"retries used up\",\"attempt\":3");
 	story_end(story);
@@ -512,7 +512,7 @@ START_TEST(parent_of_retry_records_is_recreated)
 	    (unsigned)strtoul(strchr(id, '.') + 1, NULL, 10));
 	person_delete(story_cluster(story), path);
 	story_drain(story);
-	says(story, "dead", 1, "\"reason_code\":\"RetriesExhausted\",\"reason\":\"retries used up\",\"attempt\":2");
+	says(story, "done", 1, "\"reason_code\":\"RetriesExhausted\",\"reason\":\"retries used up\",\"attempt\":2");
 	story_end(story);
 }
 END_TEST

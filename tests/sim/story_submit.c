@@ -160,17 +160,18 @@ START_TEST(submit_reply_lost_until_retention_has_begun)
 }
 END_TEST
 
-/* As above, with a dead letter. The oldest dead letters are removed when there are too many, long before any result. */
-START_TEST(submit_reply_lost_until_its_dead_letter_is_removed)
+/* As above, with a failure, which is removed with the other results if too many are kept. */
+START_TEST(submit_reply_lost_until_its_failure_is_removed)
 {
 	story_conf(&conf);
 	conf.submitters = 2;
 	conf.segment_size = 2;
-	conf.dead_count = 0;
+	conf.failure_count = 0;
 	conf.task_min_us = conf.task_max_us = 20 * SECOND_US;
 	struct story *story = story_begin(&conf);
 	struct actor *s1 = story_actor(story, "s1"), *w1 = story_actor(story, "w1");
 
+	person_configure(story_cluster(story), "default", "{\"v\":1,\"retain_age\":600}");
 	user_submit(s1, 1, false, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
 	story_until(story, "s1: +task t1");
 	client_silence(actor_client(s1), story_cluster(story)->agenda.now_us + 4200 * SECOND_US);
@@ -193,7 +194,7 @@ START_TEST(submit_reply_lost_until_its_dead_letter_is_removed)
 }
 END_TEST
 
-/* A valid inbox task gets an id and is moved; an invalid one becomes a dead letter. */
+/* A valid inbox task gets an id and is moved; an invalid one fails. */
 START_TEST(inbox_tasks_are_moved)
 {
 	story_conf(&conf);
@@ -210,8 +211,7 @@ START_TEST(inbox_tasks_are_moved)
 	ck_assert_int_eq(story_count(story, "w1: starts t2"), 0);
 	struct invariant_counts counts;
 	invariant_counts(story_cluster(story)->invariant, &counts);
-	ck_assert_uint_eq(counts.dead, 1);
-	ck_assert_uint_eq(counts.results, 1);
+	ck_assert_uint_eq(counts.results, 2);
 	story_end(story);
 }
 END_TEST
@@ -233,15 +233,15 @@ START_TEST(inbox_task_overwritten_by_another_client)
 		story_drain(story);
 	}
 	invariant_counts(story_cluster(story)->invariant, &counts);
-	ck_assert_uint_eq(counts.dead + counts.results, TASKS);
-	ck_assert_uint_gt(counts.dead, 1);
-	ck_assert_uint_gt(counts.results, 1);
+	ck_assert_uint_eq(counts.results, TASKS);
+	ck_assert_uint_gt(counts.results - counts.starts, 1);
+	ck_assert_uint_gt(counts.starts, 1);
 	story_end(story);
 }
 END_TEST
 
 /*
- * While a waiting client is disconnected, one task of a segment becomes a dead letter, and the result of another is
+ * While a waiting client is disconnected, one task of a segment fails, and the result of another is
  * written and removed. The client must get an answer for both tasks.
  */
 START_TEST(result_removed_while_the_waiter_is_away)
@@ -261,7 +261,7 @@ START_TEST(result_removed_while_the_waiter_is_away)
 	story_run_ms(story, 80000);
 	ck_assert_str_eq(user_knows(s1, 2), "accepted");
 	story_run_ms(story, 120000);
-	ck_assert_str_eq(user_knows(s1, 1), "dead");
+	ck_assert_str_eq(user_knows(s1, 1), "failed");
 	ck_assert_str_eq(user_knows(s1, 2), "gone");
 	ck_assert_int_eq(user_waiting(s1), 0);
 	story_end(story);
@@ -318,6 +318,7 @@ START_TEST(labels_are_removed_with_their_results)
 	story_conf(&conf);
 	conf.segment_size = 2;
 	conf.fail_ppm = 1000000;
+	conf.failure_count = 0;
 	struct story *story = story_begin(&conf);
 	struct cluster *cluster = story_cluster(story);
 
@@ -360,9 +361,13 @@ START_TEST(inbox_tasks_with_one_key)
 	}
 	ck_assert_str_eq(moved[0], moved[1]);
 	ck_assert_str_ne(moved[0], moved[2]);
-	ck_assert_int_eq(tree_find(tree, SIM_ROOT "/queues/default/done/0")->stat.children, 1);
-	const struct znode *dead = tree_find(tree, SIM_ROOT "/queues/default/dead/0")->children;
-	ck_assert_ptr_nonnull(strstr(dead->blob->data, "has this key, but a different command"));
+	const struct znode *done = tree_find(tree, SIM_ROOT "/queues/default/done/0");
+	int conflicts = 0;
+
+	ck_assert_int_eq(done->stat.children, 3); /* a success, and a failure with its label */
+	for (const struct znode *child = done->children; child; child = child->next)
+		conflicts += child->blob && strstr(child->blob->data, "has this key, but a different command");
+	ck_assert_int_eq(conflicts, 1);
 	story_end(story);
 }
 END_TEST
@@ -385,7 +390,7 @@ story_submit(void)
 	tcase_add_test(tcase, submit_request_lost);
 	tcase_add_test(tcase, submit_reply_lost_until_retention_has_removed_the_result);
 	tcase_add_test(tcase, submit_reply_lost_until_retention_has_begun);
-	tcase_add_test(tcase, submit_reply_lost_until_its_dead_letter_is_removed);
+	tcase_add_test(tcase, submit_reply_lost_until_its_failure_is_removed);
 	tcase_add_test(tcase, inbox_tasks_are_moved);
 	tcase_add_test(tcase, inbox_task_overwritten_by_another_client);
 	tcase_add_test(tcase, result_removed_while_the_waiter_is_away);

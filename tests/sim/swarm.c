@@ -58,7 +58,7 @@ work_word(enum work work)
 		[WORK_RELEASE] = "release",
 		[WORK_RELEASE_ALL] = "release-all",
 		[WORK_SUBMIT_HELD] = "submit-held",
-		[WORK_RETRY_LETTER] = "retry-letter",
+		[WORK_RETRY] = "retry",
 		[WORK_MIGRATE] = "migrate",
 		[WORK_SCHEDULE] = "schedule",
 		[WORK_SUBMIT_AFTER] = "submit-after",
@@ -189,7 +189,7 @@ draw_cluster(struct cluster_conf *conf, enum swarm_mode mode)
 	conf->lost_after_ms = session[1];
 	conf->segment_size = (int)(one_in(2) ? 500 : draw(2, 20));
 	conf->with_queue_key = conf->seed % 4 == 3 ? "w1 w3" : NULL; /* no draw, so that recorded seeds stay valid */
-	conf->dead_count = one_in(2) ? 10000 : draw(0, 3);
+	conf->failure_count = one_in(2) ? 10000 : draw(0, 3);
 	conf->task_min_us = time[0];
 	conf->task_max_us = time[1];
 	conf->long_ppm = one_in(2) || conf->task_max_us > 5000000 ? 0 : 20000;
@@ -261,7 +261,7 @@ draw_work(struct swarm *swarm, bool calm)
 		weights[WORK_RELEASE_ALL] = 3;
 		weights[WORK_SUBMIT_HELD] = 4;
 	}
-	weights[WORK_RETRY_LETTER] = one_in(2) ? 2 : 0;
+	weights[WORK_RETRY] = one_in(2) ? 2 : 0;
 	/* These three rewrite the queue's record: who sets a pause would take back that the queue is to be deleted. */
 	weights[WORK_PAUSE] = one_in(4) ? 5 : 0;
 	if (!weights[WORK_PAUSE] && one_in(4)) {
@@ -330,7 +330,7 @@ make_dense(struct swarm *swarm)
 	swarm->work_gap_us = 3600 * SECOND_US / tasks *
 	    ((1 + swarm->batch_max) / 2 * swarm->weights[WORK_SUBMIT] + swarm->weights[WORK_INBOX] +
 		swarm->weights[WORK_KEY] + swarm->weights[WORK_SUBMIT_HELD] + swarm->weights[WORK_SUBMIT_AFTER] +
-		swarm->weights[WORK_RETRY_LETTER]) /
+		swarm->weights[WORK_RETRY]) /
 	    all;
 }
 

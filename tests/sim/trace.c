@@ -134,10 +134,6 @@ spell(struct cluster *cluster, const struct change *change, char *line, size_t s
 		word_of(change, "state", word, sizeof word);
 		snprintf(to, size, " %cresult %s%s", sign, name, word);
 		break;
-	case NODE_DEAD:
-		word_of(change, "reason", word, sizeof word);
-		snprintf(to, size, " %cdead %s%s", sign, name, word);
-		break;
 	case NODE_RETRY:
 		snprintf(to, size, " %cretry %s", sign, name);
 		break;

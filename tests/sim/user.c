@@ -237,7 +237,7 @@ user_submit_as(struct actor *actor, const struct wanted *wanted)
 			.class_text = class,
 			.class_hash = text_hash(class, strlen(class)),
 			.key = wanted->key,
-			.letter = wanted->letter };
+			.replaces = wanted->replaces };
 		tasks[i].condition_count = start_rule_conditions(&arena, &task.when,
 		    ensemble_time_ms(user->cluster->ensemble), &tasks[i].conditions);
 		if (wanted->key)
@@ -299,17 +299,14 @@ user_submit_held(struct actor *actor, int count, bool batch)
 }
 
 uint64_t
-user_retry(struct actor *actor, const char *dead_id)
+user_retry(struct actor *actor, const char *old_id)
 {
-	struct rec_result letter = { .outcome = { .state = STATE_DEAD, .reason = "invalid" } };
-	const struct wanted wanted = { .count = 1, .priority = PRIORITY_DEFAULT, .letter = &letter };
-	struct task_id id;
+	char key[sizeof "retry of " + ID_MAX];
+	struct wanted wanted = { .count = 1, .priority = PRIORITY_DEFAULT, .key = key };
 
-	if (!id_parse(dead_id, &id))
+	snprintf(key, sizeof key, "retry of %s", old_id);
+	if (!id_parse(old_id, &wanted.replaces))
 		abort();
-	memcpy(letter.queue, id.queue, sizeof letter.queue);
-	letter.seg = id.seg;
-	memcpy(letter.token, id.token, sizeof letter.token);
 	return user_submit_as(actor, &wanted);
 }
 
@@ -546,7 +543,7 @@ user_migrate_knows(struct actor *actor, uint64_t serial)
 }
 
 bool
-user_discard(struct actor *actor, uint64_t serial)
+user_dismiss(struct actor *actor, uint64_t serial)
 {
 	const struct item *item = find_known(actor, serial);
 

@@ -282,13 +282,15 @@ submit_after(struct chaos *chaos, struct rng *rng, struct actor *actor)
 	chaos->tasks++;
 }
 
-/* A person looks what is dead, and has one of it done again. */
+/* A user retries one of the failed tasks. */
 static void
-retry_letter(struct chaos *chaos, struct rng *rng, struct actor *actor)
+retry_failure(struct chaos *chaos, struct rng *rng, struct actor *actor)
 {
 	char id[64];
 
-	if (chaos->tasks < chaos->swarm.tasks_max && person_sees_letter(chaos->cluster, "default", rng, id)) {
+	if (chaos->library) /* its programs retry, and check that no other retry replaces their tasks */
+		return;
+	if (chaos->tasks < chaos->swarm.tasks_max && person_sees_failure(chaos->cluster, "default", rng, id)) {
 		user_retry(actor, id);
 		chaos->tasks++;
 	}
@@ -391,8 +393,8 @@ by_user(struct chaos *chaos, struct rng *rng, enum work work, struct actor *acto
 	case WORK_RELEASE:
 		hold(rng, actor, work == WORK_RELEASE);
 		break;
-	case WORK_RETRY_LETTER:
-		retry_letter(chaos, rng, actor);
+	case WORK_RETRY:
+		retry_failure(chaos, rng, actor);
 		break;
 	case WORK_SUBMIT_HELD:
 		submit_held(chaos, rng, actor);
@@ -425,7 +427,7 @@ work_do(struct chaos *chaos, struct rng *rng)
 	case WORK_RELEASE:
 	case WORK_SUBMIT_HELD:
 	case WORK_SUBMIT_AFTER:
-	case WORK_RETRY_LETTER:
+	case WORK_RETRY:
 	case WORK_MIGRATE:
 		if (actor_up(actor))
 			by_user(chaos, rng, work, actor);

@@ -497,7 +497,7 @@ START_TEST(test_creates_the_tree)
 	ck_assert_int_eq(view.role, ROLE_LEADER);
 	ck_assert_str_eq(children(ROOT), "assign candidates drain history limits queues retired roster store workers ");
 	ck_assert_str_eq(children(QUEUE),
-	    "classes cursors dead done hooks inbox jobs keys logkeys moved pause requests "
+	    "classes cursors done hooks inbox jobs keys logkeys moved pause requests "
 	    "retry schedules signing-key storekeys tasks ");
 	ck_assert_str_eq(children(QUEUE "/tasks"), "0 ");
 }
@@ -921,7 +921,6 @@ START_TEST(test_closed_segment_at_takeover)
 	op(OP_SET, 0, "{\"v\":1,\"tail\":1}", QUEUE "/tasks");
 	op(OP_CREATE, 0, "", QUEUE "/tasks/1");
 	op(OP_CREATE, 0, "", QUEUE "/done/1");
-	op(OP_CREATE, 0, "", QUEUE "/dead/1");
 	op(OP_CREATE, 0, "", QUEUE "/retry/1");
 	ck_assert_int_eq(do_ops(hand), RC_OK);
 	struct driver *d2 = driver_new("d2");
@@ -1205,7 +1204,7 @@ START_TEST(test_counters_restart_with_each_leader)
 	op(OP_DELETE, 0, "", QUEUE "/tasks/0/5.%016llx.-.aaaaaaaaaaa1-0000000000",
 	    (unsigned long long)class_default_hash());
 	op(OP_CREATE, 0, "{}", QUEUE "/done/0/aaaaaaaaaaa1");
-	tally = (struct queue_count){ "default", 1, 0, 0, 0 };
+	tally = (struct queue_count){ "default", 1, 0, 0 };
 	op(OP_SET, 0, report(1, 1, 0, 1, 0), ROOT "/assign/w1.aaaaaaaa");
 	ck_assert_int_eq(do_ops(worker), RC_OK);
 	submit(5, "aaaaaaaaaaa3");
@@ -1391,7 +1390,6 @@ START_TEST(test_after_in_closed_segment)
 	op(OP_SET, 0, "{\"v\":1,\"tail\":1}", QUEUE "/tasks");
 	op(OP_CREATE, 0, "", QUEUE "/tasks/1");
 	op(OP_CREATE, 0, "", QUEUE "/done/1");
-	op(OP_CREATE, 0, "", QUEUE "/dead/1");
 	op(OP_CREATE, 0, "", QUEUE "/retry/1");
 	ck_assert_int_eq(do_ops(hand), RC_OK);
 	struct driver *d2 = driver_new("d2");
@@ -1543,11 +1541,11 @@ START_TEST(test_retention_keeps_unread_dependencies)
 	driver_kill(d1);
 	op(OP_SET, 0, "{\"v\":1,\"retain_count\":1}", QUEUE);
 	op(OP_SET, 0, "{\"v\":1,\"tail\":1}", QUEUE "/tasks");
-	for (int i = 0; i < 4; i++) {
-		const char *folder = (const char *[]){ "tasks", "retry", "dead", "done" }[i];
+	for (int i = 0; i < 3; i++) {
+		const char *folder = (const char *[]){ "tasks", "retry", "done" }[i];
 
 		op(OP_CREATE, 0, "", QUEUE "/%s/1", folder);
-		op(i < 3 ? OP_DELETE : OP_SET, 0, "{\"v\":1,\"count\":90}", QUEUE "/%s/0", folder);
+		op(i < 2 ? OP_DELETE : OP_SET, 0, "{\"v\":1,\"count\":90}", QUEUE "/%s/0", folder);
 	}
 	ck_assert_int_eq(do_ops(hand), RC_OK);
 	for (int i = 0; i < count; i++) {
@@ -1573,9 +1571,8 @@ END_TEST
 static void
 add_other_queue(void)
 {
-	static const char *const parts[] = { "", "/tasks", "/classes", "/inbox", "/moved", "/retry", "/done", "/dead",
-		"/requests", "/keys", "/schedules", "/cursors", "/pause", "/tasks/0", "/retry/0", "/done/0",
-		"/dead/0" };
+	static const char *const parts[] = { "", "/tasks", "/classes", "/inbox", "/moved", "/retry", "/done",
+		"/requests", "/keys", "/schedules", "/cursors", "/pause", "/tasks/0", "/retry/0", "/done/0" };
 
 	for (size_t i = 0; i < sizeof parts / sizeof *parts; i++)
 		op(OP_CREATE, 0,
@@ -1651,11 +1648,11 @@ START_TEST(test_foreign_dependent_cannot_keep_results)
 	ck_assert_int_eq(do_ops(hand), RC_OK);
 	op(OP_SET, 0, "{\"v\":1,\"retain_count\":1}", ROOT "/queues/other");
 	op(OP_SET, 0, "{\"v\":1,\"tail\":1}", ROOT "/queues/other/tasks");
-	for (int i = 0; i < 4; i++) {
-		const char *directory = (const char *[]){ "tasks", "retry", "dead", "done" }[i];
+	for (int i = 0; i < 3; i++) {
+		const char *directory = (const char *[]){ "tasks", "retry", "done" }[i];
 
 		op(OP_CREATE, 0, "", ROOT "/queues/other/%s/1", directory);
-		op(i < 3 ? OP_DELETE : OP_SET, 0, "{\"v\":1,\"count\":2}", ROOT "/queues/other/%s/0", directory);
+		op(i < 2 ? OP_DELETE : OP_SET, 0, "{\"v\":1,\"count\":2}", ROOT "/queues/other/%s/0", directory);
 	}
 	op(OP_CREATE, 0, "{\"v\":1,\"id\":\"other.0.zzzzzzzzzzz0\",\"state\":\"done\",\"exit\":0}",
 	    ROOT "/queues/other/done/0/zzzzzzzzzzz0");
@@ -2064,7 +2061,7 @@ START_TEST(test_inbox)
 	run_ms(500);
 	ck_assert_str_eq(children(QUEUE "/inbox"), "");
 	ck_assert_ptr_nonnull(strstr(children(QUEUE "/tasks/0"), "-0000000000 9."));
-	ck_assert_str_ne(children(QUEUE "/dead/0"), "");
+	ck_assert_str_ne(children(QUEUE "/done/0"), "");
 	ck_assert_str_eq(children(QUEUE "/moved"), "0 x ");
 	ck_assert_str_eq(children(QUEUE "/moved/0"), "t-0000000000 t-0000000002 ");
 	look(d1);
@@ -2268,7 +2265,7 @@ START_TEST(test_repeated_token)
 }
 END_TEST
 
-/* A task is limited to 64 KiB. The dead letter keeps the beginning of a larger one. */
+/* A task is limited to 64 KiB. The result keeps the beginning of a larger one. */
 START_TEST(test_oversized_inbox_task)
 {
 	static char large[PAYLOAD_DEFAULT_MAX + 2];
@@ -2284,7 +2281,7 @@ START_TEST(test_oversized_inbox_task)
 	run_ms(500);
 	ck_assert_str_eq(children(QUEUE "/inbox"), "");
 	ck_assert_str_eq(children(QUEUE "/tasks/0"), "");
-	ck_assert_str_ne(children(QUEUE "/dead/0"), "");
+	ck_assert_str_ne(children(QUEUE "/done/0"), "");
 	ck_assert_ptr_nonnull(strstr(notes, "larger than 64 KiB"));
 }
 END_TEST
@@ -2390,7 +2387,6 @@ stays_for(const char *stranger)
 	op(OP_SET, 0, "{\"v\":1,\"tail\":1}", QUEUE "/tasks");
 	op(OP_CREATE, 0, "", QUEUE "/tasks/1");
 	op(OP_CREATE, 0, "", QUEUE "/done/1");
-	op(OP_CREATE, 0, "", QUEUE "/dead/1");
 	op(OP_CREATE, 0, "", QUEUE "/retry/1");
 	ck_assert_int_eq(do_ops(hand), RC_OK);
 	run_ms(5000);

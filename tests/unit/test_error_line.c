@@ -57,8 +57,6 @@ START_TEST(prefers_what_zkq_knows)
 		const char *line;
 	} rows[] = {
 		{ { .reason_code = END_TIME_LIMIT, .signal = 15 }, "time limit exceeded" },
-		{ { .reason_code = END_RETRIES_EXHAUSTED, .reason = "retries used up: timeout" },
-		    "time limit exceeded" },
 		{ { .reason_code = END_RETRIES_EXHAUSTED }, "an error" },
 		{ { .reason_code = END_CANNOT_EXECUTE, .reason = "/x: No such file on alpha" }, "/x: No such file" },
 		{ { .reason_code = END_SPAWN_FAILED, .reason = "cannot fork on alpha: full" }, "cannot fork: full" },

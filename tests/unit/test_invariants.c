@@ -28,9 +28,9 @@ add(const char *path, const char *data, int version)
 static void
 queue(const char *record, int parts, bool inbox, int closed)
 {
-	static const char *const folders[] = { "classes", "moved", "retry", "done", "dead", "requests", "keys", "tasks",
-		"tasks/0", "retry/0", "done/0", "dead/0" };
-	static char paths[12][64];
+	static const char *const folders[] = { "classes", "moved", "retry", "done", "requests", "keys", "tasks",
+		"tasks/0", "retry/0", "done/0" };
+	static char paths[10][64];
 
 	tree = (struct tree){ .handle = &handle, .list = list };
 	add("/zkq", "{\"v\":1,\"format\":2,\"cluster\":\"x\"}", 0);
@@ -53,9 +53,9 @@ queue(const char *record, int parts, bool inbox, int closed)
 	add("/zkq/queues/q/jobs", "", 0);
 	add("/zkq/queues/q/logkeys", "", 0);
 	add("/zkq/queues/q/storekeys", "", 0);
-	for (int i = 0; i < (parts == ALL ? 12 : parts); i++) {
+	for (int i = 0; i < (parts == ALL ? 10 : parts); i++) {
 		snprintf(paths[i], sizeof paths[i], "/zkq/queues/q/%s", folders[i]);
-		add(paths[i], i == 7 ? "{\"v\":1,\"tail\":0}" : "", i == 8 ? closed : 0);
+		add(paths[i], i == 6 ? "{\"v\":1,\"tail\":0}" : "", i == 7 ? closed : 0);
 	}
 	if (inbox)
 		add("/zkq/queues/q/inbox", "", 0);
@@ -88,7 +88,7 @@ START_TEST(parts_of_a_live_queue)
 	queue("{\"v\":1}", ALL, true, 1);
 	ck_assert_str_eq(check(),
 	    "error tail /zkq/queues/q/tasks/0 should be the open segment but is closed, so no task can be submitted\n");
-	queue("{\"v\":1}", 7, true, 0);
+	queue("{\"v\":1}", 6, true, 0);
 	ck_assert_str_eq(check(), "error parent /zkq/queues/q/tasks is missing\n");
 }
 END_TEST
@@ -132,16 +132,16 @@ START_TEST(queue_being_deleted)
 	ck_assert_str_eq(check(), "");
 	queue("{\"v\":1,\"deleting\":true}", ALL, false, 1);
 	ck_assert_str_eq(check(), "");
-	queue("{\"v\":1,\"deleting\":true}", 11, false, 1);
+	queue("{\"v\":1,\"deleting\":true}", 9, false, 1);
 	ck_assert_str_eq(check(),
-	    "error parent /zkq/queues/q/dead/0 is missing, so the tasks of the segment cannot finish\n");
+	    "error parent /zkq/queues/q/done/0 is missing, so the tasks of the segment cannot finish\n");
 }
 END_TEST
 
 /* The parts are removed one by one, and none is reported as missing. Foreign znodes are still reported. */
 START_TEST(deleted_queue)
 {
-	for (int parts = 0; parts <= 12; parts++) {
+	for (int parts = 0; parts <= 10; parts++) {
 		queue("{\"v\":1,\"deleted\":true,\"next\":1}", parts, parts % 2, 1);
 		ck_assert_str_eq(check(), "");
 	}

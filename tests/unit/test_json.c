@@ -221,7 +221,7 @@ START_TEST(output_tails)
 }
 END_TEST
 
-START_TEST(dead_letters_carry_their_task)
+START_TEST(failures_carry_their_task)
 {
 	static const struct {
 		const char *task, *back;
@@ -237,7 +237,7 @@ START_TEST(dead_letters_carry_their_task)
 		struct record record = { .kind = REC_RESULT,
 			.result = { .queue = "q",
 			    .token = "k3v9q7xa2m4t",
-			    .outcome = { .state = STATE_DEAD, .reason = "invalid" },
+			    .outcome = { .state = STATE_FAILED, .reason = "invalid" },
 			    .task = tasks[i].task } },
 			      again;
 
@@ -342,7 +342,7 @@ full_report(void)
 	static const struct range done[] = { { 815, 820 }, { 822, 822 } };
 	static const uint64_t last[] = { 807, 819 };
 	static const struct range unstarted[] = { { 823, 839 } };
-	static const struct queue_count counts[] = { { "default", 7, 2, 0, 0 }, { "render", 0, 1, 0, 0 } };
+	static const struct queue_count counts[] = { { "default", 7, 2, 0 }, { "render", 0, 1, 0 } };
 	static const struct streak streaks[] = { { "default", 0x17, 4294967295, 12, 5, 3 } };
 	static const uint64_t succeeded[] = { 6, 4294967293 };
 	struct record record = { .kind = REC_REPORT,
@@ -1350,7 +1350,7 @@ START_TEST(bad_tasks)
 		ck_assert_msg(record.task.invalid != NULL, "%s", bad[i].text);
 		if (bad[i].why)
 			EQ(record.task.invalid, bad[i].why);
-		EQ(record.task.text, bad[i].text); /* kept for the dead letter */
+		EQ(record.task.text, bad[i].text); /* kept for the result */
 		ck_assert_int_eq(record.task.priority, PRIORITY_DEFAULT);
 	}
 	char name[200] = "{\"argv\":[\"a\"],\"name\":\"";
@@ -1540,7 +1540,7 @@ scarce_malloc(size_t size)
 	return NULL;
 }
 
-/* A valid task must not be reported as invalid, because it would become a dead letter. */
+/* A valid task must not be reported as invalid, because it would fail. */
 START_TEST(parser_without_memory_aborts)
 {
 	static const char text[] = "{\"argv\":[\"a command that is longer than the first buffer\"],\"priority\":3}";
@@ -1646,7 +1646,7 @@ main(void)
 	tcase_add_test(cases, results);
 	tcase_add_test(cases, results_of_every_state);
 	tcase_add_test(cases, output_tails);
-	tcase_add_test(cases, dead_letters_carry_their_task);
+	tcase_add_test(cases, failures_carry_their_task);
 	tcase_add_test(cases, records_list_earlier_attempts);
 	tcase_add_test(cases, reports);
 	tcase_add_test(cases, reports_name_many_classes_that_fail);

@@ -71,9 +71,9 @@ START_TEST(returned_numbers_are_the_last_ones_and_a_total)
 
 	for (uint64_t n = 1; n <= RETURNED_LAST_MAX + 10; n++)
 		resolved_return(&resolved, n * 2, n * 2);
-	resolved_count(&resolved, "default", STATE_DONE, false);
-	resolved_count(&resolved, "render", STATE_FAILED, false);
-	resolved_count(&resolved, "default", STATE_DONE, false);
+	resolved_count(&resolved, "default", STATE_DONE);
+	resolved_count(&resolved, "render", STATE_FAILED);
+	resolved_count(&resolved, "default", STATE_DONE);
 	resolved_copy(&copy, &resolved);
 	resolved_save(&copy, &arena, &report);
 	resolved_free(&copy);

@@ -95,10 +95,10 @@ START_TEST(segments)
 	ck_assert_int_eq(made("queues/default/done/0")->sets, 2);
 	ck_assert_ptr_null(made("queues/default/tasks/1"));
 	for (int seg = 2; seg <= 4; seg++) {
-		static const char *const parts[] = { "retry", "done", "dead" };
+		static const char *const parts[] = { "retry", "done" };
 		char path[64];
 
-		for (int i = 0; i < 3; i++) {
+		for (int i = 0; i < 2; i++) {
 			snprintf(path, sizeof path, "queues/default/%s/%d", parts[i], seg);
 			ck_assert_msg(made(path) != NULL, "%s", path);
 		}
@@ -159,10 +159,11 @@ START_TEST(task_in_two_places)
 	ck_assert_ptr_nonnull(made("queues/default/retry/2/aaaaaaaaaaaa"));
 	expect_data("queues/default/requests/2.aaaaaaaaaaaa", "\"end\":\"cancelled\"");
 	expect_data("queues/default/tasks/2/c.aaaaaaaaaaaa.hold", "anna");
-	add("queues/default/dead/2/aaaaaaaaaaaa", "{}", 0);
+	add("queues/default/done/2/aaaaaaaaaaaa", "{}", 0);
+	add("queues/default/done/2/aaaaaaaaaaaa.retried", "{\"key\":\"retry of\"}", 0);
 	make();
 	ck_assert_int_eq(restore.counts.ended, 1);
-	ck_assert_int_eq(restore.counts.dead, 1);
+	expect_data("queues/default/done/2/aaaaaaaaaaaa.retried", "retry of");
 	ck_assert_ptr_null(made("queues/default/tasks/2/" NAME_A));
 	ck_assert_ptr_null(made("queues/default/retry/2/aaaaaaaaaaaa"));
 	ck_assert_ptr_null(made("queues/default/requests/2.aaaaaaaaaaaa"));

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tests the decision that follows the end of an attempt: result, retry or dead letter. */
+/* Tests the decision that follows the end of an attempt: result or retry. */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>
@@ -40,8 +40,8 @@ START_TEST(retries_are_used_up)
 
 	ck_assert_int_eq(verdict(&two, 0, &failed), VERDICT_RETRY);
 	ck_assert_int_eq(verdict(&two, 1, &timeout), VERDICT_RETRY);
-	ck_assert_int_eq(verdict(&two, 2, &failed), VERDICT_DEAD);
-	ck_assert_int_eq(verdict(&two, 3, &failed), VERDICT_DEAD);
+	ck_assert_int_eq(verdict(&two, 2, &failed), VERDICT_EXHAUSTED);
+	ck_assert_int_eq(verdict(&two, 3, &failed), VERDICT_EXHAUSTED);
 	ck_assert_int_eq(verdict(&two, 2, &done), VERDICT_END);
 	/* ends that somebody wanted, or that a worker made, are none of its business */
 	for (int state = STATE_CANCELLED; state < STATES; state++) {
@@ -61,7 +61,7 @@ START_TEST(some_ends_are_excluded)
 
 	on.on = (struct end_set){ .given = true, .exits = { [0] = 1 << 2, [2] = 1 << 9 }, .signals = 1 << 8 };
 	ck_assert_int_eq(verdict(&on, 0, &failed), VERDICT_RETRY);
-	ck_assert_int_eq(verdict(&on, 2, &failed), VERDICT_DEAD);
+	ck_assert_int_eq(verdict(&on, 2, &failed), VERDICT_EXHAUSTED);
 	ck_assert_int_eq(verdict(&on, 0, &killed), VERDICT_RETRY);
 	ck_assert_int_eq(verdict(&on, 0, &by_shell), VERDICT_RETRY);
 	ck_assert_int_eq(verdict(&on, 0, &timeout), VERDICT_END);
@@ -141,12 +141,12 @@ START_TEST(outcomes_of_a_lost_worker)
 		{ { .on_lost = ON_LOST_FAIL }, { 0 }, FATE_REQUEUE, FATE_LOST },
 		{ { .on_lost = ON_LOST_HOLD }, { 0 }, FATE_REQUEUE, FATE_HOLD },
 		{ { 0 }, { .losses = 3, .crashes = 1, .suspect = true }, FATE_REQUEUE, FATE_REQUEUE },
-		{ { 0 }, { .losses = 4, .crashes = 2, .suspect = true }, FATE_REQUEUE, FATE_DEAD }, /* the fifth */
+		{ { 0 }, { .losses = 4, .crashes = 2, .suspect = true }, FATE_REQUEUE, FATE_FAIL }, /* the fifth */
 		{ { 0 }, { .losses = 9, .crashes = 2 }, FATE_REQUEUE, FATE_REQUEUE },
 		{ { .crash_limit = 1 }, { .losses = 1 }, FATE_REQUEUE, FATE_REQUEUE }, /* it was not alone */
-		{ { .crash_limit = 1 }, { .losses = 2, .suspect = true }, FATE_REQUEUE, FATE_DEAD },
-		{ { .on_lost = ON_LOST_HOLD }, { .crashes = CRASH_LIMIT }, FATE_DEAD, FATE_DEAD },
-		{ { .on_lost = ON_LOST_FAIL }, { .crashes = CRASH_LIMIT }, FATE_DEAD, FATE_LOST },
+		{ { .crash_limit = 1 }, { .losses = 2, .suspect = true }, FATE_REQUEUE, FATE_FAIL },
+		{ { .on_lost = ON_LOST_HOLD }, { .crashes = CRASH_LIMIT }, FATE_FAIL, FATE_FAIL },
+		{ { .on_lost = ON_LOST_FAIL }, { .crashes = CRASH_LIMIT }, FATE_FAIL, FATE_LOST },
 	};
 	const struct rec_retry none = { 0 }, crashed = { .crashes = CRASH_LIMIT };
 
@@ -155,7 +155,7 @@ START_TEST(outcomes_of_a_lost_worker)
 		ck_assert_int_eq(loss_outcome(&rows[i].class, &rows[i].past, true), rows[i].marked);
 	}
 	ck_assert_int_eq(loss_outcome(NULL, &none, true), FATE_REQUEUE);
-	ck_assert_int_eq(loss_outcome(NULL, &crashed, true), FATE_DEAD);
+	ck_assert_int_eq(loss_outcome(NULL, &crashed, true), FATE_FAIL);
 }
 END_TEST
 

@@ -141,7 +141,7 @@ START_TEST(consecutive_members_share_a_mark)
 		uint32_t number;
 		enum task_state state;
 	} ends[] = { { 1, STATE_FAILED }, { 2, STATE_FAILED }, { 3, STATE_DONE }, { 4, STATE_FAILED },
-		{ 5, STATE_DEAD } };
+		{ 5, STATE_LOST } };
 	struct plan plan = { 0 };
 	struct zk_request *multi = plan_multi(&plan, "end", 0, 0);
 	const char *marks = "";
@@ -160,7 +160,7 @@ START_TEST(consecutive_members_share_a_mark)
 		if (multi->ops[i].node.kind == NODE_MARK &&
 		    path_write("/zkq", &multi->ops[i].node, false, path, sizeof path))
 			marks = arena_printf(&arena, "%s %s", marks, strrchr(path, '_') + 1);
-	ck_assert_str_eq(marks, " 1-2.failed 4.failed 5.dead");
+	ck_assert_str_eq(marks, " 1-2.failed 4.failed 5.lost");
 	plan_free(&plan);
 }
 END_TEST

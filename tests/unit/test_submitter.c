@@ -507,13 +507,13 @@ START_TEST(rolls_when_full)
 	want_answer(ANSWER_SUBMITTED, 10, 0);
 	struct zk_request roll = want(REQ_MULTI, 0);
 	want_end();
-	ck_assert_int_eq(roll.op_count, 6);
+	ck_assert_int_eq(roll.op_count, 5);
 	ck_assert_int_eq(roll.ops[0].kind, OP_SET);
 	ck_assert_int_eq(roll.ops[0].version, 0);
 	ck_assert_uint_eq(roll.ops[0].node.seg, 4);
 	ck_assert_int_eq(roll.ops[1].node.kind, NODE_TASKS);
 	ck_assert_uint_eq(roll.ops[1].record->tail.tail, 5);
-	for (int i = 2; i < 6; i++)
+	for (int i = 2; i < 5; i++)
 		ck_assert_uint_eq(roll.ops[i].node.seg, 5);
 	call_submit(11, 1, false);
 	want_end(); /* not before the roll's answer */
@@ -692,7 +692,7 @@ END_TEST
 /* ---- unknown outcomes ---- */
 
 struct look {
-	struct zk_request sync, tasks, done, dead, tasks_again, done_again, folder;
+	struct zk_request sync, tasks, done, folder;
 };
 
 static struct look
@@ -703,9 +703,6 @@ want_look(void)
 	look.sync = want(REQ_SYNC, NODE_TASKS);
 	look.tasks = want(REQ_LIST, NODE_SEGMENT);
 	look.done = want(REQ_EXISTS, NODE_RESULT);
-	look.dead = want(REQ_EXISTS, NODE_DEAD);
-	look.tasks_again = want(REQ_LIST, NODE_SEGMENT);
-	look.done_again = want(REQ_EXISTS, NODE_RESULT);
 	look.folder = want(REQ_EXISTS, NODE_DONE_SEG);
 	want_end();
 	return look;
@@ -733,9 +730,6 @@ START_TEST(unknown_found_in_tasks)
 	answer_rc(&look.sync, RC_OK);
 	answer_children(&look.tasks, &task, 1);
 	answer_rc(&look.done, RC_NONODE);
-	answer_rc(&look.dead, RC_NONODE);
-	answer_children(&look.tasks_again, NULL, 0);
-	answer_rc(&look.done_again, RC_NONODE);
 	answer_version(&look.folder, 0);
 	ck_assert_str_eq(want_answer(ANSWER_SUBMITTED, 10, 0)->task_id.token, token);
 	want_end();
@@ -756,9 +750,6 @@ START_TEST(unknown_not_found)
 	answer_rc(&look.sync, RC_OK);
 	answer_rc(&look.tasks, RC_NONODE);
 	answer_rc(&look.done, RC_NONODE);
-	answer_rc(&look.dead, RC_NONODE);
-	answer_rc(&look.tasks_again, RC_NONODE);
-	answer_rc(&look.done_again, RC_NONODE);
 	if (_i == 3)
 		answer_rc(&look.folder, RC_NONODE);
 	else
@@ -813,7 +804,7 @@ START_TEST(unknown_keeps_order)
 	answer_rc(&a, RC_UNKNOWN);
 	answer_rc(&b, RC_UNKNOWN);
 	connect_session(1, false);
-	for (int i = 0; i < 14; i++)
+	for (int i = 0; i < 8; i++)
 		next_effect++; /* two looks */
 	want_end();
 	call_submit(11, 1, false);
@@ -963,11 +954,10 @@ START_TEST(wait_for_one)
 {
 	connect_session(1, true);
 	call_ids(CALL_WAIT, 20, &id, 1);
-	struct zk_request done = want(REQ_EXISTS, NODE_RESULT), dead = want(REQ_LIST, NODE_DEAD_SEG);
+	struct zk_request done = want(REQ_EXISTS, NODE_RESULT);
 	want_end();
-	ck_assert(done.watch && dead.watch);
+	ck_assert(done.watch);
 	answer_rc(&done, RC_NONODE);
-	answer_children(&dead, NULL, 0);
 	struct zk_request sync = want(REQ_SYNC, NODE_SEGMENT), tasks = want(REQ_LIST, NODE_SEGMENT);
 	want_end();
 	answer_rc(&sync, RC_OK);
@@ -984,7 +974,6 @@ START_TEST(wait_for_one)
 	answer_result(&get);
 	const struct answer *answer = want_answer(ANSWER_RESULT, 20, 0);
 	ck_assert_int_eq(answer->result.outcome.exit_code, 3);
-	ck_assert(!answer->dead);
 	want_end();
 }
 END_TEST
@@ -993,21 +982,18 @@ START_TEST(wait_for_missing_task)
 {
 	connect_session(1, true);
 	call_ids(CALL_WAIT, 20, &id, 1);
-	struct zk_request done = want(REQ_EXISTS, NODE_RESULT), dead = want(REQ_LIST, NODE_DEAD_SEG);
+	struct zk_request done = want(REQ_EXISTS, NODE_RESULT);
 	answer_rc(&done, RC_NONODE);
-	answer_children(&dead, NULL, 0);
 	struct zk_request sync = want(REQ_SYNC, NODE_SEGMENT), tasks = want(REQ_LIST, NODE_SEGMENT);
 	answer_rc(&sync, RC_OK);
 	answer_rc(&tasks, RC_NONODE);
 	done = want(REQ_GET, NODE_RESULT);
-	dead = want(REQ_GET, NODE_DEAD);
 	want_end();
-	answer_rc(&done, RC_NONODE);
 	if (_i) { /* it had just moved */
-		answer_result(&dead);
-		ck_assert(want_answer(ANSWER_RESULT, 20, 0)->dead);
+		answer_result(&done);
+		want_answer(ANSWER_RESULT, 20, 0);
 	} else {
-		answer_rc(&dead, RC_NONODE);
+		answer_rc(&done, RC_NONODE);
 		want_answer(ANSWER_NOTASK, 20, 0);
 	}
 	want_end();
@@ -1025,7 +1011,7 @@ START_TEST(wait_for_many)
 	}
 	connect_session(1, true);
 	call_ids(CALL_WAIT, 20, ids, 300);
-	struct zk_request done = want(REQ_LIST, NODE_DONE_SEG), dead = want(REQ_LIST, NODE_DEAD_SEG);
+	struct zk_request done = want(REQ_LIST, NODE_DONE_SEG);
 	want_end();
 	struct node child = node_of_token(NODE_RESULT, "default", 4, ids[7].token);
 	answer_children(&done, &child, 1);
@@ -1033,16 +1019,9 @@ START_TEST(wait_for_many)
 	want_end();
 	answer_result(&get);
 	want_answer(ANSWER_RESULT, 20, 7);
-	answer_rc(&dead, RC_NONODE); /* the folder is not there */
-	want_end();
+	want(REQ_SYNC, NODE_SEGMENT);
 	now += 100;
-	simple(EV_TICK);
-	dead = want(REQ_EXISTS, NODE_DEAD_SEG);
-	ck_assert(dead.watch);
 	struct core_event event = { .kind = EV_WATCH, .watch = { WATCH_CHILDREN, done.node } };
-	answer_rc(&dead, RC_NONODE);
-	struct zk_request sync = want(REQ_SYNC, NODE_SEGMENT);
-	(void)sync;
 	step(&event);
 	want(REQ_LIST, NODE_DONE_SEG);
 	want_end();
@@ -1053,15 +1032,13 @@ START_TEST(wait_over_a_new_session)
 {
 	connect_session(1, true);
 	call_ids(CALL_WAIT, 20, &id, 1);
-	struct zk_request done = want(REQ_EXISTS, NODE_RESULT), dead = want(REQ_LIST, NODE_DEAD_SEG);
-	answer_rc(&done, RC_NONODE);
+	struct zk_request done = want(REQ_EXISTS, NODE_RESULT);
 	simple(EV_DISCONNECTED);
-	answer_rc(&dead, RC_UNKNOWN);
+	answer_rc(&done, RC_UNKNOWN);
 	simple(EV_EXPIRED);
 	now += 1000;
 	connect_session(2, true);
 	want(REQ_EXISTS, NODE_RESULT);
-	want(REQ_LIST, NODE_DEAD_SEG);
 	want_end();
 }
 END_TEST

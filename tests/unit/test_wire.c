@@ -159,7 +159,7 @@ START_TEST(replies_to_get)
 	ck_assert(!answer(&request, &raw).bad && !answer(&request, &raw).record.stamp.removing);
 	raw.stat.version = 2;
 	ck_assert(answer(&request, &raw).record.stamp.removing);
-	/* unless it says that only dead letters are */
+	/* unless it says that the results are intact */
 	raw.data = "{\"v\":1,\"count\":3,\"results_intact\":true}";
 	raw.len = strlen(raw.data);
 	ck_assert(!answer(&request, &raw).record.stamp.removing && answer(&request, &raw).record.stamp.count == 3);

@@ -780,17 +780,17 @@ START_TEST(a_failure_is_retried)
 	/* The second one is one too many. */
 	run_asking(2, "aaaaaaaaaaaa", retry, ON_LOST_REQUEUE);
 	exits(2, 3);
-	struct pending dead = take(REQ_MULTI, NODE_DEAD);
-	const struct rec_result *letter = &op_of(&dead.request, OP_CREATE, NODE_DEAD)->record->result;
-	ck_assert_int_eq(letter->outcome.reason_code, END_RETRIES_EXHAUSTED);
-	ck_assert_str_eq(letter->outcome.reason, "retries used up");
-	ck_assert(letter->outcome.state == STATE_DEAD && letter->outcome.exit_code == 3 &&
-	    letter->outcome.tail_len == 3);
-	ck_assert_str_eq(letter->message, "half");
-	ck_assert(letter->attempt == 2 && letter->attempt_count == 1 && letter->class_hash == 11 &&
-	    letter->priority == 5);
-	ck_assert_ptr_nonnull(letter->task);
-	ck_assert_ptr_nonnull(op_of(&dead.request, OP_DELETE, NODE_RETRY));
+	struct pending finish = take(REQ_MULTI, NODE_RESULT);
+	const struct rec_result *result = &op_of(&finish.request, OP_CREATE, NODE_RESULT)->record->result;
+	ck_assert_int_eq(result->outcome.reason_code, END_RETRIES_EXHAUSTED);
+	ck_assert_str_eq(result->outcome.reason, "retries used up");
+	ck_assert(result->outcome.state == STATE_FAILED && result->outcome.exit_code == 3 &&
+	    result->outcome.tail_len == 3);
+	ck_assert_str_eq(result->message, "half");
+	ck_assert(result->attempt == 2 && result->attempt_count == 1 && result->class_hash == 11 &&
+	    result->priority == 5);
+	ck_assert_ptr_nonnull(result->task);
+	ck_assert_ptr_nonnull(op_of(&finish.request, OP_DELETE, NODE_RETRY));
 }
 END_TEST
 
@@ -837,7 +837,7 @@ START_TEST(unreadable_retry_record_is_treated_as_the_worst_case)
 	answer_record(NODE_TASK, &task, 0, 0);
 	answer(REQ_MULTI, NODE_CLAIM, RC_OK); /* marked, as a suspect is */
 	exits(1, 2);
-	ck_assert_int_ge(open_request(REQ_MULTI, NODE_DEAD), 0);
+	ck_assert_int_ge(open_request(REQ_MULTI, NODE_RESULT), 0);
 }
 END_TEST
 
@@ -1137,8 +1137,9 @@ START_TEST(batch_is_read_once)
 	record = (struct record){ .kind = REC_TASK };
 	record.task.invalid = "empty";
 	answer_record(NODE_TASK, &record, 0, 0);
-	struct pending dead = take(REQ_MULTI, NODE_DEAD);
-	ck_assert_str_eq(op_of(&dead.request, OP_CREATE, NODE_DEAD)->record->result.outcome.reason, "invalid: empty");
+	struct pending finish = take(REQ_MULTI, NODE_RESULT);
+	ck_assert_str_eq(op_of(&finish.request, OP_CREATE, NODE_RESULT)->record->result.outcome.reason,
+	    "invalid: empty");
 }
 END_TEST
 

@@ -63,9 +63,8 @@ print_summary(const json_t *reply)
 {
 	const long long errors = get_count(reply, "errors"), notes = get_count(reply, "notes");
 
-	printf("%lld znodes, %lld live tasks, %lld claims, %lld results, %lld dead letters: ",
-	    get_count(reply, "znodes"), get_count(reply, "tasks"), get_count(reply, "claims"),
-	    get_count(reply, "results"), get_count(reply, "dead"));
+	printf("%lld znodes, %lld live tasks, %lld claims, %lld results: ", get_count(reply, "znodes"),
+	    get_count(reply, "tasks"), get_count(reply, "claims"), get_count(reply, "results"));
 	if (get_count(reply, "repaired"))
 		printf("%lld repaired, ", get_count(reply, "repaired"));
 	printf("%lld error%s, %lld note%s\n", errors, plural(errors), notes, plural(notes));

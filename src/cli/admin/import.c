@@ -65,9 +65,8 @@ print_summary(const json_t *reply)
 {
 	const long long tasks = get_count(reply, "tasks");
 
-	printf("%lld znodes created: %lld %s, %lld in inboxes, %lld results, %lld dead letters\n",
-	    get_count(reply, "created"), tasks, tasks == 1 ? "task waiting" : "tasks waiting",
-	    get_count(reply, "inbox"), get_count(reply, "results"), get_count(reply, "dead"));
+	printf("%lld znodes created: %lld %s, %lld in inboxes, %lld results\n", get_count(reply, "created"), tasks,
+	    tasks == 1 ? "task waiting" : "tasks waiting", get_count(reply, "inbox"), get_count(reply, "results"));
 	print_count(reply, "existed", "already existed");
 	print_count(reply, "claimed", "of the tasks had been assigned to a worker; they will run again from the start");
 	print_count(reply, "lost", "at-most-once tasks had already started; they end as lost");

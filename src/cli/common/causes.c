@@ -84,7 +84,7 @@ causes_add_members(struct causes *causes, const json_t *job)
 {
 	const char *id = get_string(job, "id");
 	const json_t *counts = json_object_get(json_object_get(job, "job"), "counts");
-	json_t *states = json_pack("[ssssss]", "failed", "timeout", "lost", "dead", "expired", "discarded");
+	json_t *states = json_pack("[ssss]", "failed", "timeout", "lost", "expired");
 	json_t *request = json_pack("{s[s+] so}", "ids", id, "[*]", "states", states), *reply;
 	int64_t expected = causes->added;
 
@@ -205,8 +205,7 @@ causes_print(const struct causes *causes, const char *id)
 		causes->print("  %lld with an unknown cause: the results are no longer kept",
 		    (long long)causes->missing);
 	if (more_items)
-		causes->print("to list all failed items: zkq results %s -s failed,timeout,lost,dead,expired -o item",
-		    id);
+		causes->print("to list all failed items: zkq results %s -s failed,timeout,lost,expired -o item", id);
 	if (count && id)
 		causes->print("to see the output of a member: zkq logs '%s[%lld]'", id,
 		    get_count(first_member(sorted[0]), "member"));

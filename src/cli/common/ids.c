@@ -202,8 +202,7 @@ check_other_tasks(struct lookup *lookup)
 	struct matches usable = search(lookup, json_pack("{so}", "states", split_list(lookup->states)));
 
 	/* A failure stays open while its retry is unfinished or cancelled. */
-	const bool is_open =
-	    usable.latest && get_retry_of(lookup->task) && !has_any(lookup->task, "state", "done discarded");
+	const bool is_open = usable.latest && get_retry_of(lookup->task) && !has_string(lookup->task, "state", "done");
 	const char *id = get_string(lookup->task, "id");
 
 	if (usable.count == 0 && !is_open) {

@@ -8,7 +8,7 @@
 #include "core/util/keywords.h"
 
 /* The states that --failed selects. */
-#define FAILED_STATES "failed,timeout,expired,lost,dead,unknown"
+#define FAILED_STATES "failed,timeout,expired,lost,unknown"
 #define UNFINISHED_STATES "waiting,held,blocked,delayed,running,stopping"
 
 /* The values of the selection options; NULL = no condition. */

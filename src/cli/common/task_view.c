@@ -70,13 +70,13 @@ task_label_id(const json_t *task, char buffer[TASK_ID_SIZE])
 bool
 task_has_ended(const json_t *task)
 {
-	return is_in_state(task, "done failed timeout cancelled expired skipped lost dead discarded unknown");
+	return is_in_state(task, "done failed timeout cancelled expired skipped lost unknown");
 }
 
 bool
 task_has_failed(const json_t *task)
 {
-	return is_in_state(task, "failed timeout expired lost dead unknown");
+	return is_in_state(task, "failed timeout expired lost unknown");
 }
 
 static void
@@ -143,8 +143,7 @@ task_outcome(const json_t *task, char buffer[TASK_TEXT_SIZE])
 		append_clause(buffer, "", "time limit");
 	else if (reason && !has_string(task, "state", reason))
 		append_clause(buffer, "", task_reason(task, text));
-	/* Do not name the new task twice: the reason of a retried dead letter already contains its id. */
-	if (retried_as && !strstr(buffer, retried_as))
+	if (retried_as)
 		append_clause(buffer, "retried as ", retried_as);
 	return buffer;
 }

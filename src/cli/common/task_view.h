@@ -20,7 +20,7 @@ const char *task_label_id(const json_t *task, char buffer[TASK_ID_SIZE]);
 /* task_label_id() with a buffer that is valid until the end of the enclosing block. */
 #define TASK_ID(task) task_label_id(task, (char[TASK_ID_SIZE]){ 0 })
 bool task_has_ended(const json_t *task);
-/* Returns whether the task ended in a way that no user asked for: not done, cancelled, skipped or discarded. */
+/* Returns whether the task ended in a way that no user asked for: not done, cancelled or skipped. */
 bool task_has_failed(const json_t *task);
 /* Describes how the task ended or why it waits: "exit 2", "signal 9 (Killed)", "exit 143, time limit". */
 const char *task_outcome(const json_t *task, char buffer[TASK_TEXT_SIZE]);

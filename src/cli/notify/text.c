@@ -73,8 +73,7 @@ describe_event(const json_t *event)
 	if (strcmp(state, "timeout") == 0)
 		return xstrdup("exceeded its time limit");
 	task_outcome(event, outcome);
-	return xasprintf("%s%s%s", strcmp(state, "dead") == 0 ? "failed (dead letter)" : state, *outcome ? ": " : "",
-	    outcome);
+	return xasprintf("%s%s%s", state, *outcome ? ": " : "", outcome);
 }
 
 /* Returns a sentence such as "backup failed: exit 2". */

@@ -237,9 +237,9 @@ try_remove(const char *queue, bool dry_run, json_t **reply)
 static void
 print_already_removed(const char *queue)
 {
-	json_auto_t *reply = json_pack("{ss ss sb s{si si si si si si ss} sb sb}", "schema", "zkq.queue.remove/1",
-	    "name", queue, "empty", true, "contents", "waiting", 0, "running", 0, "inbox", 0, "results", 0, "dead", 0,
-	    "schedules", 0, "summary", "already removed", "removed", true, "requested", true);
+	json_auto_t *reply = json_pack("{ss ss sb s{si si si si si ss} sb sb}", "schema", "zkq.queue.remove/1", "name",
+	    queue, "empty", true, "contents", "waiting", 0, "running", 0, "inbox", 0, "results", 0, "schedules", 0,
+	    "summary", "already removed", "removed", true, "requested", true);
 
 	put_time(reply, "time", cli_wall());
 	cli_print_json(reply);
@@ -341,7 +341,7 @@ const struct command command_queue_remove = {
 	.about = "remove a queue",
 	.usage = "zkq queue remove [--force] [OPTIONS] QUEUE",
 	.examples = "zkq queue remove render",
-	.notes = "Without --force, the queue must have no tasks, results, dead letters or schedules. Exit status: 0 "
+	.notes = "Without --force, the queue must have no tasks, results or schedules. Exit status: 0 "
 		 "if it was removed, 1 if it is not empty or does not exist, 75 if the request is stored but not yet "
 		 "applied.",
 	.options = remove_options,

@@ -23,7 +23,6 @@ static const struct table_column columns[] = {
 	{ .title = "INBOX", .field = "inbox", .right = true },
 	{ .title = "OLDEST", .field = "oldest", .right = true },
 	{ .title = "RESULTS", .field = "results", .right = true },
-	{ .title = "DEAD", .field = "dead", .right = true },
 	{ .title = "NOTE", .field = "note" },
 	{ .title = "REASON", .field = "reason", .extra = true },
 	{ .title = "HELD", .field = "held", .right = true, .extra = true },
@@ -138,7 +137,7 @@ print_settings(json_t *config)
 static void
 print_queue(const json_t *queue)
 {
-	const long long results = get_count(queue, "results"), dead = get_count(queue, "dead");
+	const long long results = get_count(queue, "results");
 	char time[DURATION_SIZE], until[32];
 
 	printf("%-10s%s\n%-10s%s", "Queue", get_string(queue, "name"), "State", state_of(queue));
@@ -159,7 +158,7 @@ print_queue(const json_t *queue)
 	if (get_count(queue, "slots_wanted"))
 		printf(", %lld more wanted", get_count(queue, "slots_wanted"));
 	print_between(": ", get_bool(queue, "paused") ? NULL : format_reason(queue), "");
-	printf("\n%-10s%lld result%s, %lld dead letter%s\n", "Ended", results, plural(results), dead, plural(dead));
+	printf("\n%-10s%lld result%s\n", "Ended", results, plural(results));
 	printf("%-10sweight %lld, ", "Shares", get_count(queue, "weight"));
 	if (get_count(queue, "max_running"))
 		printf("at most %lld at once, ", get_count(queue, "max_running"));

@@ -34,7 +34,6 @@ static const struct {
 	{ "failed", "failed", true },
 	{ "timeout", "timed out", true },
 	{ "lost", "lost", true },
-	{ "dead", "dead", true },
 	{ "expired", "expired", true },
 	{ "cancelled", "cancelled", false },
 	{ "skipped", "skipped", false },

@@ -172,8 +172,6 @@ print_loss(const json_t *task)
 		fputs("it is requeued ", stdout);
 	else if (has_string(task, "if_lost", "held"))
 		fputs("it is held ", stdout);
-	else if (has_string(task, "if_lost", "dead"))
-		fputs("it becomes a dead letter ", stdout);
 	else
 		printf("it ends as %s ", get_string(task, "if_lost"));
 	if (get_bool(task, "lost_at_once"))

@@ -14,7 +14,7 @@
 #include "core/util/alloc.h"
 
 #define LINES_MAX 1000000
-#define STARTED_STATES "running,stopping,done,failed,timeout,cancelled,lost,dead,discarded"
+#define STARTED_STATES "running,stopping,done,failed,timeout,cancelled,lost"
 
 static bool follow, only_stdout, only_stderr, raw, times;
 static int lines, attempt;

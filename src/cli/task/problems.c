@@ -31,7 +31,7 @@ problems_print(json_t *problems, size_t max)
 		printf("  ... and %zu more ('zkq doctor' lists all)\n", count - max);
 	EACH_ITEM (problem, problems)
 		if (has_string(json_object_get(problem, "action"), "method", "task.retry")) {
-			puts("To dismiss a failure, use 'zkq discard' in place of 'zkq retry'.");
+			puts("To dismiss a failure, use 'zkq dismiss' in place of 'zkq retry'.");
 			break;
 		}
 	putchar('\n');

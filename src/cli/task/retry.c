@@ -39,7 +39,7 @@ static const struct option_row options[] = {
 	{ .name = "failed",
 	    .kind = OPTION_FLAG,
 	    .into = &choice.failed,
-	    .help = "all failed tasks: not DONE, CANCELLED, SKIPPED or DISCARDED" },
+	    .help = "all failed tasks: not DONE, CANCELLED or SKIPPED" },
 	SELECTOR_ROWS,
 	{ .name = "again", .kind = OPTION_FLAG, .into = &again, .help = "include tasks that were already retried" },
 	{ .name = "all-runs",
@@ -526,6 +526,6 @@ const struct command command_retry = {
 	.options = options,
 	.task_options = task_options,
 	.directives_of = &command_submit,
-	.states = FAILED_STATES ",cancelled,skipped,discarded",
+	.states = FAILED_STATES ",cancelled,skipped",
 	.run = cmd_retry,
 };

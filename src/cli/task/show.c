@@ -62,7 +62,7 @@ print_heading(const json_t *task)
 	free(name);
 }
 
-/* A dead letter may contain something that is not a task. */
+/* The result of an invalid task may contain something that is not a task. */
 static void
 print_payload(const json_t *task)
 {
@@ -256,7 +256,7 @@ print_task(const json_t *task, bool first)
 	if (!first)
 		putchar('\n');
 	print_heading(task);
-	if (get_bool(task, "dead"))
+	if (has_string(task, "reason_code", "Invalid"))
 		print_payload(task);
 	print_text("Command", "(first member) ", json_object_get(task, "job"), "first_command");
 	task_print_definition(json_object_get(task, "task"));

@@ -42,7 +42,7 @@ static const struct option_row options[] = {
 	{ .name = "failed",
 	    .kind = OPTION_FLAG,
 	    .into = &choice.failed,
-	    .help = "failed tasks: not DONE, CANCELLED, SKIPPED or DISCARDED" },
+	    .help = "failed tasks: not DONE, CANCELLED or SKIPPED" },
 	{ .name = "count",
 	    .argument = "N",
 	    .kind = OPTION_NUMBER,
@@ -180,7 +180,7 @@ static void
 print_counts(const json_t *summary)
 {
 	const long long held = get_count(summary, "held"), inbox = get_count(summary, "inbox");
-	const long long results = get_count(summary, "results"), dead = get_count(summary, "dead");
+	const long long results = get_count(summary, "results");
 
 	printf("%lld waiting", get_count(summary, "waiting"));
 	print_pair(get_count(summary, "blocked"), "blocked", get_count(summary, "delayed"), "delayed");
@@ -191,8 +191,6 @@ print_counts(const json_t *summary)
 		printf(", %lld in the inbox", inbox);
 	print_failures(summary);
 	printf(", %lld result%s kept", results, plural(results));
-	if (dead)
-		printf(", %lld dead letter%s", dead, plural(dead));
 	puts(".");
 }
 
@@ -273,7 +271,7 @@ print_summary(struct view *view, const json_t *summary)
 		putchar('\n');
 	else if (!is_overview())
 		puts("No tasks match.");
-	else if (get_count(summary, "results") + get_count(summary, "dead") > 0)
+	else if (get_count(summary, "results") > 0)
 		puts("No active tasks. To list ended tasks: zkq status --all");
 	else if (!get_count(summary, "inbox"))
 		printf("No tasks yet. Try: zkq submit %s%s%s-- uname -a\n", choice.queue ? "-Q " : "",

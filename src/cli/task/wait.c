@@ -44,8 +44,6 @@ static const struct {
 	{ "cancelled", "cancelled" },
 	{ "expired", "expired" },
 	{ "skipped", "skipped" },
-	{ "discarded", "discarded" },
-	{ "dead", "dead letters" },
 	{ "unknown", "unknown" },
 	{ "again", "ran again" },
 };
@@ -145,7 +143,7 @@ on_item(void *context, json_t *item)
 		return;
 	}
 	follow_warn_of_orphans(item);
-	count(get_bool(item, "dead") ? "dead" : get_string(item, "state"));
+	count(get_string(item, "state"));
 	if (get_int(item, "attempt", 1) > 1)
 		count("again");
 	if (is_job)

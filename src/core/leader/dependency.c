@@ -96,10 +96,8 @@ skip_reason(struct dispatcher *d, const struct condition_znode *znode)
 		[STATE_TIMEOUT] = "exceeded its time limit",
 		[STATE_CANCELLED] = "was cancelled",
 		[STATE_LOST] = "was lost with its worker",
-		[STATE_DEAD] = "is a dead letter",
 		[STATE_EXPIRED] = "missed its start deadline",
 		[STATE_SKIPPED] = "was skipped",
-		[STATE_DISCARDED] = "was discarded",
 	};
 	const struct awaited *awaited = znode->awaited;
 	const bool after_fail = znode->value.kind == CONDITION_AFTER_FAIL;

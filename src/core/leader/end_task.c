@@ -129,7 +129,7 @@ end_add(struct dispatcher *d, struct txn *txn, const struct request_item *item)
 
 	assert(item->out);
 	/* The tasks of a job whose submission was abandoned were never accepted, so they get no result. */
-	if (item->request->end != STATE_DISCARDED) {
+	if (item->request->end != STATE_ABANDONED) {
 		result = build_result(d, item);
 		end.result = &result;
 		end.task_hooks = item->text->hooks;
@@ -163,7 +163,7 @@ on_task_ended(struct dispatcher *d, struct request_item *item)
 		plan_note(d->plan, NOTE_INFO, "task %s: %s while waiting", task_id_text(d->tree, task),
 		    task_state_word(state));
 	counters_end(d->tree, counter_for_state(&task->segment->queue->counts, state));
-	if (!task->is_job && task_state_is_failure(state) && state != STATE_DISCARDED)
+	if (!task->is_job && task_state_is_failure(state))
 		counters_failed(task->segment->queue);
 	item->request->cancelled++;
 	condition_forget(d->tree, task->conditions);

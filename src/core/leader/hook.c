@@ -426,15 +426,15 @@ extend_digest(struct target *target, const struct rec_hook *record)
 
 /* ---- the transaction ---- */
 
-/* Adds a dead letter that shows the rejected command or target. It contains no task, so it cannot be retried. */
+/* Adds a failed result that shows the rejected command or target. It contains no task, so it cannot be retried. */
 static void
-add_dead_letter(struct dispatcher *d, struct txn *txn, const struct entry *entry)
+add_rejection(struct dispatcher *d, struct txn *txn, const struct entry *entry)
 {
 	const char *rejected = entry->record.rejected;
-	const struct queue *queue = entry->hooks->queue;
+	struct queue *queue = entry->hooks->queue;
 	char *command = arena_alloc(&d->plan->arena, COMMAND_BYTES + 1);
 	struct rec_result result = { .id = task_id_of(queue->name, queue->tail_seg, ""),
-		.outcome = { .state = STATE_DEAD, .reason_code = END_UNSIGNED },
+		.outcome = { .state = STATE_FAILED, .reason_code = END_UNSIGNED },
 		.name = "hook",
 		.hook_of = arena_printf(&d->plan->arena, "%s.%s", queue->name, entry->name),
 		.command = command,
@@ -444,6 +444,7 @@ add_dead_letter(struct dispatcher *d, struct txn *txn, const struct entry *entry
 	rng_token(&d->rng, result.id.token, TOKEN_LEN);
 	utf8_copy(rejected, strlen(rejected), command, COMMAND_BYTES + 1);
 	add_task_end(d->plan, txn->multi, &(struct task_ending){ .result = &result });
+	retention_add_rejection(d, queue, COMMAND_BYTES);
 }
 
 static void
@@ -508,7 +509,7 @@ add_record(struct dispatcher *d, struct txn *txn, struct entry *entry, const str
 			.state = task_state_word(record->state),
 			.hooks = inherited });
 	if (record->rejected)
-		add_dead_letter(d, txn, entry);
+		add_rejection(d, txn, entry);
 	for (int i = 0; i < record->target_count; i++)
 		if (track_problem(txn, record, record->targets[i]))
 			extend_digest(target_of(entry->hooks, record->targets[i]), record);

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * inbox.c: accepts tasks from plain ZooKeeper clients. A client creates inbox/<any name>, and the leader reads and
- * validates the task, gives it an id and moves it to the open segment. An invalid task becomes a dead letter. A znode
+ * validates the task, gives it an id and moves it to the open segment. An invalid task ends as failed. A znode
  * that cannot be read, moved or deleted is quarantined, in memory only, so that it does not block the others.
  *
  * Most clients create world-writable znodes, even below a protected parent. A task is therefore accepted only with its
- * original data: it must have data version 0 when it is read and when the move deletes it. A modified task becomes a
- * dead letter without its text, so that a retry cannot run the injected command.
+ * original data: it must have data version 0 when it is read and when the move deletes it. A modified task ends as
+ * failed without its text, so that a retry cannot run the injected command.
  *
  * A task with an idempotency key creates the key in the transaction that moves it. If the key exists, the task is a
- * duplicate, whose entry in moved/ names the earlier task, or it differs from that task and becomes a dead letter.
+ * duplicate, whose entry in moved/ names the earlier task, or it differs from that task and ends as failed.
  */
 #include <assert.h>
 #include <stdio.h>
@@ -414,13 +414,11 @@ handle_moved(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply
 		assert(task->phase == INBOX_MOVING);
 		if (task->invalid) {
 			plan_note(d->plan, NOTE_WARNING,
-			    "queue %s: '%s' in the inbox is not accepted: %s; it becomes dead letter %s", queue->name,
+			    "queue %s: '%s' in the inbox is not accepted: %s; it ends as failed task %s", queue->name,
 			    task->name, task->invalid, task->token);
-			counters_end(d->tree, &queue->counts.dead);
+			counters_end(d->tree, &queue->counts.failed);
 			counters_failed(queue);
-			if (task->refused)
-				/* this dead letter is small, because it does not contain the task */
-				retention_ignore_letter(queue);
+			retention_add_rejection(d, queue, task->refused ? 0 : task->len);
 		}
 		inbox_drop(d, task);
 	}
@@ -471,14 +469,14 @@ on_moved(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 		inbox->most = inbox->most > 1 ? inbox->most / 2 : 1;
 }
 
-/* Adds the dead letter for a task that is invalid, or that was rejected because the queue is full. */
+/* Adds the result of a task that is invalid, or that was rejected because the queue is full. */
 static void
-add_dead_letter(struct dispatcher *d, struct txn *txn, const struct inbox_task *task, const struct task_id *id)
+add_rejection(struct dispatcher *d, struct txn *txn, const struct inbox_task *task, const struct task_id *id)
 {
 	struct arena *arena = &d->plan->arena;
 	const struct rec_result result = {
 		.id = *id,
-		.outcome.state = STATE_DEAD,
+		.outcome.state = STATE_FAILED,
 		.outcome.reason_code = task->refused ? END_QUEUE_FULL : END_INVALID,
 		.outcome.reason = task->refused ? NULL : arena_printf(arena, "invalid: %s", task->invalid),
 		.by = d->by,
@@ -505,7 +503,7 @@ add_task(struct dispatcher *d, struct txn *txn, struct inbox_task *task, uint32_
 		where.moved.id = task->original;
 		txn_check(txn, key_node(task, NODE_KEY), ANY_VERSION);
 	} else if (task->invalid) {
-		add_dead_letter(d, txn, task, &where.moved.id);
+		add_rejection(d, txn, task, &where.moved.id);
 	} else {
 		const struct rec_task made = { .text = arena_copy(&d->plan->arena, task->text, task->len),
 			.len = task->len,
@@ -554,7 +552,7 @@ move_tasks(struct dispatcher *d, struct queue *queue, bool full)
 			continue;
 		if (task->phase != INBOX_READ || count >= inbox->most || count == WINDOW_MAX)
 			break; /* keep the order: do not overtake a task that is still being read */
-		size_t size = task->len + task->len / 2 + 1024; /* escaping can make the text longer in a dead letter */
+		size_t size = task->len + task->len / 2 + 1024; /* escaping can make the text longer in a result */
 		if ((count && (bytes + size > MOVE_BYTES_MAX || data + task->len > MULTI_DATA_MAX)) ||
 		    !ensure_prepared(d, task))
 			break;

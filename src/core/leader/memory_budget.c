@@ -3,7 +3,7 @@
  * memory_budget.c: estimates the memory that the tree uses on each ZooKeeper server, and stops submissions before it
  * exceeds the budget.
  *
- * Task sizes are extrapolated from samples (core/tree/size.h), and retention.c samples the dead letters of each
+ * Task sizes are extrapolated from samples (core/tree/size.h), and retention.c measures the open failures of each
  * segment. A queue is full when it uses 70 % of the budget, or when all queues together use 80 %. The second condition
  * does not apply to a queue that uses less than its equal share of another 10 %, so that no queue can be shut out by
  * others. The leader sets a flag in the tail record of a full queue, which submitters read.
@@ -15,9 +15,8 @@
 #include "core/tree/read.h"
 #include "core/tree/segment.h"
 
-#define ESTIMATE_INTERVAL_MS 50                       /* the minimum interval between two estimates */
-#define CONDITION_BYTES 60                            /* allows for the long name of a condition znode */
-#define LETTER_BYTES (ZNODE_BYTES + TAIL_OTHER_BYTES) /* the size of a failure result without its task */
+#define ESTIMATE_INTERVAL_MS 50 /* the minimum interval between two estimates */
+#define CONDITION_BYTES 60      /* allows for the long name of a condition znode */
 
 /* ---- estimates ---- */
 
@@ -43,14 +42,10 @@ segment_bytes(const struct segment *segment)
 	    (segment->task_count - shared) * mean(segment->sampled_bytes, segment->sample_count);
 }
 
-/*
- * Returns the estimated size of the queue's tasks, inbox and dead letters, including the failures since the dead
- * letters were last sampled.
- */
+/* Returns the estimated size of the queue's tasks, inbox and open failures. */
 static int64_t
-queue_bytes(const struct dispatcher *d, struct queue *queue)
+queue_bytes(struct queue *queue)
 {
-	uint64_t failed = queue->counts.failed + queue->counts.dead - queue->rules->retention.failed_before;
 	int64_t bytes = 0, tasks = 0;
 
 	for (const struct segment *segment = queue->segments; segment; segment = segment->hh.next) {
@@ -59,10 +54,31 @@ queue_bytes(const struct dispatcher *d, struct queue *queue)
 	}
 	if (tasks)
 		queue->rules->memory_budget.task_bytes = bytes / tasks;
-	int64_t new_failure_bytes = (int64_t)failed * (queue->rules->memory_budget.task_bytes + LETTER_BYTES);
-	if (new_failure_bytes > d->tree_bytes / 16)
-		retention_letters_grew(queue);
-	return bytes + new_failure_bytes + queue->rules->retention.dead_letters_bytes + inbox_bytes(queue);
+	return bytes + queue->rules->retention.failure_bytes + inbox_bytes(queue);
+}
+
+/*
+ * Closes the open segment early if it collects too many failures, because retention sees only closed segments. A
+ * failure contains its task, and rejections have no sequence number that would fill the segment.
+ */
+static void
+limit_new_failures(struct dispatcher *d, struct queue *queue)
+{
+	struct memory_budget_queue *budget = &queue->rules->memory_budget;
+	const int64_t rejections = queue->rules->retention.rejections;
+	const int64_t rejected_bytes = queue->rules->retention.rejected_bytes;
+	const int64_t bytes = (int64_t)(queue->counts.failed - budget->failed_before) * budget->task_bytes +
+	    rejected_bytes - budget->rejected_bytes_before;
+
+	if (budget->seg == queue->tail_seg) {
+		if (bytes <= d->tree_bytes / 16 && rejections - budget->rejections_before < SEGMENT_SIZE)
+			return;
+		segment_roll_queue(d, queue);
+	}
+	budget->seg = queue->tail_seg;
+	budget->failed_before = queue->counts.failed;
+	budget->rejections_before = rejections;
+	budget->rejected_bytes_before = rejected_bytes;
 }
 
 /*
@@ -130,7 +146,7 @@ memory_budget_run(struct dispatcher *d)
 	d->tree->size_changed = false;
 	d->rules.memory_budget.next_ms = d->now_ms + ESTIMATE_INTERVAL_MS;
 	for (struct queue *queue = d->tree->queues; queue; queue = queue->hh.next)
-		all += queue->rules->memory_budget.bytes = queue_bytes(d, queue);
+		all += queue->rules->memory_budget.bytes = queue_bytes(queue);
 	d->rules.memory_budget.tasks_bytes = all;
 	for (struct queue *queue = d->tree->queues; queue; queue = queue->hh.next) {
 		const int64_t share = d->tree_bytes / 10 / HASH_COUNT(d->tree->queues);
@@ -139,8 +155,10 @@ memory_budget_run(struct dispatcher *d)
 
 		queue->rules->memory_budget.full =
 		    is_full(bytes, queue_limit, full) || (is_full(all, limit, full) && is_full(bytes, share, full));
-		if (queue->ready && !queue->gone && !queue->deleting && !queue->deleted &&
-		    !queue->rules->memory_budget.publishing && !queue->rules->segment_roll.pending &&
+		if (!queue->ready || queue->gone || queue->deleting || queue->deleted)
+			continue;
+		limit_new_failures(d, queue);
+		if (!queue->rules->memory_budget.publishing && !queue->rules->segment_roll.pending &&
 		    queue->rules->memory_budget.full != queue->marked_full)
 			publish_state(d, queue);
 	}

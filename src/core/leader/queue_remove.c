@@ -452,8 +452,8 @@ next_part(struct dispatcher *d, struct deletion *deletion)
 static bool
 has_children(enum node_kind kind)
 {
-	return kind == NODE_DONE_SEG || kind == NODE_DEAD_SEG || kind == NODE_RETRY_SEG || kind == NODE_SEGMENT ||
-	    kind == NODE_SHARD || kind == NODE_KEY_DIR;
+	return kind == NODE_DONE_SEG || kind == NODE_RETRY_SEG || kind == NODE_SEGMENT || kind == NODE_SHARD ||
+	    kind == NODE_KEY_DIR;
 }
 
 static void
@@ -489,9 +489,9 @@ static void
 on_top_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
 	struct dispatcher *d = tree->leader;
-	static const enum node_kind order[] = { NODE_DONE_ALL, NODE_DEAD_ALL, NODE_KEYS, NODE_REQUESTS, NODE_SCHEDULES,
-		NODE_CURSORS, NODE_HOOKS, NODE_RETRY_ALL, NODE_INBOX, NODE_MOVED, NODE_CLASSES, NODE_TASKS, NODE_JOBS,
-		NODE_LOGKEYS, NODE_STOREKEYS, NODE_QUEUE_PAUSE, NODE_SIGNING_KEY };
+	static const enum node_kind order[] = { NODE_DONE_ALL, NODE_KEYS, NODE_REQUESTS, NODE_SCHEDULES, NODE_CURSORS,
+		NODE_HOOKS, NODE_RETRY_ALL, NODE_INBOX, NODE_MOVED, NODE_CLASSES, NODE_TASKS, NODE_JOBS, NODE_LOGKEYS,
+		NODE_STOREKEYS, NODE_QUEUE_PAUSE, NODE_SIGNING_KEY };
 	struct deletion *deletion = read->owner;
 
 	assert(deletion->top == read && deletion->busy);

@@ -196,7 +196,7 @@ static void
 start_task_change(struct dispatcher *d, struct request_item *item, const struct request_action *work)
 {
 	struct task *task = item->task;
-	const bool reads = (work == &end_work && item->request->end != STATE_DISCARDED) ||
+	const bool reads = (work == &end_work && item->request->end != STATE_ABANDONED) ||
 	    (work == &update_work && update_wants_text(item));
 
 	item->text = reads ? xcalloc(1, sizeof *item->text) : NULL;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * retention.c: removes results that exceed the queue's limits on age, number and size, oldest first. Also removes old
- * dead letters, idempotency keys and entries of moved/.
+ * idempotency keys and entries of moved/.
  *
  * Most results belong to deleted segments, whose done/<seg> is removed as a whole. However, a single task that is held,
  * or that starts next week, keeps its segment alive, and must not keep the other results with it. Results are therefore
@@ -14,15 +14,18 @@
  * Results whose files an unfinished task is to receive (CONDITION_KEEP) are exempt from the limits of the queue, and do
  * not count towards them. Only the memory budget can remove them, because any team can write such a condition.
  *
+ * Open failures, which have been neither retried nor dismissed, stay when the other results of their segment go. They
+ * then count towards bounds of their own. Only labels decide which failures are open, so a new leader finds them by
+ * sweeping the segment again.
+ *
  * done/<seg> is "stamped" with the number and size of its results when the segment is deleted (data version 1). It is
- * "marked" (data version 2 or more) before any child of it or of dead/<seg> is deleted, so that a submitter resolving
- * an unknown outcome can distinguish "never accepted" from "already removed". A mark written only for dead letters has
- * the "results_intact" flag; the results then stay, and their age restarts. For how ages are measured, see
- * core/tree/clock.h.
+ * "marked" (data version 2 or more) before any child of it is deleted, so that a submitter resolving an unknown outcome
+ * can distinguish "never accepted" from "already removed". For how ages are measured, see core/tree/clock.h.
  */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/leader/sweep.h"
 #include "core/leader/txn.h"
@@ -35,10 +38,10 @@
 #include "core/util/alloc.h"
 
 #define PASS_MS 5000 /* the interval between checks of the results */
-/* the interval between checks of moved/, dead letters and keys, which take turns */
-#define SIDE_PASS_MS (10 * 60 * 1000)
-#define RESULT_BYTES 500          /* the assumed size of a result when no sample is available */
-#define LETTER_SAMPLES 4          /* dead letters sampled per segment to estimate their size */
+/* the interval between checks of moved/ and keys, which take turns */
+#define SIDE_PASS_MS (15 * 60 * 1000)
+#define RESULT_BYTES 500 /* the assumed size of a result when no sample is available */
+#define REVIEW_MS 100    /* added for each segment with open failures to the interval between checks of their labels */
 #define STUCK_MS (10 * 60 * 1000) /* the retry delay after a failed removal */
 #define FRESH_MS 10000 /* the minimum lifetime of a result in a live segment, so that waiting clients can read it */
 /*
@@ -65,23 +68,12 @@ struct old_results {
 	bool by_age;    /* for a live segment: remove only the results that exceed the age limit */
 	bool live;      /* the segment still exists */
 	uint32_t tasks; /* if live: the segment's number of tasks when count was read */
-};
-
-/* The dead letters in dead/<seg>. */
-struct dead_letters {
-	uint32_t seg;
-	UT_hash_handle hh;
-	struct queue *queue;
-	struct read *list, *samples[LETTER_SAMPLES];
-	bool live; /* the segment still exists, so its dead letters are kept */
-	int64_t count;
-	int64_t zxid, time_ms;       /* the creation of dead/<seg> */
-	int64_t bytes, sample_count; /* the total size and the number of the sampled dead letters */
+	struct swept_failures failures; /* those that the last sweep has left */
+	bool evicted;                   /* the next sweep removes open failures too, because they exceed their bounds */
 };
 
 enum side {
 	SIDE_MOVED,
-	SIDE_DEAD,
 	SIDE_KEYS,
 	SIDES
 };
@@ -91,26 +83,21 @@ struct retention {
 	struct read *done_list;
 	struct read *side_lists[SIDES];
 	struct old_results *old;
-	struct dead_letters *letters;
 	struct sweep *sweep;
 	struct old_results *removing; /* the results whose removal is in progress */
 	uint32_t reading;             /* the number of pending reads of the data of done/<seg> znodes */
 	bool marking, passing;
-	int64_t pass_at_ms, side_at_ms, dead_letters_at_ms, warn_at_ms;
+	int64_t pass_at_ms, side_at_ms, review_at_ms, warn_at_ms;
 	enum side side;
 	uint32_t lowest; /* the lowest segment with tasks or results; entries of moved/ for lower ones are removed */
 	enum side sweeping;
 	uint32_t turns[SIDES]; /* the next shard of moved/, and the next parent znode of keys, to sweep */
-	int dead_letters_left;
-	uint32_t dead_letters_seg; /* the segment whose dead letters are being removed */
-	struct read *dead_letters_stamp;
 };
 
 static bool
 retention_busy(const struct retention *retention)
 {
-	return retention->sweep || retention->marking || retention->reading || retention->dead_letters_left ||
-	    retention->dead_letters_stamp;
+	return retention->sweep || retention->marking || retention->reading;
 }
 
 /* ---- memory budget ---- */
@@ -134,22 +121,20 @@ results_over_budget(const struct dispatcher *d, const struct queue *queue)
 }
 
 /*
- * Returns whether this queue must remove dead letters to save memory. Dead letters may use a quarter of the budget.
- * Only the queue with the largest share removes any.
+ * Returns whether this queue must give up open failures to save memory. They may use a quarter of the budget. Only the
+ * queue with the largest share gives up any.
  */
 static bool
-letters_over_budget(const struct dispatcher *d, const struct queue *queue)
+failures_over_budget(const struct dispatcher *d, const struct queue *queue)
 {
-	int64_t letters = 0;
+	int64_t bytes = 0;
 
-	if (!queue->rules->retention.dead_letters_bytes)
-		return false;
 	for (const struct queue *other = d->tree->queues; other; other = other->hh.next) {
-		letters += other->rules->retention.dead_letters_bytes;
-		if (other->rules->retention.dead_letters_bytes > queue->rules->retention.dead_letters_bytes)
+		bytes += other->rules->retention.failure_bytes;
+		if (other->rules->retention.failure_bytes > queue->rules->retention.failure_bytes)
 			return false;
 	}
-	return letters > d->tree_bytes / 4;
+	return bytes > d->tree_bytes / 4;
 }
 
 /* ---- results ---- */
@@ -166,20 +151,23 @@ lingering_segment(const struct queue *queue, uint32_t seg)
 	return segment && segment->final && !segment->gone && segment->task_count < SEGMENT_SIZE / 2 ? segment : NULL;
 }
 
-/* Returns the number of results, including those of tasks that have ended in a live segment since it was read. */
+/*
+ * Returns the number of ordinary results, including those of tasks that have ended in a live segment since it was read.
+ */
 static int64_t
 count_results(const struct old_results *old)
 {
 	const struct segment *segment = old->live ? segment_find(old->queue, old->seg) : NULL;
 
-	return old->count + (segment && segment->task_count < old->tasks ? old->tasks - segment->task_count : 0);
+	return old->count - old->failures.count +
+	    (segment && segment->task_count < old->tasks ? old->tasks - segment->task_count : 0);
 }
 
 /* Returns whether the number of results is known, and there is something to remove. */
 static bool
 is_counted(const struct old_results *old)
 {
-	return old->read && (old->live ? count_results(old) > 0 : old->version >= 1);
+	return old->read && (old->live ? count_results(old) > 0 : old->version >= 1 && !old->failures.count);
 }
 
 /* Makes the next pass read done/<seg> again. */
@@ -213,6 +201,10 @@ on_result_dir_gone(struct dispatcher *d, void *owner, bool gone)
 	struct old_results *old = retention->removing;
 
 	assert(retention->sweep);
+	if (old) {
+		old->failures = sweep_open_failures(retention->sweep);
+		old->evicted = false;
+	}
 	sweep_free(d, retention->sweep);
 	retention->sweep = NULL;
 	retention->removing = NULL;
@@ -224,6 +216,9 @@ on_result_dir_gone(struct dispatcher *d, void *owner, bool gone)
 		plan_note(d->plan, NOTE_INFO, "queue %s: %lld results of segment %u removed", retention->queue->name,
 		    (long long)old->count, old->seg);
 		free_results(d, retention, old);
+	} else if (old && old->failures.count) {
+		plan_note(d->plan, NOTE_DEBUG, "queue %s: results of segment %u removed, except for %d open failures",
+		    retention->queue->name, old->seg, old->failures.count);
 	} else if (old) {
 		old->not_before_ms = d->now_ms + STUCK_MS;
 		plan_note(d->plan, NOTE_WARNING, "queue %s: cannot remove the results of segment %u; retrying later",
@@ -261,6 +256,7 @@ remove_results(struct dispatcher *d, struct retention *retention, struct old_res
 	struct sweep_conf conf = { .parent_znode = node_of_segment(NODE_DONE_SEG, retention->queue->name, old->seg),
 		.end = on_result_dir_gone,
 		.owner = retention,
+		.keeps_failures = !old->evicted,
 		.keep_parent = old->live };
 
 	assert(!retention->sweep && !retention->marking);
@@ -377,6 +373,38 @@ measure_kept_results(const struct dispatcher *d, const struct retention *retenti
 }
 
 /*
+ * Applies the bounds for open failures, oldest segment first. The failures of a segment whose count is reset are
+ * ordinary results until the next sweep decides about each of them again.
+ */
+static void
+limit_failures(struct dispatcher *d, struct retention *retention)
+{
+	struct queue *queue = retention->queue;
+	struct old_results *oldest = NULL;
+	int64_t count = 0, bytes = 0;
+
+	for (struct old_results *old = retention->old; old; old = old->hh.next) {
+		if (old->failures.count &&
+		    clock_is_old(d->tree, old->failures.zxid, old->failures.time_ms, RETAIN_FAILURE_AGE_MS))
+			old->failures.count = 0;
+		if (!old->failures.count)
+			continue;
+		count += old->failures.count;
+		bytes += old->failures.count * old->failures.mean_bytes;
+		if ((!oldest || old->seg < oldest->seg) && !old->kept)
+			oldest = old;
+	}
+	d->tree->size_changed |= queue->rules->retention.failure_bytes != bytes;
+	queue->rules->retention.failure_bytes = bytes;
+	if (!oldest || (count <= RETAIN_FAILURE_COUNT && !failures_over_budget(d, queue)))
+		return;
+	plan_note(d->plan, NOTICE, "queue %s: too many open failures; no longer keeping the %d of segment %u",
+	    queue->name, oldest->failures.count, oldest->seg);
+	oldest->failures.count = 0;
+	oldest->evicted = true;
+}
+
+/*
  * Starts to remove the results of one segment, if a retention limit is exceeded. Runs when all done/<seg> znodes have
  * been read, and again after each removal.
  */
@@ -390,6 +418,7 @@ expire_results(struct dispatcher *d, struct retention *retention)
 	if (retention_busy(retention))
 		return;
 	find_kept_results(retention);
+	limit_failures(d, retention);
 	const int64_t kept_bytes = measure_kept_results(d, retention, &oldest_kept);
 	for (struct old_results *old = retention->old; old; old = old->hh.next) {
 		if (old->kept || !is_counted(old))
@@ -462,13 +491,19 @@ on_stamp_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 			old->removing = false;
 			old->count = reply_count_children(reply, NODE_RESULT);
 			old->tasks = segment->task_count;
+			old->failures.count = MIN(old->failures.count, sweep_count_open_failures(d, reply));
 		} else {
+			/* A new child is a label, which may close a failure. */
+			if (reply->stat.children != old->failures.children || reply->bad ||
+			    !reply->record.stamp.removing)
+				old->failures.count = 0;
 			old->removing = reply->bad ? old->version > 1 : reply->record.stamp.removing;
 			old->count = reply->bad ? 0 : reply->record.stamp.count;
 			old->bytes = reply->bad ? 0 : reply->record.stamp.bytes;
 		}
 	} else {
 		old->version = 0;
+		old->failures.count = 0;
 	}
 	old->read = true;
 	retention->reading--;
@@ -507,8 +542,17 @@ on_done_listed(struct tree *tree, struct read *read, const struct zk_reply *repl
 	retention->passing = false;
 	if (reply->rc != RC_OK)
 		return;
-	HASH_ITER (hh, retention->old, old, next)
+	const bool review = d->now_ms >= retention->review_at_ms;
+
+	if (review)
+		retention->review_at_ms = d->now_ms;
+	HASH_ITER (hh, retention->old, old, next) {
 		old->in_tree = false;
+		if (review && old->read && old->failures.count) {
+			reread_results(d, old);
+			retention->review_at_ms += REVIEW_MS;
+		}
+	}
 	for (int i = 0; i < reply->child_count; i++) {
 		uint32_t seg = reply->children[i].seg;
 
@@ -531,7 +575,7 @@ on_done_listed(struct tree *tree, struct read *read, const struct zk_reply *repl
 	expire_results(d, retention);
 }
 
-/* ---- moved, dead letters, keys ---- */
+/* ---- moved, keys ---- */
 
 static void
 on_side_swept(struct dispatcher *d, void *owner, bool gone)
@@ -564,7 +608,7 @@ start_sweep(struct dispatcher *d, struct retention *retention, struct node paren
 	retention->sweep = sweep_new(d, &conf);
 }
 
-/* Returns the lowest segment that still has tasks or results. */
+/* Returns the lowest segment that still has tasks or ordinary results. */
 static uint32_t
 lowest_segment(const struct retention *retention)
 {
@@ -574,7 +618,7 @@ lowest_segment(const struct retention *retention)
 		if (segment->seg < lowest)
 			lowest = segment->seg;
 	for (const struct old_results *old = retention->old; old; old = old->hh.next)
-		if (old->seg < lowest)
+		if (old->seg < lowest && !old->removing)
 			lowest = old->seg;
 	return lowest;
 }
@@ -652,188 +696,6 @@ on_keys_listed(struct tree *tree, struct read *read, const struct zk_reply *repl
 	start_sweep(d, retention, *child, key_is_old, REC_NONE, true);
 }
 
-static void
-free_dead_letters(struct dispatcher *d, struct retention *retention)
-{
-	struct dead_letters *letters, *next;
-
-	HASH_ITER (hh, retention->letters, letters, next) {
-		read_free(d->tree, letters->list);
-		for (int i = 0; i < LETTER_SAMPLES; i++)
-			read_free(d->tree, letters->samples[i]);
-		HASH_DEL(retention->letters, letters);
-		free(letters);
-	}
-	retention->dead_letters_left = 0;
-}
-
-static void
-remove_dead_letters(struct dispatcher *d, struct retention *retention)
-{
-	retention->sweeping = SIDE_DEAD;
-	start_sweep(d, retention, node_of_segment(NODE_DEAD_SEG, retention->queue->name, retention->dead_letters_seg),
-	    NULL, REC_NONE, false);
-}
-
-static void
-on_letters_marked(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
-{
-	struct retention *retention = txn->owner;
-	struct old_results *old;
-
-	assert(retention->marking);
-	retention->marking = false;
-	if (reply->rc != RC_OK)
-		return; /* the next check starts over */
-	HASH_FIND(hh, retention->old, &retention->dead_letters_seg, sizeof retention->dead_letters_seg, old);
-	if (old)
-		old->version = 2;
-	remove_dead_letters(d, retention);
-}
-
-/*
- * Removes the segment's dead letters if done/<seg> is gone or has the removal mark (data version 2 or more). At version
- * 1, writes the mark first. At version 0, the segment has not been deleted yet, so nothing is done.
- */
-static void
-on_letters_stamp_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
-{
-	struct dispatcher *d = tree->leader;
-	struct retention *retention = read->owner;
-	struct record record = reply->record;
-	struct txn *txn;
-
-	assert(retention->dead_letters_stamp == read);
-	read_free(d->tree, read);
-	retention->dead_letters_stamp = NULL;
-	if (reply->rc == RC_NONODE || (reply->rc == RC_OK && reply->stat.version > 1)) {
-		remove_dead_letters(d, retention);
-		return;
-	}
-	if (reply->rc != RC_OK || reply->stat.version != 1)
-		return;
-	txn = txn_new(d, "mark-results", on_letters_marked, retention);
-	if (reply->bad)
-		memset(&record.stamp, 0, sizeof record.stamp);
-	record.kind = REC_STAMP;
-	record.stamp.results_intact = true;
-	txn_set(txn, node_of_segment(NODE_DONE_SEG, retention->queue->name, retention->dead_letters_seg), 1, &record);
-	retention->marking = true;
-}
-
-/*
- * Removes the dead letters of the oldest segment if they are too old or too many. The age of dead/<seg> counts from the
- * opening of the segment, so RETAIN_DEAD_AGE_MS is added to the limit to allow for dead letters that were written
- * later.
- */
-static void
-expire_dead_letters(struct dispatcher *d, struct retention *retention)
-{
-	const char *name = retention->queue->name;
-	struct dead_letters *oldest = NULL;
-	int64_t count = 0, bytes = 0;
-	int64_t kept_ms = retention->queue->retain_age_ms,
-		longest = kept_ms > RETAIN_DEAD_AGE_MS ? kept_ms : RETAIN_DEAD_AGE_MS;
-
-	assert(!retention->dead_letters_left && !retention->dead_letters_stamp);
-	for (struct dead_letters *letters = retention->letters; letters; letters = letters->hh.next) {
-		bytes += letters->count *
-		    (ZNODE_BYTES + (letters->sample_count ? letters->bytes / letters->sample_count : 0));
-		if (letters->live)
-			continue;
-		count += letters->count;
-		if ((!oldest || letters->seg < oldest->seg) && !awaited_needs(d->tree, retention->queue, letters->seg))
-			oldest = letters;
-	}
-	retention->queue->rules->retention.dead_letters_bytes = bytes;
-	d->tree->size_changed = true;
-	int64_t oldest_count = oldest ? oldest->count : 0;
-	bool victim = oldest &&
-	    (count > RETAIN_DEAD_COUNT || oldest_count == 0 || letters_over_budget(d, retention->queue) ||
-		clock_is_old(d->tree, oldest->zxid, oldest->time_ms, RETAIN_DEAD_AGE_MS + longest));
-	if (victim)
-		retention->dead_letters_seg = oldest->seg;
-	free_dead_letters(d, retention);
-	if (!oldest && letters_over_budget(d, retention->queue))
-		/* dead letters can be removed only after their segment is closed */
-		segment_roll_queue(d, retention->queue);
-	if (!victim)
-		return;
-	if (oldest_count == 0) {
-		remove_dead_letters(d, retention);
-		return;
-	}
-	plan_note(d->plan, NOTICE, "queue %s: removing %lld dead letters of segment %u", name, (long long)oldest_count,
-	    retention->dead_letters_seg);
-	retention->dead_letters_stamp =
-	    read_start(d->tree, REQ_GET, node_of_segment(NODE_DONE_SEG, name, retention->dead_letters_seg), REC_STAMP,
-		false, on_letters_stamp_read, retention);
-}
-
-static void
-on_letter_seen(struct tree *tree, struct read *read, const struct zk_reply *reply)
-{
-	struct dispatcher *d = tree->leader;
-	struct dead_letters *letters = read->owner;
-	struct retention *retention = letters->queue->rules->retention.state;
-
-	assert(retention->dead_letters_left > 0);
-	if (reply->rc == RC_OK) {
-		letters->sample_count++;
-		letters->bytes += reply->stat.length;
-	}
-	if (!--retention->dead_letters_left)
-		expire_dead_letters(d, retention);
-}
-
-static void
-on_letters_seen(struct tree *tree, struct read *read, const struct zk_reply *reply)
-{
-	struct dispatcher *d = tree->leader;
-	struct dead_letters *letters = read->owner;
-	struct retention *retention = letters->queue->rules->retention.state;
-	int count = reply->rc == RC_OK ? reply->child_count : 0;
-
-	assert(letters->list == read);
-	assert(retention->dead_letters_left > 0);
-	letters->count = count;
-	letters->zxid = reply->rc == RC_OK ? reply->stat.czxid : 0;
-	letters->time_ms = reply->rc == RC_OK ? reply->stat.ctime_ms : 0;
-	for (int i = 0; i < LETTER_SAMPLES && i < count; i++) {
-		letters->samples[i] = read_start(d->tree, REQ_EXISTS, reply->children[i * count / LETTER_SAMPLES],
-		    REC_NONE, false, on_letter_seen, letters);
-		retention->dead_letters_left++;
-	}
-	if (!--retention->dead_letters_left)
-		expire_dead_letters(d, retention);
-}
-
-static void
-on_dead_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
-{
-	struct retention *retention = read->owner;
-
-	if (reply->rc != RC_OK || retention_busy(retention))
-		return;
-	assert(!retention->letters);
-	retention->dead_letters_at_ms = tree->now_ms + PASS_MS;
-	retention->queue->rules->retention.failed_before =
-	    retention->queue->counts.failed + retention->queue->counts.dead;
-	for (int i = 0; i < reply->child_count; i++) {
-		const struct node *child = &reply->children[i];
-
-		if (child->kind != NODE_DEAD_SEG)
-			continue;
-		struct dead_letters *letters = xcalloc(1, sizeof *letters);
-		letters->seg = child->seg;
-		letters->queue = retention->queue;
-		letters->live = child->seg >= retention->queue->tail_seg || segment_find(retention->queue, child->seg);
-		HASH_ADD(hh, retention->letters, seg, sizeof letters->seg, letters);
-		letters->list = read_start(tree, REQ_LIST, *child, REC_NONE, false, on_letters_seen, letters);
-		retention->dead_letters_left++;
-	}
-}
-
 /* ---- passes ---- */
 
 void
@@ -842,15 +704,9 @@ retention_run(struct dispatcher *d, struct queue *queue)
 	struct retention *retention = queue->rules->retention.state;
 
 	assert(retention);
-	/* Keep checking the dead letters until they fit the budget. */
-	if (queue->rules->retention.dead_letters_due ||
-	    (d->now_ms >= retention->dead_letters_at_ms && letters_over_budget(d, queue))) {
-		retention->side = SIDE_DEAD;
-		retention->side_at_ms = d->now_ms;
-	}
 	if (queue->rules->retention.results_due && retention->pass_at_ms > d->now_ms + RETRY_PAUSE_MS)
 		retention->pass_at_ms = d->now_ms + RETRY_PAUSE_MS;
-	queue->rules->retention.dead_letters_due = queue->rules->retention.results_due = false;
+	queue->rules->retention.results_due = false;
 	if (d->now_ms >= retention->pass_at_ms && !retention->passing && !retention_busy(retention)) {
 		retention->pass_at_ms = d->now_ms + PASS_MS;
 		retention->passing = true;
@@ -867,21 +723,9 @@ retention_run(struct dispatcher *d, struct queue *queue)
 }
 
 void
-retention_letters_grew(struct queue *queue)
-{
-	queue->rules->retention.dead_letters_due = true;
-}
-
-void
 retention_results_grew(struct queue *queue)
 {
 	queue->rules->retention.results_due = true;
-}
-
-void
-retention_ignore_letter(struct queue *queue)
-{
-	queue->rules->retention.failed_before++;
 }
 
 bool
@@ -893,8 +737,8 @@ retention_idle(const struct queue *queue)
 void
 retention_start(struct dispatcher *d, struct queue *queue)
 {
-	static const enum node_kind kinds[SIDES] = { NODE_MOVED, NODE_DEAD_ALL, NODE_KEYS };
-	static read_callback *const callbacks[SIDES] = { on_moved_listed, on_dead_listed, on_keys_listed };
+	static const enum node_kind kinds[SIDES] = { NODE_MOVED, NODE_KEYS };
+	static read_callback *const callbacks[SIDES] = { on_moved_listed, on_keys_listed };
 	struct retention *retention = xcalloc(1, sizeof *retention);
 
 	assert(!queue->rules->retention.state);
@@ -918,8 +762,6 @@ retention_end(struct dispatcher *d, struct queue *queue)
 	if (!retention)
 		return;
 	sweep_free(d, retention->sweep);
-	free_dead_letters(d, retention);
-	read_free(d->tree, retention->dead_letters_stamp);
 	HASH_ITER (hh, retention->old, old, next)
 		free_results(d, retention, old);
 	read_free(d->tree, retention->done_list);
@@ -928,5 +770,13 @@ retention_end(struct dispatcher *d, struct queue *queue)
 	free(retention);
 	queue->rules->retention.state = NULL;
 	queue->rules->retention.results_bytes = 0;
-	queue->rules->retention.dead_letters_bytes = 0;
+	queue->rules->retention.failure_bytes = 0;
+}
+
+void
+retention_add_rejection(struct dispatcher *d, struct queue *queue, size_t bytes)
+{
+	queue->rules->retention.rejections++;
+	queue->rules->retention.rejected_bytes += (int64_t)bytes;
+	d->tree->size_changed = true;
 }

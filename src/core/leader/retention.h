@@ -1,16 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* retention.h: removes old results, dead letters and idempotency keys. */
+/* retention.h: removes old results and idempotency keys. */
 #pragma once
 
 #include "core/leader/rule.h"
 
 struct retention_queue {
-	struct retention *state;    /* non-NULL between retention_start() and retention_end() */
-	int64_t results_bytes;      /* estimated server memory of the results */
-	int64_t dead_letters_bytes; /* estimated server memory of the dead letters, when they were last measured */
-	uint64_t failed_before;     /* the queue's count of failed tasks when the dead letters were last measured */
-	bool dead_letters_due;      /* the dead letters are to be measured soon */
-	bool results_due;           /* the results are to be counted soon */
+	struct retention *state;            /* non-NULL between retention_start() and retention_end() */
+	int64_t results_bytes;              /* estimated server memory of the results */
+	int64_t failure_bytes;              /* the same for the open failures that have outlasted the other results */
+	int64_t rejections, rejected_bytes; /* totals of retention_add_rejection() */
+	bool results_due;                   /* the results are to be counted soon */
 };
 
 void retention_start(struct dispatcher *d, struct queue *queue);
@@ -18,11 +17,7 @@ void retention_end(struct dispatcher *d, struct queue *queue);
 void retention_run(struct dispatcher *d, struct queue *queue);
 /* Returns whether no removal is in progress. */
 bool retention_idle(const struct queue *queue);
-/*
- * Bring the next check forward: of the dead letters after many tasks have failed, or of the results after a segment has
- * been deleted.
- */
-void retention_letters_grew(struct queue *queue);
+/* Brings the next check of the results forward, after a segment has been deleted. */
 void retention_results_grew(struct queue *queue);
-/* Excludes one new dead letter, which is known to be small, from the estimated size of the queue's dead letters. */
-void retention_ignore_letter(struct queue *queue);
+/* Counts a result in the open segment that never was a task there. bytes is the size of the text that it contains. */
+void retention_add_rejection(struct dispatcher *d, struct queue *queue, size_t bytes);

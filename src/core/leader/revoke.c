@@ -7,7 +7,7 @@
  * leader saw the session missing. Each transaction checks that the assignment znode still has the version seen then; a
  * worker that registers again changes that version.
  *
- * A revoked task is normally requeued, possibly held or as a suspect, which must run alone. It becomes a dead letter if
+ * A revoked task is normally requeued, possibly held or as a suspect, which must run alone. It ends as failed if
  * it was marked as started in too many worker losses. It ends as lost if it must not run twice, or if its on_lost
  * setting asks for that.
  *
@@ -139,7 +139,7 @@ decide_outcome(struct dispatcher *d, struct claim *claim)
 		return false;
 	}
 	claim->loss_action = outcome_of(claim);
-	if ((claim->loss_action == FATE_DEAD || claim->loss_action == FATE_LOST) && !claim->text.known) {
+	if ((claim->loss_action == FATE_FAIL || claim->loss_action == FATE_LOST) && !claim->text.known) {
 		task_payload_read(d->tree, &claim->text, task, on_text_read, claim);
 		return false;
 	}
@@ -195,13 +195,13 @@ static void
 add_end(struct dispatcher *d, struct txn *txn, struct claim *claim)
 {
 	struct task *task = claim->task;
-	const bool dead = claim->loss_action == FATE_DEAD;
+	const bool failed = claim->loss_action == FATE_FAIL;
 	const bool has_retry = claim->run > 1 && !claim->retry_gone && task->retry_exists;
 	struct rec_result result = task_payload_result(d->tree, &claim->text, task);
 
-	assert(dead || (claim->loss_action == FATE_LOST && claim->started == STARTED_YES));
-	result.outcome.state = dead ? STATE_DEAD : STATE_LOST;
-	result.outcome.reason_code = dead ? END_CRASH_LIMIT : END_WORKER_LOST;
+	assert(failed || (claim->loss_action == FATE_LOST && claim->started == STARTED_YES));
+	result.outcome.state = failed ? STATE_FAILED : STATE_LOST;
+	result.outcome.reason_code = failed ? END_CRASH_LIMIT : END_WORKER_LOST;
 	result.attempt = claim->run;
 	result.fence = claim->fence;
 	result.worker = claim->worker->name;
@@ -263,11 +263,11 @@ handle_revoked(struct dispatcher *d, struct claim *claim)
 		if (fate == FATE_HOLD)
 			plan_note(d->plan, NOTE_WARNING, "task %s: lost with worker %s; it is held",
 			    task_id_text(d->tree, task), claim->worker->name);
-	} else if (fate == FATE_DEAD) {
-		counters_end(d->tree, &counts->dead);
+	} else if (fate == FATE_FAIL) {
+		counters_end(d->tree, &counts->failed);
 		counters_failed(task->segment->queue);
 		plan_note(d->plan, NOTE_WARNING,
-		    "task %s: is now a dead letter: its worker was lost %u times while the task ran there alone",
+		    "task %s: has failed: its worker was lost %u times while the task ran there alone",
 		    task_id_text(d->tree, task), crashes_after(claim));
 	} else if (fate == FATE_LOST) {
 		counters_end(d->tree, &counts->lost);

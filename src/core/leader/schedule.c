@@ -774,7 +774,7 @@ on_result_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	else
 		schedule->followed = schedule->last_task;
 	if (reply->rc != RC_OK || reply->bad || reply->record.result.outcome.state != STATE_DONE)
-		return; /* the task did not succeed; a dead letter has no result here */
+		return;
 	record_success(tree->leader, schedule, reply->stat.ctime_ms, false);
 }
 

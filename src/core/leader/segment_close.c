@@ -253,10 +253,6 @@ handle_refused(struct dispatcher *d, struct segment *segment, const struct zk_re
 	}
 	if (node == NODE_RETRY_SEG && missing)
 		closing->retry_missing = true;
-	else if (node == NODE_DEAD_SEG && missing)
-		closing->dead_missing = true;
-	else if (node == NODE_DEAD_SEG && full)
-		closing->keep_dead = true;
 	else if (node == NODE_DONE_SEG && missing)
 		closing->done_missing = true;
 	else if (node == NODE_DONE_SEG && reply->rc == RC_BADVERSION)
@@ -308,8 +304,6 @@ close_segment(struct dispatcher *d, struct segment *segment)
 	stamp.stamp.bytes += closing->label_count * ZNODE_BYTES;
 	if (!closing->retry_missing)
 		txn_delete(txn, segment_dir(segment, NODE_RETRY_SEG), ANY_VERSION);
-	if (!closing->dead_missing && !closing->keep_dead)
-		txn_delete(txn, segment_dir(segment, NODE_DEAD_SEG), ANY_VERSION);
 	/* The version is not always 0, because an import may have restored tasks to a segment that had been deleted. */
 	if (!closing->done_missing)
 		txn_set(txn, segment_dir(segment, NODE_DONE_SEG), closing->done_version, &stamp);

@@ -25,7 +25,7 @@ on_rolled(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 void
 segment_roll_open(struct txn *txn, const char *queue, uint32_t seg)
 {
-	static const enum node_kind kinds[] = { NODE_SEGMENT, NODE_RETRY_SEG, NODE_DONE_SEG, NODE_DEAD_SEG };
+	static const enum node_kind kinds[] = { NODE_SEGMENT, NODE_RETRY_SEG, NODE_DONE_SEG };
 
 	for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++)
 		txn_create(txn, node_of_segment(kinds[i], queue, seg), NULL);

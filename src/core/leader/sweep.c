@@ -16,38 +16,43 @@
 #define DELETES_MAX 250 /* znodes removed by one transaction */
 
 #define BATCHES_MAX 8        /* pending transactions per sweep */
-#define READS_MAX SHARD_SIZE /* children tested in one sweep */
+#define READS_MAX SHARD_SIZE /* children other than results that one sweep tests */
 #define TRIES_MAX 5
 #define WORTHWHILE_RATIO 4 /* another sweep is worthwhile if more than one in this many children was deleted */
 
+struct child {
+	struct node node;
+	struct sweep *sweep;
+	struct read *read;
+	bool selected;
+	bool open_failure; /* a result that has a label of a failure, and none of a retry or dismissal */
+	bool labelled;     /* a result that has a label, or a label that has a result */
+};
+
 struct sweep {
-	struct node parent_znode;
+	struct sweep_conf conf;
 	struct read *list;
-	sweep_test *test;
-	sweep_end *end;
-	void *owner;
-	enum zk_request_kind read_kind;
-	enum record_kind record_kind;
-	struct read **reads; /* the reads of the children, if there is a test */
-	bool *selected;
+	struct child *children; /* those that belong to zkq */
+	int count, foreign;
 	int read_count, left, selected_count;
-	int total, foreign;
 	int out; /* the number of pending transactions */
 	int tries;
-	uint32_t turn; /* as in struct sweep_conf */
-	bool failed, keep_parent, all;
+	bool failed;
+	bool more; /* another listing will show further children to delete */
+	struct swept_failures failures;
+	int64_t failure_bytes;
 };
 
 static void
-forget_reads(struct dispatcher *d, struct sweep *sweep)
+forget_children(struct dispatcher *d, struct sweep *sweep)
 {
-	for (int i = 0; i < sweep->read_count; i++)
-		read_free(d->tree, sweep->reads[i]);
-	free(sweep->reads);
-	free(sweep->selected);
-	sweep->reads = NULL;
-	sweep->selected = NULL;
-	sweep->read_count = sweep->left = sweep->selected_count = 0;
+	for (int i = 0; i < sweep->count; i++)
+		read_free(d->tree, sweep->children[i].read);
+	free(sweep->children);
+	sweep->children = NULL;
+	sweep->count = sweep->read_count = sweep->left = sweep->selected_count = 0;
+	sweep->failures = (struct swept_failures){ 0 };
+	sweep->failure_bytes = 0;
 }
 
 void
@@ -56,7 +61,7 @@ sweep_free(struct dispatcher *d, struct sweep *sweep)
 	if (!sweep)
 		return;
 	txn_disown(d, sweep);
-	forget_reads(d, sweep);
+	forget_children(d, sweep);
 	read_free(d->tree, sweep->list);
 	free(sweep);
 }
@@ -67,17 +72,27 @@ sweep_is_worthwhile(const struct sweep *sweep)
 	return sweep->selected_count > sweep->read_count / WORTHWHILE_RATIO;
 }
 
+struct swept_failures
+sweep_open_failures(const struct sweep *sweep)
+{
+	struct swept_failures failures = sweep->failures;
+
+	failures.mean_bytes = failures.count ? sweep->failure_bytes / failures.count + 2 * ZNODE_BYTES : 0;
+	failures.children = sweep->count + sweep->foreign - sweep->selected_count;
+	return failures;
+}
+
 static void
 sweep_finish(struct dispatcher *d, struct sweep *sweep, bool gone)
 {
-	sweep->end(d, sweep->owner, gone); /* the callback frees the sweep */
+	sweep->conf.end(d, sweep->conf.owner, gone); /* the callback frees the sweep */
 }
 
 static void
 restart_sweep(struct dispatcher *d, struct sweep *sweep)
 {
 	assert(!sweep->out);
-	forget_reads(d, sweep);
+	forget_children(d, sweep);
 	if (++sweep->tries > TRIES_MAX) {
 		sweep_finish(d, sweep, false);
 		return;
@@ -96,14 +111,15 @@ on_dir_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *rep
 		restart_sweep(d, sweep);
 }
 
+/* Ends a sweep that has deleted all selected children. */
 static void
 delete_dir(struct dispatcher *d, struct sweep *sweep)
 {
-	assert(!sweep->out && !sweep->foreign);
-	if (sweep->keep_parent)
+	assert(!sweep->out);
+	if (sweep->conf.keep_parent || sweep->foreign || sweep->selected_count < sweep->count)
 		sweep_finish(d, sweep, false);
 	else
-		txn_delete(txn_new(d, "sweep", on_dir_deleted, sweep), sweep->parent_znode, ANY_VERSION);
+		txn_delete(txn_new(d, "sweep", on_dir_deleted, sweep), sweep->conf.parent_znode, ANY_VERSION);
 }
 
 static void
@@ -116,97 +132,152 @@ on_batch_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *r
 		sweep->failed = true;
 	if (--sweep->out)
 		return;
-	if (sweep->failed)
+	if (sweep->failed) {
 		restart_sweep(d, sweep);
-	else if (sweep->all && !sweep->foreign)
-		delete_dir(d, sweep);
-	else if (sweep->all || sweep->test)
-		sweep_finish(d, sweep, false);
-	else {
-		sweep->tries = 0; /* continue, because there were more children than the batches could hold */
+	} else if (sweep->more) {
+		forget_children(d, sweep);
+		sweep->tries = 0;
 		read_want(d->tree, sweep->list);
+	} else {
+		delete_dir(d, sweep);
 	}
 }
 
-/* Sends transactions that delete the nodes. all means that the parent has no other children of zkq's. */
 static void
-delete_all(struct dispatcher *d, struct sweep *sweep, const struct node *nodes, int count, bool all)
+delete_selected(struct dispatcher *d, struct sweep *sweep)
 {
-	assert(!sweep->out && !sweep->left);
-	assert(count <= sweep->total);
-	sweep->failed = false;
-	sweep->all = all;
-	if (!count) {
-		if (all && !sweep->foreign)
-			delete_dir(d, sweep);
-		else
-			sweep_finish(d, sweep, false);
-		return;
-	}
-	for (int i = 0; i < count && sweep->out < BATCHES_MAX;) {
-		struct txn *txn = txn_new(d, "sweep", on_batch_deleted, sweep);
+	struct txn *txn = NULL;
 
-		for (int k = 0; k < DELETES_MAX && i < count; k++, i++)
-			txn_delete(txn, nodes[i], ANY_VERSION);
-		sweep->out++;
-		if (i < count && sweep->out == BATCHES_MAX)
-			sweep->all = false;
+	assert(!sweep->out && !sweep->left);
+	sweep->failed = sweep->more = false;
+	for (const struct child *child = sweep->children; child < sweep->children + sweep->count; child++) {
+		if (!child->selected)
+			continue;
+		if (sweep->selected_count == BATCHES_MAX * DELETES_MAX) {
+			sweep->more = true;
+			break;
+		}
+		if (sweep->selected_count++ % DELETES_MAX == 0) {
+			txn = txn_new(d, "sweep", on_batch_deleted, sweep);
+			sweep->out++;
+		}
+		txn_delete(txn, child->node, ANY_VERSION);
+		sweep->more |= child->labelled;
+	}
+	if (!txn)
+		delete_dir(d, sweep);
+}
+
+/* ---- results and their labels ---- */
+
+/* Sorts a label before its result, and a job before its members, whose tokens begin with that of the job. */
+static int
+compare_children(const void *a, const void *b)
+{
+	const struct node *one = &((const struct child *)a)->node, *other = &((const struct child *)b)->node;
+	const int order = strcmp(one->task.token, other->task.token);
+
+	return order ? order : (other->kind == NODE_LABEL) - (one->kind == NODE_LABEL);
+}
+
+/* Returns whether a label with the first token applies to the result with the second. */
+static bool
+applies_to(const char *label, const char *result)
+{
+	return strcmp(label, result) == 0 || (strlen(label) == TOKEN_LEN && strncmp(label, result, TOKEN_LEN) == 0);
+}
+
+/* Sorts the children of done/<seg>, and sets open_failure and labelled. */
+static void
+match_labels(struct child *children, int count)
+{
+	const char *labelled = "", *failed = "", *closed = "", *result = "";
+
+	qsort(children, (size_t)count, sizeof *children, compare_children);
+	for (struct child *child = children; child < children + count; child++) {
+		const char *token = child->node.task.token;
+		const uint32_t label = child->node.state;
+
+		if (child->node.kind != NODE_LABEL) {
+			child->labelled = applies_to(labelled, token) || applies_to(closed, token);
+			child->open_failure = strcmp(failed, token) == 0 && !applies_to(closed, token);
+			continue;
+		}
+		labelled = token;
+		if (task_state_is_failure(label) || label == STATE_CANCELLED)
+			failed = token;
+		else if ((label == LABEL_RETRIED || label == LABEL_DISMISSED) && !applies_to(closed, token))
+			closed = token;
+	}
+	for (int i = count - 1; i >= 0; i--) {
+		if (children[i].node.kind == NODE_LABEL)
+			children[i].labelled = applies_to(children[i].node.task.token, result);
+		else
+			result = children[i].node.task.token;
 	}
 }
 
-/* Returns whether the result that a label belongs to is selected or gone. Results precede labels in the reads. */
-static bool
-is_label_unused(const struct sweep *sweep, const struct node *label)
+/* Fills children, which has room for the whole listing, with those that belong to zkq. Returns their number. */
+static int
+collect_children(const struct zk_reply *listing, struct child *children)
 {
-	assert(sweep->turn == 0);
-	for (int i = 0; sweep->reads[i]->node.kind == NODE_RESULT; i++)
-		if (strcmp(sweep->reads[i]->node.task.token, label->task.token) == 0)
-			return sweep->selected[i];
+	int count = 0;
+
+	for (int i = 0; i < listing->child_count; i++)
+		if (listing->children[i].kind != NODE_FOREIGN)
+			children[count++].node = listing->children[i];
+	if (listing->node.kind == NODE_DONE_SEG)
+		match_labels(children, count);
+	return count;
+}
+
+int
+sweep_count_open_failures(struct dispatcher *d, const struct zk_reply *listing)
+{
+	struct child *children = arena_alloc(&d->plan->arena, ((size_t)listing->child_count + 1) * sizeof *children);
+	int open = 0;
+
+	for (int i = collect_children(listing, children) - 1; i >= 0; i--)
+		open += children[i].open_failure;
+	return open;
+}
+
+/* Returns whether an open failure is young enough to stay, and counts it if so. */
+static bool
+spare_failure(struct dispatcher *d, struct sweep *sweep, const struct znode_stat *stat)
+{
+	struct swept_failures *failures = &sweep->failures;
+
+	if (clock_is_old(d->tree, stat->mzxid, stat->mtime_ms, RETAIN_FAILURE_AGE_MS))
+		return false;
+	if (!failures->count++ || stat->mzxid < failures->zxid) {
+		failures->zxid = stat->mzxid;
+		failures->time_ms = stat->mtime_ms;
+	}
+	sweep->failure_bytes += stat->length;
 	return true;
 }
+
+/* ---- selecting ---- */
 
 static void
 on_child_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
 	struct dispatcher *d = tree->leader;
-	struct sweep *sweep = read->owner;
-	int selected = 0;
+	struct child *child = read->owner;
+	struct sweep *sweep = child->sweep;
 
-	assert(sweep->test && sweep->left > 0);
-	for (int i = 0; i < sweep->read_count; i++)
-		if (sweep->reads[i] == read)
-			sweep->selected[i] = reply->rc == RC_OK && sweep->test(d, sweep->owner, reply);
-	if (--sweep->left)
-		return;
-	struct node *nodes = arena_alloc(&d->plan->arena, (size_t)sweep->read_count * sizeof *nodes);
-	for (int i = 0; i < sweep->read_count; i++) {
-		const struct node *node = &sweep->reads[i]->node;
-
-		if (node->kind == NODE_LABEL ? is_label_unused(sweep, node) : sweep->selected[i])
-			nodes[selected++] = *node;
+	assert(sweep->left > 0);
+	if (reply->rc == RC_OK) {
+		child->selected = !sweep->conf.test || sweep->conf.test(d, sweep->conf.owner, reply);
+		if (child->selected && child->open_failure && sweep->conf.keeps_failures)
+			child->selected = !spare_failure(d, sweep, &reply->stat);
+	} else {
+		/* A result with an ACL of its own must not escape the bounds. */
+		child->selected = reply->rc == RC_NOAUTH && !sweep->conf.test;
 	}
-	sweep->selected_count = selected;
-	delete_all(d, sweep, nodes, selected, selected == sweep->total);
-}
-
-static void
-read_children(struct dispatcher *d, struct sweep *sweep, const struct node *nodes, int count)
-{
-	int most = count < READS_MAX ? count : READS_MAX;
-
-	assert(sweep->test && count > 0);
-	assert(!sweep->reads && !sweep->read_count);
-	sweep->reads = xcalloc((size_t)most, sizeof *sweep->reads);
-	sweep->selected = xcalloc((size_t)most, sizeof *sweep->selected);
-	for (int i = 0; i < most; i++) {
-		const struct node *node = &nodes[(sweep->turn + (uint32_t)i) % (uint32_t)count];
-		struct read *read =
-		    read_new(d->tree, sweep->read_kind, *node, sweep->record_kind, false, on_child_read, sweep);
-
-		sweep->reads[sweep->read_count++] = read;
-		sweep->left++;
-		read_want(d->tree, read);
-	}
+	if (!--sweep->left)
+		delete_selected(d, sweep);
 }
 
 static void
@@ -214,27 +285,33 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
 	struct dispatcher *d = tree->leader;
 	struct sweep *sweep = read->owner;
-	int count = 0;
+	const struct sweep_conf *conf = &sweep->conf;
 
-	assert(sweep->list == read && !sweep->out);
+	assert(sweep->list == read && !sweep->out && !sweep->children);
 	if (reply->rc != RC_OK) {
 		sweep_finish(d, sweep, reply->rc == RC_NONODE);
 		return;
 	}
-	struct node *nodes = arena_alloc(&d->plan->arena, ((size_t)reply->child_count + 1) * sizeof *nodes);
-	for (int i = 0; i < reply->child_count; i++)
-		if (reply->children[i].kind != NODE_FOREIGN && reply->children[i].kind != NODE_LABEL)
-			nodes[count++] = reply->children[i];
-	/* Labels are deleted last, because a failure without its label is missing from lists. */
-	for (int i = 0; i < reply->child_count; i++)
-		if (reply->children[i].kind == NODE_LABEL)
-			nodes[count++] = reply->children[i];
-	sweep->total = count;
-	sweep->foreign = reply->child_count - count;
-	if (sweep->test && count)
-		read_children(d, sweep, nodes, count);
-	else
-		delete_all(d, sweep, nodes, count, true);
+	sweep->children = xcalloc((size_t)reply->child_count + 1, sizeof *sweep->children);
+	sweep->count = collect_children(reply, sweep->children);
+	sweep->foreign = reply->child_count - sweep->count;
+	for (int i = 0; i < sweep->count; i++) {
+		struct child *child = &sweep->children[(conf->turn + (uint32_t)i) % (uint32_t)sweep->count];
+
+		child->sweep = sweep;
+		if (child->node.kind == NODE_LABEL) {
+			/* Without its labels, a failure would be missing from lists, or could be retried twice. */
+			child->selected = !child->labelled;
+		} else if (!conf->test && !(child->open_failure && conf->keeps_failures)) {
+			child->selected = true;
+		} else if (sweep->left < READS_MAX || child->node.kind == NODE_RESULT) {
+			child->read = read_start(tree, conf->record_kind == REC_NONE ? REQ_EXISTS : REQ_GET,
+			    child->node, conf->record_kind, false, on_child_read, child);
+			sweep->read_count = ++sweep->left;
+		}
+	}
+	if (!sweep->left)
+		delete_selected(d, sweep);
 }
 
 struct sweep *
@@ -244,14 +321,7 @@ sweep_new(struct dispatcher *d, const struct sweep_conf *conf)
 
 	assert(conf->end);
 	assert(conf->test || conf->record_kind == REC_NONE);
-	sweep->parent_znode = conf->parent_znode;
-	sweep->test = conf->test;
-	sweep->end = conf->end;
-	sweep->owner = conf->owner;
-	sweep->read_kind = conf->record_kind == REC_NONE ? REQ_EXISTS : REQ_GET;
-	sweep->record_kind = conf->record_kind;
-	sweep->turn = conf->turn;
-	sweep->keep_parent = conf->keep_parent;
+	sweep->conf = *conf;
 	sweep->list = read_start(d->tree, REQ_LIST, conf->parent_znode, REC_NONE, false, on_listed, sweep);
 	return sweep;
 }

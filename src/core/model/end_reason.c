@@ -36,8 +36,6 @@ static const struct {
 	[END_SPAWN_FAILED] = { "SpawnFailed", "the worker could not create a process" },
 	[END_UNAVAILABLE] = { "Unavailable", "something that the task needs was unavailable on the worker" },
 	[END_IMPORTED] = { "Imported", "the task had already started when the tree was exported" },
-	[END_DISCARDED] = { "Discarded", "discarded" },
-	[END_RETRIED] = { "Retried", "retried" },
 	[END_UNSIGNED] = { "Unsigned", "hook not run: it has no valid signature, so a worker may have forged it" },
 	[END_INPUT_UNAVAILABLE] = { "InputUnavailable", "its files could not be downloaded" },
 	[END_INPUT_LOST] = { "InputLost", "one of its files is missing or damaged" },

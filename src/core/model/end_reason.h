@@ -34,8 +34,6 @@ enum end_reason {
 	END_SPAWN_FAILED, /* the worker may be unable to start any task */
 	END_UNAVAILABLE,  /* the worker cannot start this task now, but may start others */
 	END_IMPORTED,
-	END_DISCARDED,
-	END_RETRIED,
 	END_UNSIGNED,
 	END_INPUT_UNAVAILABLE, /* its files cannot be downloaded now */
 	END_INPUT_LOST,        /* one of its files is missing or damaged */

@@ -113,23 +113,17 @@ choose_line(const char *text, size_t len, char best[ERROR_LINE_MAX + 1])
 static const char *
 known_reason(const struct outcome *outcome)
 {
-	const char *reason = end_reason_text(outcome->reason_code, outcome->reason), *cause;
-
 	switch (outcome->reason_code) {
 	case END_NONE: /* a text without a code is only a hint */
+	case END_RETRIES_EXHAUSTED:
 		return NULL;
-	case END_RETRIES_EXHAUSTED: /* the reason of the last attempt, if it had one, follows a colon */
-		cause = strstr(reason, ": ");
-		if (cause && strcmp(cause + 2, end_reason_text(END_TIME_LIMIT, NULL)) == 0)
-			return "time limit exceeded";
-		return cause ? cause + 2 : NULL;
 	case END_TIME_LIMIT:
 		return "time limit exceeded";
 	case END_WORKER_LOST:
 	case END_CRASH_LIMIT: /* the details name the worker, which would split one cause into many */
 		return end_reason_text(outcome->reason_code, NULL);
 	default:
-		return reason;
+		return end_reason_text(outcome->reason_code, outcome->reason);
 	}
 }
 
@@ -159,14 +153,9 @@ error_line_find(struct arena *arena, const struct outcome *outcome, const char *
 const char *
 result_error_line(struct arena *arena, const struct rec_result *result)
 {
-	const enum task_state state = result->outcome.state;
-
-	if (result->job || !task_state_is_failure(state))
+	if (result->job || !task_state_is_failure(result->outcome.state))
 		return NULL;
-	/* A discarded task keeps the line of its dead letter. */
-	return result->error_line || state == STATE_DISCARDED
-	    ? result->error_line
-	    : error_line_find(arena, &result->outcome, result->worker);
+	return result->error_line ? result->error_line : error_line_find(arena, &result->outcome, result->worker);
 }
 
 const char *

@@ -35,8 +35,8 @@ struct node
 queue_part(const char *queue, int part)
 {
 	static const enum node_kind kinds[] = { NODE_CLASSES, NODE_INBOX, NODE_MOVED, NODE_RETRY_ALL, NODE_DONE_ALL,
-		NODE_DEAD_ALL, NODE_JOBS, NODE_REQUESTS, NODE_KEYS, NODE_SCHEDULES, NODE_CURSORS, NODE_HOOKS,
-		NODE_LOGKEYS, NODE_STOREKEYS, NODE_QUEUE_PAUSE, NODE_SIGNING_KEY };
+		NODE_JOBS, NODE_REQUESTS, NODE_KEYS, NODE_SCHEDULES, NODE_CURSORS, NODE_HOOKS, NODE_LOGKEYS,
+		NODE_STOREKEYS, NODE_QUEUE_PAUSE, NODE_SIGNING_KEY };
 
 	_Static_assert(sizeof kinds / sizeof *kinds == QUEUE_PARTS, "the table must list every part");
 	assert(part >= 0 && part < QUEUE_PARTS);

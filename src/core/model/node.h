@@ -50,10 +50,7 @@ enum node_kind {
 	NODE_DONE_ALL,   /* R/queues/<queue>/done */
 	NODE_DONE_SEG,   /* .../done/<seg> */
 	NODE_RESULT,     /* .../done/<seg>/<token> */
-	NODE_LABEL,      /* .../done/<seg>/<token>.<state>: shows in a listing that a result has a failure */
-	NODE_DEAD_ALL,   /* R/queues/<queue>/dead */
-	NODE_DEAD_SEG,   /* .../dead/<seg> */
-	NODE_DEAD,       /* .../dead/<seg>/<token> */
+	NODE_LABEL,      /* .../done/<seg>/<token>.<word>: shows a failure, its retry or its dismissal in a listing */
 	NODE_JOBS,       /* R/queues/<queue>/jobs */
 	NODE_JOB,        /* .../jobs/<token>: ephemeral until the job is accepted, then its progress */
 	NODE_JOB_DATA,   /* .../jobs/<token>.data: the segments of the members, and their shared data */
@@ -183,7 +180,7 @@ struct node {
 	char batch[TOKEN_MAX + 1]; /* NODE_BATCH */
 	/*
 	 * NODE_TASK, NODE_TASK_CHILD, NODE_CLAIM: the task's name. Only task.token is set for CONDITION RETRY RESULT
-	 * LABEL DEAD MARK JOB REQUEST HOOK.
+	 * LABEL MARK JOB REQUEST HOOK.
 	 */
 	struct task_name task;
 	union {
@@ -211,7 +208,7 @@ struct node {
 #define TREE_PARTS 11
 struct node tree_part(int part);
 /* queue_part() returns the children of a queue other than tasks/. They are all created together with the queue. */
-#define QUEUE_PARTS 16
+#define QUEUE_PARTS 15
 struct node queue_part(const char *queue, int part);
 
 struct task_id task_id_of(const char *queue, uint32_t seg, const char *token);
@@ -256,7 +253,7 @@ bool claim_same_znode(const struct node *a, const struct node *b);
 struct node node_of_queue(enum node_kind kind, const char *queue);
 struct node node_of_segment(enum node_kind kind, const char *queue, uint32_t seg); /* *_SEG SEGMENT SHARD */
 struct node node_task(const char *queue, uint32_t seg, const struct task_name *task);
-/* Returns a node that is identified by a task id: RETRY RESULT DEAD REQUEST HOOK. */
+/* Returns a node that is identified by a task id: RETRY RESULT REQUEST HOOK. */
 struct node node_of_token(enum node_kind kind, const char *queue, uint32_t seg, const char *token);
 struct node node_label(const struct task_id *id, uint32_t state);
 struct node node_condition(const char *queue, uint32_t seg, const char *token, struct condition condition);

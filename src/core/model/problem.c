@@ -343,25 +343,6 @@ problem_check_failures(struct problem_list *list, struct failure_facts *failures
 }
 
 void
-problem_check_dead_letters(struct problem_list *list, const char *queue, int64_t letters,
-    const struct failure_facts *failures, int count)
-{
-	int64_t reported = 0;
-
-	for (int i = 0; letters && i < count; i++)
-		reported += failures[i].dead && strcmp(failures[i].id.queue, queue) == 0;
-	if (letters <= reported)
-		return;
-	const char *effect =
-	    arena_printf(list->arena, "%s failed permanently; retry them, or remove them with zkq discard",
-		problem_count_text(list->arena, letters, "task"));
-
-	problem_add(list,
-	    (struct problem){
-		.code = PROBLEM_DEAD_LETTERS, .subject = queue, .queue = queue, .count = letters, .effect = effect });
-}
-
-void
 problem_check_down_worker(struct problem_list *list, const char *name, int64_t down_ms)
 {
 	struct problem *problem;

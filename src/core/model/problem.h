@@ -46,7 +46,6 @@ enum problem_code {
 	/* There can be very many failures. They come last, so that a shortened list still has the other problems. */
 	PROBLEM_JOB_FAILED,
 	PROBLEM_TASK_FAILED,
-	PROBLEM_DEAD_LETTERS,
 	PROBLEM_CODES
 };
 
@@ -138,7 +137,6 @@ struct failure_facts {
 	const char *line, *error_hash; /* see error_line.h */
 	int exit_code;
 	int64_t ended_ms;
-	bool dead;    /* it is a dead letter */
 	bool retried; /* it has a retry, which has not ended or was cancelled */
 };
 
@@ -148,9 +146,6 @@ struct failure_facts {
  * Reorders the array.
  */
 void problem_check_failures(struct problem_list *list, struct failure_facts *failures, int count);
-/* Adds a problem if not all of the dead letters of a queue, whose number is given, are among the failures. */
-void problem_check_dead_letters(struct problem_list *list, const char *queue, int64_t letters,
-    const struct failure_facts *failures, int count);
 /* Checks a worker that went down without a drain. All share one problem, because a shrinking cluster has many. */
 void problem_check_down_worker(struct problem_list *list, const char *name, int64_t down_ms);
 /* Adds the problem of a store that has been set up, but has no instance. */

@@ -47,7 +47,6 @@ const struct problem_type problem_types[PROBLEM_CODES] = {
 	    SEEN_BY_CLIENTS },
 	[PROBLEM_JOB_FAILED] = { "JobFailed", "warning", "task", "Job ", " failed", SEEN_BY_CLIENTS },
 	[PROBLEM_TASK_FAILED] = { "TaskFailed", "warning", "task", "Task ", " failed", SEEN_BY_CLIENTS },
-	[PROBLEM_DEAD_LETTERS] = { "DeadLetters", "warning", "queue", "Queue ", " has dead letters", SEEN_BY_CLIENTS },
 };
 
 const char *

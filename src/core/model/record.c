@@ -24,8 +24,6 @@ task_state_word(enum task_state state)
 		[STATE_LOST] = "lost",
 		[STATE_EXPIRED] = "expired",
 		[STATE_SKIPPED] = "skipped",
-		[STATE_DISCARDED] = "discarded",
-		[STATE_DEAD] = "dead",
 	};
 
 	return state < STATES ? words[state] : "unknown";
@@ -140,8 +138,7 @@ workload_of_job(const char *token)
 bool
 task_state_is_failure(enum task_state state)
 {
-	return state == STATE_FAILED || state == STATE_TIMEOUT || state == STATE_LOST || state == STATE_EXPIRED ||
-	    state == STATE_DEAD || state == STATE_DISCARDED;
+	return state == STATE_FAILED || state == STATE_TIMEOUT || state == STATE_LOST || state == STATE_EXPIRED;
 }
 
 bool

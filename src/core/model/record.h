@@ -20,10 +20,10 @@
 
 enum record_kind {
 	REC_NONE,      /* no data */
-	REC_BYTES,     /* undecoded bytes: inbox tasks, tasks, and dead letters that are being moved */
+	REC_BYTES,     /* undecoded bytes: inbox tasks and tasks */
 	REC_TASK,      /* NODE_TASK, NODE_INBOX_TASK: validated and partly decoded */
 	REC_BATCH,     /* NODE_BATCH: an array of tasks, or a block of a job with its templates expanded */
-	REC_RESULT,    /* NODE_RESULT, NODE_DEAD */
+	REC_RESULT,    /* NODE_RESULT */
 	REC_CANDIDATE, /* NODE_CANDIDATE */
 	REC_WORKER,    /* NODE_WORKER */
 	REC_REPORT,    /* NODE_ASSIGNMENT */
@@ -122,7 +122,6 @@ struct arena;
 typedef bool batch_decode_fn(struct arena *arena, const char *data, size_t len, int first, int count,
     struct rec_batch *batch, const char **why);
 
-/* States of a task. The writer of a result chooses its znode, below done/ or dead/. */
 enum task_state {
 	STATE_WAITING,
 	STATE_RUNNING,
@@ -134,27 +133,25 @@ enum task_state {
 	STATE_FAILED,
 	STATE_TIMEOUT,
 	STATE_CANCELLED,
-	STATE_LOST,      /* the states from STATE_DONE to here are stored in done/ */
-	STATE_EXPIRED,   /* in done/: not started by its start deadline */
-	STATE_SKIPPED,   /* in done/: a dependency can no longer be met */
-	STATE_DISCARDED, /* in done/: a former dead letter */
-	STATE_DEAD,      /* in dead/: a dead letter, which needs an operator's attention */
+	STATE_LOST,
+	STATE_EXPIRED, /* not started by its start deadline */
+	STATE_SKIPPED, /* a dependency can no longer be met */
 	STATES
 };
 
+/* In place of the state in which the leader ends a task: its job was never accepted, so it gets no result. */
+#define STATE_ABANDONED STATES
 /* In place of the state in a NODE_MARK: orphaned processes of the members were killed, however the members ended. */
 #define MARK_ORPHANS STATES
 /* In place of the state in a NODE_LABEL: */
 #define LABEL_NONE 0
 #define LABEL_RECOVERED (STATES + 1) /* the task is done or cancelled, but earlier attempts have failed */
 #define LABEL_DISMISSED (STATES + 2) /* a second label, by which a user has acknowledged the failure */
+#define LABEL_RETRIED (STATES + 3)   /* a second label, with the REC_KEY that names the retry of the task */
 
 /* Returns the name of a state as it is stored in records, such as "waiting" or "done". */
 const char *task_state_word(enum task_state state);
-/*
- * Returns whether a task that ended in this state has failed, for example for after-fail dependencies. A discarded task
- * has, because it was a dead letter.
- */
+/* Returns whether a task that ended in this state has failed, for example for after-fail dependencies. */
 bool task_state_is_failure(enum task_state state);
 
 /* The effect of orders to change the time limit of a running attempt. */
@@ -267,7 +264,7 @@ struct rec_result {
 			char token[TOKEN_MAX + 1];
 		}; /* the members of id, for direct access */
 	};
-	struct outcome outcome; /* outcome.state may also be DISCARDED or DEAD here */
+	struct outcome outcome;
 	uint32_t attempt;       /* 0 = never assigned */
 	struct fence fence;     /* zero = never assigned */
 	const char *worker;     /* NULL = none */
@@ -399,7 +396,6 @@ struct queue_count {
 	const char *queue;
 	uint64_t done, failed; /* totals for the incarnation; failed = any end other than done */
 	uint64_t cancelled;    /* the part of failed that was cancelled */
-	uint64_t dead;         /* the part of failed that became a dead letter */
 };
 
 /*
@@ -604,7 +600,7 @@ struct rec_class {
 	enum class_mode mode;
 	enum on_lost on_lost;
 	uint32_t crash_limit;
-	bool service; /* tasks are always restarted, and never become suspects or dead letters */
+	bool service; /* tasks are always restarted, and never become suspects */
 	struct placing placing;
 };
 
@@ -613,8 +609,8 @@ struct rec_stamp {
 	int64_t bytes; /* their size, estimated from a sample */
 	bool removing; /* retention has begun to remove the results (data version 2 or higher) */
 	/*
-	 * The znode has data version 2 or higher although no results were removed: only dead letters of the segment
-	 * were removed, or this record was written twice.
+	 * The znode has data version 2 or higher although its results are not due for removal: the segment still had
+	 * tasks when it was marked, or this record was written twice.
 	 */
 	bool results_intact;
 };

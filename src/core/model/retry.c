@@ -70,7 +70,7 @@ retry_decide(const struct retry_policy *policy, const struct rec_retry *past, co
 	if (policy->retries <= 0 || !included || excluded)
 		return decision;
 	if (past->failures >= (uint32_t)policy->retries) {
-		decision.verdict = VERDICT_DEAD;
+		decision.verdict = VERDICT_EXHAUSTED;
 		return decision;
 	}
 	decision.verdict = VERDICT_RETRY;
@@ -112,7 +112,7 @@ loss_outcome(const struct rec_class *class, const struct rec_retry *past, bool s
 	if (start_matters && (class->mode == MODE_AT_MOST_ONCE || class->on_lost == ON_LOST_FAIL))
 		return FATE_LOST;
 	if (loss_limit_reached(loss_crashes(past, started), limit))
-		return FATE_DEAD;
+		return FATE_FAIL;
 	return start_matters && class->on_lost == ON_LOST_HOLD ? FATE_HOLD : FATE_REQUEUE;
 }
 

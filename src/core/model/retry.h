@@ -10,10 +10,10 @@
 #include "core/util/rng.h"
 
 enum verdict {
-	VERDICT_END,     /* the attempt's outcome becomes the task's result */
-	VERDICT_RETRY,   /* requeue after delay_ms, and count a failure */
-	VERDICT_DEAD,    /* the retries are used up, so the task becomes a dead letter */
-	VERDICT_RESTART, /* a service: requeue after delay_ms, without counting a failure */
+	VERDICT_END,       /* the attempt's outcome becomes the task's result */
+	VERDICT_RETRY,     /* requeue after delay_ms, and count a failure */
+	VERDICT_EXHAUSTED, /* like VERDICT_END, because the retries are used up */
+	VERDICT_RESTART,   /* a service: requeue after delay_ms, without counting a failure */
 };
 
 struct decision {
@@ -40,7 +40,7 @@ bool retry_is_crash_loop(const struct rec_retry *retry);
 enum loss_action {
 	FATE_REQUEUE,    /* requeue the task for another worker */
 	FATE_HOLD,       /* requeue the task, and hold it until a user releases it */
-	FATE_DEAD,       /* the task has reached its crash limit and becomes a dead letter */
+	FATE_FAIL,       /* end the task as failed: it has reached its crash limit */
 	FATE_LOST,       /* end the task as lost: it is at-most-once, or has ON_LOST_FAIL */
 	FATE_CLAIM_ONLY, /* the task no longer exists, so delete only the claim; not returned by loss_outcome() */
 };
@@ -53,7 +53,7 @@ enum loss_action loss_outcome(const struct rec_class *class, const struct rec_re
 /* Returns the value of rec_retry.crashes after this loss. */
 uint32_t loss_crashes(const struct rec_retry *past, bool started);
 /*
- * Returns whether a task with this value of rec_retry.crashes has reached the crash limit, and becomes a dead letter.
+ * Returns whether a task with this value of rec_retry.crashes has reached the crash limit, and fails.
  * The earlier lost workers that made it a suspect also count towards the limit, but only if crashes is at least 1.
  */
 bool loss_limit_reached(uint32_t crashes, uint32_t limit);

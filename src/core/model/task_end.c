@@ -45,8 +45,7 @@ add_hook_record(struct plan *plan, struct zk_request *multi, const struct task_e
 	/* The queue's hooks and the schedule's notifications apply once to a whole job, not to each member. */
 	const bool member = token_is_member(result->token, NULL, NULL);
 	const enum task_state state = result->outcome.state;
-	/* A discarded task already fired its hooks when it became a dead letter. */
-	const bool failed = task_state_is_failure(state) && state != STATE_DISCARDED;
+	const bool failed = task_state_is_failure(state);
 	const bool is_hook = end->task_hooks && end->task_hooks->hook_of;
 	struct arena *arena = &plan->arena;
 
@@ -82,15 +81,24 @@ add_hook_record(struct plan *plan, struct zk_request *multi, const struct task_e
 	add_create(plan, multi, node_of_token(NODE_HOOK, result->queue, result->seg, result->token), 0, &record);
 }
 
+static bool
+has_failed_members(const struct rec_job *job)
+{
+	for (enum task_state state = STATE_DONE; job && state < STATES; state++)
+		if (task_state_is_failure(state) && job->counts[state] > 0)
+			return true;
+	return false;
+}
+
 uint32_t
 result_label(const struct rec_result *result)
 {
 	const enum task_state state = result->outcome.state;
 
-	if (state < STATE_DONE || state >= STATE_DISCARDED)
+	if (state < STATE_DONE || state >= STATES)
 		return LABEL_NONE;
-	/* A cancelled job may have failed members. */
-	if (state != STATE_DONE && (state != STATE_CANCELLED || result->job))
+	/* The failed members of a cancelled job cannot be retried without its result. */
+	if (state != STATE_DONE && (state != STATE_CANCELLED || has_failed_members(result->job)))
 		return state;
 	for (int i = 0; i < result->attempt_count; i++)
 		if (attempt_error_line(&result->attempts[i]))
@@ -103,7 +111,7 @@ add_task_end(struct plan *plan, struct zk_request *multi, const struct task_endi
 {
 	const struct node *source = &end->source;
 
-	assert(source->kind == NODE_TASK || source->kind == NODE_DEAD || source->kind == NODE_FOREIGN);
+	assert(source->kind == NODE_TASK || source->kind == NODE_FOREIGN);
 	assert(source->kind == NODE_TASK || !end->has_retry);
 	assert(source->kind != NODE_FOREIGN || end->result);
 	if (source->kind != NODE_FOREIGN)
@@ -117,7 +125,6 @@ add_task_end(struct plan *plan, struct zk_request *multi, const struct task_endi
 	struct record record = { .kind = REC_RESULT, .result = *end->result };
 	const struct task_id *id = &record.result.id;
 	struct outcome *outcome = &record.result.outcome;
-	const enum node_kind kind = outcome->state == STATE_DEAD ? NODE_DEAD : NODE_RESULT;
 	const uint32_t label = result_label(end->result);
 	uint32_t number;
 
@@ -128,8 +135,8 @@ add_task_end(struct plan *plan, struct zk_request *multi, const struct task_endi
 		record.result.hook_of = arena_string(&plan->arena, end->task_hooks->hook_of);
 		record.result.schedule = arena_string(&plan->arena, end->task_hooks->schedule);
 	}
-	add_create(plan, multi, node_of_token(kind, id->queue, id->seg, id->token), 0, &record);
-	if (source->kind != NODE_DEAD && token_is_member(id->token, NULL, &number)) {
+	add_create(plan, multi, node_of_token(NODE_RESULT, id->queue, id->seg, id->token), 0, &record);
+	if (token_is_member(id->token, NULL, &number)) {
 		if (outcome->state != STATE_DONE)
 			add_mark(plan, multi, id, number, outcome->state);
 		if (outcome->orphans_killed)
@@ -139,22 +146,4 @@ add_task_end(struct plan *plan, struct zk_request *multi, const struct task_endi
 		add_create(plan, multi, node_label(id, label), 0, NULL);
 	if (end->task_hooks || end->queue_hooks)
 		add_hook_record(plan, multi, end, &record.result);
-}
-
-void
-add_discard(struct plan *plan, struct zk_request *multi, const struct rec_result *dead, bool keep, enum end_reason code,
-    const char *reason, const char *by, int64_t at_wall_ms)
-{
-	struct rec_result result = *dead;
-	const struct task_ending end = {
-		.source = node_of_token(NODE_DEAD, dead->queue, dead->seg, dead->token),
-		.result = keep ? &result : NULL,
-	};
-
-	result.outcome.state = STATE_DISCARDED;
-	result.outcome.reason_code = code;
-	result.outcome.reason = reason;
-	result.by = by;
-	result.at_wall_ms = at_wall_ms;
-	add_task_end(plan, multi, &end);
 }

@@ -21,13 +21,9 @@ answer_emit(struct plan *plan, const struct answer *answer)
 void
 answer_result(struct plan *plan, uint64_t call_id, int index, const struct task_id *id, const struct zk_reply *reply)
 {
-	struct answer answer = { .kind = ANSWER_RESULT,
-		.call_id = call_id,
-		.index = index,
-		.task_id = *id,
-		.dead = reply->node.kind == NODE_DEAD };
+	struct answer answer = { .kind = ANSWER_RESULT, .call_id = call_id, .index = index, .task_id = *id };
 
-	assert(reply->rc == RC_OK && (reply->node.kind == NODE_RESULT || reply->node.kind == NODE_DEAD));
+	assert(reply->rc == RC_OK && reply->node.kind == NODE_RESULT);
 	if (reply->bad) {
 		answer.kind = ANSWER_REFUSED;
 		answer.code = REFUSED_OTHER;

@@ -8,10 +8,7 @@
 
 /* Adds a copy of the answer to the plan. Its strings are not copied and must live as long as the plan. */
 void answer_emit(struct plan *plan, const struct answer *answer);
-/*
- * Answers with the result in reply, a successful read of done/<seg>/<token> or dead/<seg>/<token>. An invalid record
- * gives ANSWER_REFUSED.
- */
+/* Answers with the result in reply, a successful read of a NODE_RESULT. An invalid record gives ANSWER_REFUSED. */
 void answer_result(struct plan *plan, uint64_t call_id, int index, const struct task_id *id,
     const struct zk_reply *reply);
 /*

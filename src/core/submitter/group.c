@@ -9,7 +9,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/model/task_end.h"
 #include "core/submitter/answer.h"
 #include "core/util/alloc.h"
 
@@ -77,13 +76,13 @@ has_class(const struct group *group, uint64_t hash)
 }
 
 /*
- * Returns true if the task needs a transaction of its own. Its idempotency key, dead letter or job can make the
- * transaction fail, and that must not affect other tasks.
+ * Returns true if the task needs a transaction of its own. Its idempotency key or job can make the transaction
+ * fail, and that must not affect other tasks.
  */
 static bool
 needs_own_transaction(const struct item *item)
 {
-	return item->key || item->dead_letter || item->job.kind;
+	return item->key || item->job.kind;
 }
 
 static size_t
@@ -116,7 +115,7 @@ add_item(struct group *group, struct item *item)
 static void
 take_items(struct submit_queue *queue, struct group *group)
 {
-	size_t bytes = 8 * OP_BYTES, data = 0; /* reserve room for the checks, idempotency key and dead letter */
+	size_t bytes = 8 * OP_BYTES, data = 0; /* reserve room for the checks, idempotency key and label */
 
 	assert(group->item_count == 0 && group->class_count == 0);
 	while (queue->first && group->item_count < MULTI_TASKS_MAX) {
@@ -237,6 +236,9 @@ add_key(struct plan *plan, struct zk_request *multi, const struct group *group, 
 	assert(group->item_count == 1 && item->key);
 	memcpy(record.key.token, item->token, sizeof record.key.token);
 	add_create(plan, multi, node_of_hash(NODE_KEY, group->queue->name, item->idempotency_hash), 0, &record);
+	/* The key expires on its own, but the label lasts as long as the result that could be retried again. */
+	if (item->replaces.token[0])
+		add_create(plan, multi, node_label(&item->replaces, LABEL_RETRIED), 0, &record);
 }
 
 static void
@@ -277,18 +279,6 @@ add_conditions(struct plan *plan, struct zk_request *multi, const struct group *
 		add_create(plan, multi,
 		    node_condition(group->queue->name, group->seg, item->token, item->conditions[i]), 0,
 		    item->conditions[i].kind == CONDITION_HOLD ? &record : NULL);
-}
-
-/* Replaces the dead letter with a result whose reason names the id of the new task. */
-static void
-add_retry(struct plan *plan, struct zk_request *multi, const struct group *group, const struct item *item)
-{
-	const char *reason =
-	    arena_printf(&plan->arena, "retried as %s.%u.%s", group->queue->name, group->seg, item->token);
-
-	assert(group->item_count == 1 && item->dead_letter);
-	add_discard(plan, multi, item->dead_letter, !item->no_result, END_RETRIED, reason, item->owner->by,
-	    item->owner->at_wall_ms);
 }
 
 /*
@@ -336,8 +326,6 @@ add_submit(struct plan *plan, struct zk_request *multi, const struct group *grou
 		add_task(plan, multi, group, group->items[i]);
 	for (int i = 0; i < group->item_count; i++)
 		add_conditions(plan, multi, group, group->items[i]);
-	if (first->dead_letter)
-		add_retry(plan, multi, group, first);
 }
 
 void
@@ -396,13 +384,13 @@ create_parent(struct submitter *s, struct group *group, struct node parent, stru
 	add_create(plan, plan_multi(plan, "create-parent", TAG_CREATE_PARENT, group->series), parent, 0, NULL);
 }
 
+/* Reads the idempotency key, or the label that has a copy of it. */
 static void
-read_key(struct submitter *s, struct group *group, struct plan *plan)
+read_key(struct submitter *s, struct group *group, struct node node, struct plan *plan)
 {
 	assert(group->items[0]->key);
 	group_begin(s, group, GROUP_KEY);
-	plan_get(plan, TAG_KEY_GET, group->series,
-	    node_of_hash(NODE_KEY, group->queue->name, group->items[0]->idempotency_hash), REC_KEY, false);
+	plan_get(plan, TAG_KEY_GET, group->series, node, REC_KEY, false);
 }
 
 /* ---- replies to the submit transaction ---- */
@@ -472,7 +460,7 @@ on_submit_refused(struct submitter *s, struct group *group, const struct core_ev
 	} else if (reply_refused(reply, OP_CHECK, NODE_CLASS, RC_NONODE)) {
 		check_class_room(s, group, reply->refused.item, plan);
 	} else if (reply_refused(reply, OP_CREATE, NODE_KEY, RC_NODEEXISTS)) {
-		read_key(s, group, plan);
+		read_key(s, group, node_of_hash(NODE_KEY, group->queue->name, group->items[0]->idempotency_hash), plan);
 	} else if (reply_refused(reply, OP_CREATE, NODE_KEY, RC_NONODE)) {
 		create_parent(s, group,
 		    node_of_hash(NODE_KEY_DIR, group->queue->name, group->items[0]->idempotency_hash), plan);
@@ -483,13 +471,11 @@ on_submit_refused(struct submitter *s, struct group *group, const struct core_ev
 		    "the ZooKeeper session ended before the job was fully submitted, so none of its tasks will run;"
 		    " submit it again",
 		    plan);
-	} else if (reply_refused(reply, OP_DELETE, NODE_DEAD, RC_NONODE)) {
-		group_refuse(s, group, REFUSED_NOLETTER, "the dead letter has already been retried or discarded", plan);
-	} else if (reply_refused(reply, OP_CREATE, NODE_RESULT, RC_NONODE)) {
-		group->items[0]->no_result = true;
+	} else if (reply_refused(reply, OP_CREATE, NODE_LABEL, RC_NODEEXISTS)) {
+		read_key(s, group, node_label(&group->items[0]->replaces, LABEL_RETRIED), plan);
+	} else if (reply_refused(reply, OP_CREATE, NODE_LABEL, RC_NONODE)) {
+		group->items[0]->replaces.token[0] = '\0';
 		group_set_state(s, group, GROUP_WAITING);
-	} else if (reply_refused(reply, OP_CREATE, NODE_RESULT, RC_NODEEXISTS)) {
-		group_refuse(s, group, REFUSED_OTHER, "the dead letter already has a result; see zkq admin fsck", plan);
 	} else if (reply->rc == RC_NODEEXISTS) {
 		/* The names are random, so an existing one was created by an earlier attempt whose reply was lost. */
 		group_set_state(s, group, GROUP_UNKNOWN);

@@ -44,21 +44,16 @@ on_close_reply(struct submitter *s, struct group *group, const struct core_event
 }
 
 /*
- * Looks for the group's first task. A task moves from tasks/ to done/, or to dead/ and from there to done/, so reading
- * in that order cannot miss it. One task is enough, because the group is stored atomically.
+ * Looks for the group's first task. A task moves from tasks/ to done/, so reading in that order cannot miss it. One
+ * task is enough, because the group is stored atomically.
  */
 static void
 find_token(struct group *group, struct plan *plan)
 {
 	const char *queue = group->queue->name, *token = group->items[0]->token;
-	const struct node tasks = node_of_segment(NODE_SEGMENT, queue, group->seg);
-	const struct node done = node_of_token(NODE_RESULT, queue, group->seg, token);
 
-	plan_list(plan, TAG_LOOK_TASKS, group->series, tasks, false);
-	plan_exists(plan, TAG_LOOK_RESULT, group->series, done, false);
-	plan_exists(plan, TAG_LOOK_RESULT, group->series, node_of_token(NODE_DEAD, queue, group->seg, token), false);
-	plan_list(plan, TAG_LOOK_TASKS, group->series, tasks, false);
-	plan_exists(plan, TAG_LOOK_RESULT, group->series, done, false);
+	plan_list(plan, TAG_LOOK_TASKS, group->series, node_of_segment(NODE_SEGMENT, queue, group->seg), false);
+	plan_exists(plan, TAG_LOOK_RESULT, group->series, node_of_token(NODE_RESULT, queue, group->seg, token), false);
 }
 
 static void

@@ -31,6 +31,7 @@ submit_job_step(enum job_step_kind kind, const struct job_plan *plan, const char
 		task.key = plan->entry.key;
 		task.idempotency_hash = plan->entry.idempotency_hash;
 		task.fingerprint = plan->fingerprint;
+		task.replaces = plan->replaces;
 	}
 	return task;
 }
@@ -40,8 +41,9 @@ copy_item(struct submission *owner, struct item *item, const struct submit_task 
 {
 	item->owner = owner;
 	item->index = (int)(item - owner->items);
-	item->batch = batch && !task->key && !task->letter && !task->job.kind;
+	item->batch = batch && !task->key && !task->job.kind;
 	item->job = task->job;
+	item->replaces = task->replaces;
 	if (task->job.kind == JOB_PART)
 		token_of_member(task->job.token, task->job.part->members[0].number, item->token);
 	else if (task->job.kind == JOB_COMMIT)
@@ -60,10 +62,6 @@ copy_item(struct submission *owner, struct item *item, const struct submit_task 
 		item->conditions[i] = task->conditions[i];
 		item->conditions[i].text = arena_string(&owner->arena, task->conditions[i].text);
 		item->condition_count++;
-	}
-	if (task->letter) {
-		item->dead_letter = arena_alloc(&owner->arena, sizeof *item->dead_letter);
-		result_copy(&owner->arena, task->letter, item->dead_letter);
 	}
 }
 

@@ -21,8 +21,7 @@ struct item {
 	const char *class_text, *key;
 	struct condition *conditions;
 	int condition_count;
-	struct rec_result *dead_letter; /* dead letter that this task replaces, or NULL */
-	bool no_result; /* replace the dead letter without writing a result, because done/<seg> has been removed */
+	struct task_id replaces; /* as in struct submit_task; cleared if retention has removed its done/<seg> */
 	struct job_step job;
 	char token[TOKEN_MAX + 1]; /* last part of the task's id; for a JOB_PART, that of its first task */
 };

@@ -431,7 +431,6 @@ submit_queue_add_roll(struct plan *plan, struct zk_request *multi, const char *q
 	add_set(plan, multi, node_of_queue(NODE_TASKS, queue), version, &tail);
 	add_create(plan, multi, node_of_segment(NODE_SEGMENT, queue, seg + 1), 0, NULL);
 	add_create(plan, multi, node_of_segment(NODE_DONE_SEG, queue, seg + 1), 0, NULL);
-	add_create(plan, multi, node_of_segment(NODE_DEAD_SEG, queue, seg + 1), 0, NULL);
 	add_create(plan, multi, node_of_segment(NODE_RETRY_SEG, queue, seg + 1), 0, NULL);
 }
 

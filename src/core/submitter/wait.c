@@ -3,10 +3,10 @@
  * wait.c: waits for the results of tasks.
  *
  * For a few tasks, each result znode done/<seg>/<token> is watched. For many tasks, the parent done/<seg> is watched
- * instead. Dead letters are rare, so only their parent dead/<seg> is ever watched.
+ * instead.
  *
  * A task without a result must be in tasks/<seg>, which is listed once for all tasks of the segment. A task that is
- * missing there may have just ended, so done and dead are read once more. If it is in neither, the task does not exist.
+ * missing there may have just ended, so its result is read once more. If there is none, the task does not exist.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -33,12 +33,6 @@ struct waiter {
 	int index;
 };
 
-enum get_state {
-	GET_NONE,
-	GET_REQUESTED,
-	GET_MISSING
-};
-
 struct wait_task {
 	struct wait_task *next;
 	char token[TOKEN_MAX + 1];
@@ -46,12 +40,11 @@ struct wait_task {
 	bool requested, armed; /* the watch on done/<seg>/<token> is being requested, or is set */
 	bool live;             /* the task was in the latest listing of tasks/<seg> */
 	bool in_check;         /* the current listing of tasks/<seg> was requested after this wait began */
-	enum get_state done, dead;
+	bool reading;          /* the result is being read */
 };
 
-/* The znode done/<seg> or dead/<seg>, whose children are listed whenever they change. */
+/* The znode done/<seg>, whose children are listed whenever they change. */
 struct watched_parent {
-	enum node_kind kind;
 	/* requested: a request is in flight; armed: a watch is set and the last listing is current */
 	bool requested, armed;
 	bool missing; /* the znode does not exist; the watch fires when it is created */
@@ -66,7 +59,7 @@ struct wait_segment {
 	struct wait_task *buckets[TOKEN_BUCKETS];
 	int count;
 	bool watch_parent; /* watch the children of done/<seg> instead of single results */
-	struct watched_parent done, dead;
+	struct watched_parent done;
 	bool check_requested, check_synced;
 	/* earliest time to list tasks/<seg>; the listing also waits until all existing results are read */
 	int64_t check_ms;
@@ -189,8 +182,6 @@ segment_get(struct submitter *s, const struct task_id *id)
 	segment = xcalloc(1, sizeof *segment);
 	memcpy(segment->queue, id->queue, sizeof segment->queue);
 	segment->seg = id->seg;
-	segment->done.kind = NODE_DONE_SEG;
-	segment->dead.kind = NODE_DEAD_SEG;
 	struct wait_segment **at = segment_bucket(s, id->queue, id->seg);
 	segment->next = *at;
 	return *at = segment;
@@ -233,7 +224,6 @@ wait_call(struct submitter *s, const struct core_event *event)
 		segment->watch_parent |= many;
 		/* An earlier listing may have contained this task's result before it was awaited, so list again. */
 		segment->done.armed = segment->done.armed && !segment->watch_parent;
-		segment->dead.armed = false;
 		segment->check_ms = event->now_ms;
 		schedule_read(s, segment, event->now_ms);
 	}
@@ -256,7 +246,7 @@ void
 wait_recheck(struct submitter *s)
 {
 	EACH_SEGMENT (s, segment) {
-		segment->done.armed = segment->dead.armed = false;
+		segment->done.armed = false;
 		segment->check_ms = 0;
 		schedule_read(s, segment, 0);
 		EACH_TASK (segment, task)
@@ -306,16 +296,13 @@ handle_forbidden(struct submitter *s, struct wait_segment *segment, struct plan 
 /* ---- replies ---- */
 
 static void
-get_result(struct wait_segment *segment, struct wait_task *task, bool dead, struct plan *plan)
+get_result(struct wait_segment *segment, struct wait_task *task, struct plan *plan)
 {
-	enum get_state *state = dead ? &task->dead : &task->done;
-
-	if (*state == GET_REQUESTED)
+	if (task->reading)
 		return;
-	*state = GET_REQUESTED;
-	plan_get(plan, TAG_WAIT_GET, 0,
-	    node_of_token(dead ? NODE_DEAD : NODE_RESULT, segment->queue, segment->seg, task->token), REC_RESULT,
-	    false);
+	task->reading = true;
+	plan_get(plan, TAG_WAIT_GET, 0, node_of_token(NODE_RESULT, segment->queue, segment->seg, task->token),
+	    REC_RESULT, false);
 }
 
 static void
@@ -326,22 +313,20 @@ on_get_reply(struct submitter *s, struct wait_segment *segment, const struct cor
 
 	if (!task)
 		return;
-	enum get_state *state = reply->node.kind == NODE_DEAD ? &task->dead : &task->done;
-	*state = GET_NONE;
+	task->reading = false;
 	if (reply->rc == RC_OK) {
 		answer_found(s, segment, task, reply, plan);
 	} else if (reply->rc == RC_NONODE) {
-		*state = GET_MISSING;
-		if (task->done == GET_MISSING && task->dead == GET_MISSING && !task->live)
+		if (!task->live)
 			answer_without_result(s, segment, task, ANSWER_NOTASK, REFUSED_NONE, plan);
-		else if (task->done != GET_REQUESTED && task->dead != GET_REQUESTED)
+		else
 			/* the task existed a moment ago, so list tasks/<seg> again */
 			segment->check_ms = event->now_ms;
 	} else if (reply->rc == RC_NOAUTH) {
 		answer_without_result(s, segment, task, ANSWER_REFUSED, REFUSED_NOAUTH, plan);
 	} else {
 		series_pause(s, event);
-		task->armed = segment->dead.armed = false;
+		task->armed = false;
 		segment->done.armed = segment->done.armed && !segment->watch_parent;
 	}
 	/* The listing of tasks/<seg> may have been waiting for this reply. */
@@ -362,7 +347,7 @@ on_exists_reply(struct submitter *s, struct wait_segment *segment, const struct 
 	task->requested = false;
 	if (reply->rc == RC_OK) {
 		task->armed = true;
-		get_result(segment, task, false, plan);
+		get_result(segment, task, plan);
 	} else if (reply->rc == RC_NONODE) {
 		task->armed = true;
 	} else if (reply->rc == RC_NOAUTH) {
@@ -376,8 +361,7 @@ static void
 on_parent_reply(struct submitter *s, struct wait_segment *segment, const struct core_event *event, struct plan *plan)
 {
 	const struct zk_reply *reply = &event->reply;
-	bool dead = reply->node.kind == NODE_DEAD_SEG;
-	struct watched_parent *parent = dead ? &segment->dead : &segment->done;
+	struct watched_parent *parent = &segment->done;
 
 	parent->requested = false;
 	parent->not_before_ms = event->now_ms + list_pause_ms(reply->child_count);
@@ -394,12 +378,11 @@ on_parent_reply(struct submitter *s, struct wait_segment *segment, const struct 
 		parent->missing = false;
 		for (int i = 0; i < reply->child_count; i++) {
 			const struct node *child = &reply->children[i];
-			struct wait_task *task = child->kind == NODE_RESULT || child->kind == NODE_DEAD
-			    ? wait_task_find(segment, child->task.token)
-			    : NULL;
+			struct wait_task *task =
+			    child->kind == NODE_RESULT ? wait_task_find(segment, child->task.token) : NULL;
 
 			if (task)
-				get_result(segment, task, dead, plan);
+				get_result(segment, task, plan);
 		}
 	} else {
 		series_pause(s, event);
@@ -434,17 +417,12 @@ on_check_reply(struct submitter *s, struct wait_segment *segment, const struct c
 		const struct node *child = &reply->children[i];
 		struct wait_task *task = child->kind == NODE_TASK ? wait_task_find(segment, child->task.token) : NULL;
 
-		if (!task)
-			continue;
-		task->live = true;
-		task->done = task->done == GET_MISSING ? GET_NONE : task->done;
-		task->dead = task->dead == GET_MISSING ? GET_NONE : task->dead;
+		if (task)
+			task->live = true;
 	}
 	EACH_TASK (segment, task) {
-		if (task->live || !task->in_check)
-			continue;
-		get_result(segment, task, false, plan);
-		get_result(segment, task, true, plan);
+		if (!task->live && task->in_check)
+			get_result(segment, task, plan);
 	}
 	segment->check_ms = check_all_known(segment) ? event->now_ms + EXISTENCE_CHECK_MS : event->now_ms;
 }
@@ -484,8 +462,6 @@ wait_watch(struct submitter *s, const struct core_event *event)
 	schedule_read(s, segment, event->now_ms);
 	if (node->kind == NODE_DONE_SEG)
 		segment->done.armed = false;
-	if (node->kind == NODE_DEAD_SEG)
-		segment->dead.armed = false;
 	struct wait_task *task = node->kind == NODE_RESULT ? wait_task_find(segment, node->task.token) : NULL;
 	if (task)
 		task->armed = false;
@@ -494,10 +470,10 @@ wait_watch(struct submitter *s, const struct core_event *event)
 /* ---- requests ---- */
 
 static void
-pump_parent(struct wait_segment *segment, struct watched_parent *parent, const struct core_event *event,
-    struct plan *plan, int64_t *due)
+pump_parent(struct wait_segment *segment, const struct core_event *event, struct plan *plan, int64_t *due)
 {
-	assert(parent == &segment->done || parent == &segment->dead);
+	struct watched_parent *parent = &segment->done;
+
 	if (parent->armed || parent->requested)
 		return;
 	if (event->now_ms < parent->not_before_ms) {
@@ -506,10 +482,10 @@ pump_parent(struct wait_segment *segment, struct watched_parent *parent, const s
 	}
 	parent->requested = true;
 	if (parent->missing)
-		plan_exists(plan, TAG_WAIT_PARENT, 0, node_of_segment(parent->kind, segment->queue, segment->seg),
+		plan_exists(plan, TAG_WAIT_PARENT, 0, node_of_segment(NODE_DONE_SEG, segment->queue, segment->seg),
 		    true);
 	else
-		plan_list(plan, TAG_WAIT_LIST, 0, node_of_segment(parent->kind, segment->queue, segment->seg), true);
+		plan_list(plan, TAG_WAIT_LIST, 0, node_of_segment(NODE_DONE_SEG, segment->queue, segment->seg), true);
 }
 
 /*
@@ -519,10 +495,10 @@ pump_parent(struct wait_segment *segment, struct watched_parent *parent, const s
 static bool
 pump_results(struct wait_segment *segment, struct plan *plan)
 {
-	bool seen = segment->dead.armed && (!segment->watch_parent || segment->done.armed);
+	bool seen = !segment->watch_parent || segment->done.armed;
 
 	EACH_TASK (segment, task) {
-		if (task->done == GET_REQUESTED || task->dead == GET_REQUESTED)
+		if (task->reading)
 			seen = false;
 		if (segment->watch_parent || task->armed)
 			continue;
@@ -565,8 +541,7 @@ pump_segment(struct wait_segment *segment, const struct core_event *event, struc
 	assert(segment->count > 0);
 	segment->due_ms = NEVER;
 	if (segment->watch_parent)
-		pump_parent(segment, &segment->done, event, plan, &segment->due_ms);
-	pump_parent(segment, &segment->dead, event, plan, &segment->due_ms);
+		pump_parent(segment, event, plan, &segment->due_ms);
 	pump_check(segment, seen, event, plan, &segment->due_ms);
 }
 

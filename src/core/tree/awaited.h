@@ -37,7 +37,6 @@ struct awaited {
 	bool known_gone;                 /* NEW: the task was seen among the live tasks, and has ended since */
 	uint32_t mark; /* NEW: only a segment listing whose read.sent exceeds this is recent enough; 0 = not set */
 	struct read *result; /* SOUGHT: the pending read of the result */
-	int misses;          /* SOUGHT: number of reads below done/ and dead/ that have not found the result */
 	enum awaited_phase phase;
 	enum task_state end; /* ENDED: the final state; STATES = no result was found */
 	int64_t ended_ms;    /* ENDED: when this phase began */

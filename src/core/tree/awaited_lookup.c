@@ -18,32 +18,19 @@
 
 #define LOOKUPS_MAX 2000 /* per step; 100,000 lookups take 0.1 s, which must not delay other tasks */
 
-/*
- * The result is in done/ or dead/, and moves from dead/ to done/ when a user retries the task, so done/ is read a
- * second time. If all three reads fail, retention has removed the result or the task never existed.
- */
+/* If the result is missing, retention has removed it or the task never existed. */
 static void
 on_result_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
-	static const enum node_kind places[] = { NODE_RESULT, NODE_DEAD, NODE_RESULT };
 	struct awaited *awaited = read->owner;
-	struct node node = read->node;
 
 	assert(awaited->phase == AWAITED_READING_RESULT);
 	assert(awaited->result == read);
-	assert(awaited->misses < (int)(sizeof places / sizeof *places));
-	if (reply->rc != RC_OK && reply->rc != RC_NONODE) {
+	if (reply->rc != RC_OK && reply->rc != RC_NONODE)
 		read_want_at(tree, read, tree->now_ms + REREAD_DELAY_MS);
-		return;
-	}
-	if (reply->rc == RC_OK || ++awaited->misses == sizeof places / sizeof *places) {
+	else
 		awaited_ended(tree, awaited,
 		    reply->rc == RC_OK && !reply->bad ? reply->record.result.outcome.state : STATES);
-		return;
-	}
-	node.kind = places[awaited->misses];
-	read_free(tree, read);
-	awaited->result = read_start(tree, REQ_GET, node, REC_RESULT, false, on_result_read, awaited);
 }
 
 static void
@@ -51,7 +38,6 @@ look_up_result(struct tree *tree, struct awaited *awaited, const struct task_id 
 {
 	assert(awaited->phase == AWAITED_NEW);
 	assert(!awaited->result);
-	awaited->misses = 0;
 	awaited_move(tree, awaited, AWAITED_READING_RESULT);
 	awaited->result = read_new(tree, REQ_GET, node_of_token(NODE_RESULT, id->queue, id->seg, id->token), REC_RESULT,
 	    false, on_result_read, awaited);

@@ -53,14 +53,8 @@ update_tally(struct tree *tree, const struct worker *worker, const struct tally 
 
 	if (!queue || now->done < done || now->failed < failed || (now->done == done && now->failed == failed))
 		return;
-	uint64_t dead = now->dead - (before ? before->dead : 0);
-
-	/* Only an invalid report has more new dead letters than new failures. */
-	if (dead > now->failed - failed)
-		dead = 0;
 	queue->counts.done += now->done - done;
-	queue->counts.failed += now->failed - failed - dead;
-	queue->counts.dead += dead;
+	queue->counts.failed += now->failed - failed;
 	queue->activity.done = history_add(queue->activity.done, now->done - done);
 	queue->activity.failed = history_add(queue->activity.failed,
 	    now->failed - failed - (now->cancelled - (before ? before->cancelled : 0)));
@@ -77,7 +71,6 @@ counters_report(struct tree *tree, struct worker *worker, const struct rec_repor
 		tallies[i].done = report->counts[i].done;
 		tallies[i].failed = report->counts[i].failed;
 		tallies[i].cancelled = report->counts[i].cancelled;
-		tallies[i].dead = report->counts[i].dead;
 		/* The totals in the first report accumulated before this leader, so they are only the baseline. */
 		if (worker->tallies)
 			update_tally(tree, worker, &tallies[i]);

@@ -54,7 +54,7 @@ struct barrier {
 
 /* Why all live members of a job must end, and in which state. */
 struct job_stop {
-	enum task_state state; /* STATE_WAITING = no stop; STATE_DISCARDED = remove them without results */
+	enum task_state state; /* STATE_WAITING = no stop; STATE_ABANDONED = remove them without results */
 	enum end_reason code;
 	/* Members with CONDITION_FINAL still run. */
 	bool spares_final;

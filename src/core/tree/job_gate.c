@@ -82,7 +82,7 @@ choose_stop(const struct job *job, const struct request *end, bool open)
 	const int max_fails = job_setting(job, CONDITION_MAX_FAILS, INT_MAX);
 
 	if (job->status == JOB_MISSING && !job->entry)
-		return (struct job_stop){ .state = STATE_DISCARDED };
+		return (struct job_stop){ .state = STATE_ABANDONED };
 	if (!job->known)
 		return (struct job_stop){ .state = STATE_WAITING };
 	if (job->status == JOB_MISSING)

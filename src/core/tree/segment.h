@@ -28,8 +28,8 @@ struct batch_use {
 /* State of leader/segment_close.c for the deletion of a segment. */
 struct closing {
 	bool in_progress;
-	/* The segment's znode below done/, dead/ or retry/ is missing; keep_dead: it still has dead letters. */
-	bool done_missing, dead_missing, retry_missing, keep_dead;
+	/* The segment's znode below done/ or retry/ is missing. */
+	bool done_missing, retry_missing;
 	int32_t done_version; /* version of done/<seg> when its results were listed */
 	bool stuck_logged;
 	struct read *results;

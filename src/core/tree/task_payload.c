@@ -56,8 +56,8 @@ read_failed_member(struct tree *tree, struct task_payload *text, uint32_t number
 		return;
 	}
 	token_of_member(job->token, number, token);
-	const struct node node = node_of_token(state == STATE_DEAD ? NODE_DEAD : NODE_RESULT, job->queue->name,
-	    job_segment_of(&text->job_data, number), token);
+	const struct node node =
+	    node_of_token(NODE_RESULT, job->queue->name, job_segment_of(&text->job_data, number), token);
 
 	read_free(tree, text->out);
 	text->out = read_start(tree, REQ_GET, node, REC_RESULT, false, on_member_read, text);

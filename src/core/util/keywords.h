@@ -27,7 +27,7 @@
 #define STATE_KEYWORDS(X) \
 	X(WAITING, "waiting") X(HELD, "held") X(BLOCKED, "blocked") X(DELAYED, "delayed") X(RUNNING, "running") \
 	X(STOPPING, "stopping") X(DONE, "done") X(FAILED, "failed") X(TIMEOUT, "timeout") X(CANCELLED, "cancelled") \
-	X(EXPIRED, "expired") X(SKIPPED, "skipped") X(LOST, "lost") X(DEAD, "dead") X(DISCARDED, "discarded")
+	X(EXPIRED, "expired") X(SKIPPED, "skipped") X(LOST, "lost")
 #define SIGNAL_KEYWORDS(X) \
 	X(SIGHUP, "HUP") X(SIGINT, "INT") X(SIGQUIT, "QUIT") X(SIGILL, "ILL") X(SIGTRAP, "TRAP") \
 	X(SIGABRT, "ABRT") X(SIGBUS, "BUS") X(SIGFPE, "FPE") X(SIGKILL, "KILL") X(SIGUSR1, "USR1") \

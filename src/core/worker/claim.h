@@ -36,7 +36,6 @@ enum claim_state {
 /* The action that the finish transaction takes in addition to removing the claim. */
 enum leave {
 	LEAVE_DONE,       /* deletes the task and writes its result */
-	LEAVE_DEAD,       /* deletes the task and writes a dead letter */
 	LEAVE_UNRECORDED, /* only deletes the task, because a result already exists */
 	LEAVE_TASKLESS,   /* nothing, because the task no longer exists */
 	LEAVE_RETURN,     /* keeps the task, which the leader assigns again */
@@ -217,8 +216,8 @@ void progress_reply(struct worker *worker, const struct zk_reply *reply);
 /* ---- outcome.c ---- */
 void outcome_ended(struct worker *worker, uint64_t n, const struct outcome *outcome); /* handles EV_RUNNER_ENDED */
 /*
- * Decides whether the task of an OVER claim ends, is retried or becomes a dead letter. Call this once its task, class
- * and retry record have been read. Later calls do nothing.
+ * Decides whether the task of an OVER claim ends or is retried. Call this once its task, class and retry record
+ * have been read. Later calls do nothing.
  */
 void outcome_decide_finish(struct worker *worker, struct claim *claim);
 /*

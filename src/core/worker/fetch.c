@@ -70,13 +70,14 @@ check_complete(struct worker *worker, struct claim *claim)
 	if (!invalid && claim->class->notification && !(hooks && hooks->notification))
 		invalid = "its class is reserved for the notifications that the dispatcher creates";
 	if (invalid) {
-		struct outcome outcome = { .state = STATE_DEAD, .reason_code = END_INVALID, .log_complete = true };
+		struct outcome outcome = { .state = STATE_FAILED, .reason_code = END_INVALID, .log_complete = true };
 
 		outcome.reason = arena_printf(&worker->plan->arena, "invalid: %s", invalid);
-		plan_note(worker->plan, NOTE_WARNING, "task %s: cannot be run: %s; it becomes a dead letter",
+		plan_note(worker->plan, NOTE_WARNING, "task %s: cannot be run: %s; it ends as failed",
 		    claim_id(worker, claim), invalid);
 		claim_keep_outcome(claim, &outcome);
-		claim_set_finish_action(worker, claim, LEAVE_DEAD);
+		claim->decided = true; /* another attempt would fail in the same way */
+		claim_set_finish_action(worker, claim, LEAVE_DONE);
 		return;
 	}
 	claim_move(worker, claim, CLAIM_READY);

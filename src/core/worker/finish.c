@@ -48,7 +48,7 @@ encoded_size(const char *bytes, size_t len)
 static bool
 carries_task(const struct claim *claim)
 {
-	return claim->leave == LEAVE_DEAD || (claim->leave == LEAVE_DONE && claim->outcome.state != STATE_DONE);
+	return claim->leave == LEAVE_DONE && claim->outcome.state != STATE_DONE;
 }
 
 static size_t
@@ -60,7 +60,7 @@ estimate_size(const struct claim *claim, size_t *data)
 		size += (size_t)claim->retry_record->retry.attempt_count * ATTEMPT_BYTES;
 	if (claim->leave == LEAVE_RETURN && claim->return_reason != RETURN_UNUSED)
 		size += ATTEMPT_BYTES + RESULT_BYTES;
-	if (claim->leave != LEAVE_DONE && claim->leave != LEAVE_DEAD)
+	if (claim->leave != LEAVE_DONE)
 		return size;
 	*data = encoded_size(claim->outcome.tail, claim->outcome.tail_len);
 	if (claim->result)
@@ -134,9 +134,7 @@ build_result(struct worker *worker, const struct claim *claim)
 	return result;
 }
 
-/*
- * Adds the operations of "finish": delete the task, and create its result or dead letter. The caller deletes the claim.
- */
+/* Adds the operations of "finish": delete the task, and create its result. The caller deletes the claim. */
 static void
 add_finish(struct worker *worker, struct zk_request *multi, const struct claim *claim)
 {
@@ -209,8 +207,8 @@ finish_resolve(const struct finish *finish, struct resolved *resolved)
 			resolved_return(resolved, n, n);
 		else
 			resolved_add(resolved, n, n);
-		if (claim->leave == LEAVE_DONE || claim->leave == LEAVE_DEAD)
-			resolved_count(resolved, claim->node.queue, claim->outcome.state, claim->leave == LEAVE_DEAD);
+		if (claim->leave == LEAVE_DONE)
+			resolved_count(resolved, claim->node.queue, claim->outcome.state);
 	}
 }
 
@@ -458,7 +456,6 @@ repair_claim(struct worker *worker, struct claim *claim, const struct op_name *o
 			claim->orders &= ~(1u << op->verb);
 		return missing;
 	case NODE_RESULT:
-	case NODE_DEAD:
 		if (missing)
 			quarantine_repair(worker, claim, op->node);
 		else if (exists) {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * outcome.c: decides what the end of an attempt means for its task: a result, another attempt, or a dead letter. It
- * also builds the retry record. The task's retry policy applies (core/model/retry.h), but an attempt that the worker
+ * outcome.c: decides what the end of an attempt means for its task: a result or another attempt. It also builds the
+ * retry record. The task's retry policy applies (core/model/retry.h), but an attempt that the worker
  * itself stopped does not use up a retry.
  */
 #include <assert.h>
@@ -72,24 +72,6 @@ return_task(struct claim *claim)
 	claim->hold = lease && class->on_lost == ON_LOST_HOLD;
 }
 
-static void
-record_dead(struct worker *worker, struct claim *claim)
-{
-	const struct outcome *outcome = &claim->outcome;
-	const char *why = outcome->state == STATE_TIMEOUT ? "timeout" : reason_text(outcome);
-	struct outcome end = *outcome;
-
-	assert(claim->state == CLAIM_OVER);
-	end.state = STATE_DEAD;
-	end.reason_code = END_RETRIES_EXHAUSTED;
-	end.reason = why ? arena_printf(&worker->plan->arena, "retries used up: %s", why) : NULL;
-	plan_note(worker->plan, NOTE_INFO,
-	    "task %s: attempt %u failed, its retries are used up: it becomes a dead letter", claim_id(worker, claim),
-	    claim->node.run);
-	claim_keep_outcome(claim, &end);
-	claim->leave = LEAVE_DEAD;
-}
-
 /* Returns a short description of how the attempt ended, such as "exit 1", for logs and records. */
 static const char *
 describe_end(struct worker *worker, const struct outcome *outcome)
@@ -123,8 +105,10 @@ decide_finish_action(struct worker *worker, struct claim *claim)
 	switch (decision.verdict) {
 	case VERDICT_END:
 		break;
-	case VERDICT_DEAD:
-		record_dead(worker, claim);
+	case VERDICT_EXHAUSTED:
+		/* The reason of the last attempt is more useful, if it has one. */
+		if (claim->outcome.reason_code == END_NONE && !claim->outcome.reason)
+			claim->outcome.reason_code = END_RETRIES_EXHAUSTED;
 		break;
 	case VERDICT_RESTART:
 		claim->leave = LEAVE_RETURN;

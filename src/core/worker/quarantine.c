@@ -36,8 +36,7 @@ void
 quarantine_repair(struct worker *worker, struct claim *claim, enum node_kind record)
 {
 	const struct node *node = &claim->node;
-	const enum node_kind result_parent = record == NODE_DEAD ? NODE_DEAD_SEG : NODE_DONE_SEG;
-	const enum node_kind parent = record == NODE_RETRY ? NODE_RETRY_SEG : result_parent;
+	const enum node_kind parent = record == NODE_RETRY ? NODE_RETRY_SEG : NODE_DONE_SEG;
 	struct zk_request *multi = step_txn(worker, "create-parent", TAG_REPAIR, node->n);
 
 	add_check(worker->plan, multi, node_task(node->queue, node->seg, &node->task), ANY_VERSION);

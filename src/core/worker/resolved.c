@@ -142,12 +142,11 @@ tally_of(struct resolved *resolved, const char *queue)
 }
 
 void
-resolved_count(struct resolved *resolved, const char *queue, enum task_state state, bool dead)
+resolved_count(struct resolved *resolved, const char *queue, enum task_state state)
 {
 	struct tally *tally = tally_of(resolved, queue);
 
 	tally->cancelled += state == STATE_CANCELLED;
-	tally->dead += dead;
 	if (state == STATE_DONE)
 		tally->done++;
 	else
@@ -185,7 +184,6 @@ resolved_load(struct resolved *resolved, const struct rec_report *report)
 		tally->done = count->done;
 		tally->failed = count->failed;
 		tally->cancelled = count->cancelled;
-		tally->dead = count->dead;
 	}
 }
 
@@ -204,7 +202,6 @@ resolved_save(const struct resolved *resolved, struct arena *arena, struct rec_r
 		counts[i].done = resolved->tallies[i].done;
 		counts[i].failed = resolved->tallies[i].failed;
 		counts[i].cancelled = resolved->tallies[i].cancelled;
-		counts[i].dead = resolved->tallies[i].dead;
 	}
 	report->low = resolved->low;
 	report->done = ranges;

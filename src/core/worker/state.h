@@ -14,7 +14,7 @@
  *     start.c           selects the next claim to start
  *     finish.c          records results and returns claims in batches; quarantine.c retries those that fail
  *     queue_hooks.c     caches the hooks of queues, which results need
- *     outcome.c         decides whether a task ends, is retried or becomes a dead letter
+ *     outcome.c         decides whether a task ends or is retried
  *     progress.c        publishes the progress messages of running tasks
  *     order.c           executes the leader's orders for claims
  *     range.c           handles znodes that hold a range of claims

@@ -45,7 +45,7 @@
 	X(schedule_set) \
 	X(task_attach) \
 	X(task_cancel) \
-	X(task_discard) \
+	X(task_dismiss) \
 	X(task_explain) \
 	X(task_files) \
 	X(task_get) \

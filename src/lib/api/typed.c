@@ -9,6 +9,7 @@
 
 #include "core/util/alloc.h"
 #include "lib/api/api.h"
+#include "lib/reader/describe.h"
 
 /* Runs a method about one task. Returns the error of the call or of its item. *item is a new reference, or NULL. */
 static int
@@ -162,7 +163,7 @@ make_info(const json_t *task)
 	info->state = append_member(&end, task, "state");
 	info->reason = append_member(&end, task, "reason");
 	info->worker = append_member(&end, task, "worker");
-	info->ended = json_object_get(task, "dead") != NULL;
+	info->ended = describes_result(task);
 	info->exit_code = (int)get_int(task, "exit", -1);
 	info->signal = (int)get_int(task, "signal", 0);
 	info->attempt = (int)get_int(task, "attempt", 0);

@@ -190,13 +190,8 @@ check_snapshot(struct diagnosis *diagnosis, struct problem_list *list)
 
 	diagnose_daemons(list, tree);
 	diagnose_stores(list, diagnosis->stores);
-	EACH_ITEM (queue, diagnosis->parts.queues) {
-		const char *name = get_string(queue, "name");
-
-		diagnose_queue(list, tree, queue_find(tree, name));
-		problem_check_dead_letters(list, name, get_count(queue, "dead"), diagnosis->failures.list,
-		    diagnosis->failures.count);
-	}
+	EACH_ITEM (queue, diagnosis->parts.queues)
+		diagnose_queue(list, tree, queue_find(tree, get_string(queue, "name")));
 	EACH_ITEM (worker, diagnosis->all_workers)
 		if (has_string(worker, "state", "down") && !json_object_get(worker, "drain"))
 			problem_check_down_worker(list, get_string(worker, "name"), get_time(worker, "since"));

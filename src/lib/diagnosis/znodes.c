@@ -230,8 +230,8 @@ static bool
 is_always_listed(enum node_kind kind)
 {
 	return kind == NODE_QUEUES || kind == NODE_QUEUE || kind == NODE_TASKS || kind == NODE_DONE_ALL ||
-	    kind == NODE_DEAD_ALL || kind == NODE_MOVED || kind == NODE_RETRY_ALL || kind == NODE_SCHEDULES ||
-	    kind == NODE_CURSORS || kind == NODE_REQUESTS || kind == NODE_ASSIGN;
+	    kind == NODE_MOVED || kind == NODE_RETRY_ALL || kind == NODE_SCHEDULES || kind == NODE_CURSORS ||
+	    kind == NODE_REQUESTS || kind == NODE_ASSIGN;
 }
 
 static raw_reply_fn on_trust;
@@ -349,7 +349,6 @@ on_children(void *context, uint64_t arg, const struct raw_request *request, cons
 		case NODE_HOOKS:
 		case NODE_SEGMENT:
 		case NODE_DONE_SEG:
-		case NODE_DEAD_SEG:
 		case NODE_SHARD:
 		case NODE_RETRY_SEG:
 			fetch(doctor, REQ_EXISTS, path, on_parent, 0);

@@ -90,7 +90,7 @@ stored_kind(enum zk_request_kind kind, enum node_kind node)
 {
 	if (kind != REQ_EXISTS || is_constant(node))
 		return kind;
-	return node == NODE_INBOX || node == NODE_DONE_SEG || node == NODE_DEAD_SEG ? REQ_LIST : REQ_GET;
+	return node == NODE_INBOX || node == NODE_DONE_SEG ? REQ_LIST : REQ_GET;
 }
 
 /* key is a buffer of PATH_BUFFER bytes with the path at key + 1. */

@@ -307,8 +307,6 @@ error_of_refusal(const struct answer *answer)
 		return ZKQ_ESIZE;
 	case REFUSED_NOTREE:
 		return ZKQ_ENOTREE;
-	case REFUSED_NOLETTER:
-		return ZKQ_ENOENT;
 	case REFUSED_KEY:
 	case REFUSED_KEY_HASH:
 		return ZKQ_EKEYREUSED;

@@ -74,7 +74,7 @@ json_t *
 describe_progress(const struct rec_job *job)
 {
 	static const enum task_state states[] = { STATE_RUNNING, STATE_DONE, STATE_FAILED, STATE_TIMEOUT, STATE_LOST,
-		STATE_DEAD, STATE_EXPIRED, STATE_CANCELLED, STATE_SKIPPED };
+		STATE_EXPIRED, STATE_CANCELLED, STATE_SKIPPED };
 	json_t *progress = json_pack("{si}", "size", job->size), *counts = put_value(progress, "counts", json_object());
 	int waiting = job->size;
 
@@ -199,7 +199,7 @@ describe_return_spec(json_t *task, const struct rec_result *result)
 }
 
 json_t *
-describe_result(const struct task_id *id, const struct rec_result *result, bool dead)
+describe_result(const struct task_id *id, const struct rec_result *result)
 {
 	const struct outcome *outcome = &result->outcome;
 	json_t *task = describe_task(id, task_state_word(outcome->state));
@@ -222,7 +222,6 @@ describe_result(const struct task_id *id, const struct rec_result *result, bool 
 	put_time(task, "submitted", result->submitted_wall_ms);
 	put_time(task, "started", outcome->started_wall_ms);
 	put_time(task, "ended", outcome->ended_wall_ms ? outcome->ended_wall_ms : result->at_wall_ms);
-	put_bool(task, "dead", dead);
 	put_string(task, "command", result->command);
 	put_string(task, "message", result->message);
 	put_string(task, "cancelled_by", result->cancelled_by);
@@ -246,14 +245,19 @@ describe_result(const struct task_id *id, const struct rec_result *result, bool 
 }
 
 json_t *
-describe_unreadable(const struct task_id *id, bool dead)
+describe_unreadable(const struct task_id *id)
 {
-	json_t *task = describe_task(id, dead ? "dead" : "unknown");
+	json_t *task = describe_task(id, "unknown");
 
 	put_string(task, "reason", "unreadable");
 	put_string(task, "reason_code", reason_word(REASON_UNREADABLE));
-	put_bool(task, "dead", dead);
 	return task;
+}
+
+bool
+describes_result(const json_t *task)
+{
+	return has_any(task, "state", "done failed timeout cancelled lost expired skipped unknown");
 }
 
 json_t *
@@ -261,8 +265,7 @@ describe_ended(const struct zk_reply *reply)
 {
 	const struct task_id id = task_id_of(reply->node.queue, reply->node.seg, reply->node.task.token);
 	const struct rec_result *result = &reply->record.result;
-	const bool dead = reply->node.kind == NODE_DEAD;
-	json_t *task = reply->bad ? describe_unreadable(&id, dead) : describe_result(&id, result, dead);
+	json_t *task = reply->bad ? describe_unreadable(&id) : describe_result(&id, result);
 
 	if (reply->bad)
 		put_time(task, "ended", reply->stat.ctime_ms);

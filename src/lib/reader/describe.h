@@ -15,12 +15,14 @@ struct task;
 /* Returns a new object with the members "id", "queue" and "state", and a null "reason". */
 json_t *describe_task(const struct task_id *id, const char *state);
 /* Returns a new object for a task that has ended. */
-json_t *describe_result(const struct task_id *id, const struct rec_result *result, bool dead);
-/* Returns a new object for a task whose result or dead letter cannot be decoded. */
-json_t *describe_unreadable(const struct task_id *id, bool dead);
-/* Describes the result or dead letter in a successful reply, with its earlier attempts. */
+json_t *describe_result(const struct task_id *id, const struct rec_result *result);
+/* Returns a new object for a task whose result cannot be decoded. */
+json_t *describe_unreadable(const struct task_id *id);
+/* Describes the result in a successful reply, with its earlier attempts. */
 struct zk_reply;
 json_t *describe_ended(const struct zk_reply *reply);
+/* Returns whether the object is that of a task that has ended. task may be NULL. */
+bool describes_result(const json_t *task);
 /* Returns a new object with what a snapshot knows about a live task. */
 json_t *describe_live(const struct task *task, enum reason reason);
 /*

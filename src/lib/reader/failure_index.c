@@ -53,6 +53,7 @@ take_result(void *context, const struct found_result *result)
 		.task_state = summary->state,
 		.has_skipped = summary->has_skipped,
 		.dismissed = result->dismissed,
+		.retried = result->retried,
 		.attempt = summary->last,
 		.line = summary->last.error_line,
 		.name = facts->name,

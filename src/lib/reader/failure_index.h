@@ -22,6 +22,7 @@ struct failure {
 	bool done_elsewhere;        /* the task has then succeeded on another worker */
 	bool has_skipped;           /* members of the job were skipped */
 	bool dismissed;             /* a user has acknowledged the failure */
+	bool retried;               /* its result has LABEL_RETRIED */
 	struct rec_attempt attempt; /* the attempt that failed; its reason is not kept */
 	const char *line, *name, *schedule;
 	char hash[ERROR_HASH_SIZE];

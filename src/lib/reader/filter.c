@@ -27,17 +27,15 @@ enum {
 	EXPIRED = 1 << 10,
 	SKIPPED = 1 << 11,
 	LOST = 1 << 12,
-	DEAD = 1 << 13,
-	DISCARDED = 1 << 14,
-	UNREADABLE = 1 << 15, /* a result that cannot be decoded */
-	RUNNING_JOB = 1 << 16,
+	UNREADABLE = 1 << 13, /* a result that cannot be decoded */
+	RUNNING_JOB = 1 << 14,
 
 	ANY_WAITING = WAITING | HELD | BLOCKED | DELAYED,
 	ANY_LIVE = ANY_WAITING | RUNNING | STOPPING | RUNNING_JOB,
-	ANY_FAILURE = FAILED | TIMEOUT | EXPIRED | LOST | DEAD | UNREADABLE,
+	ANY_FAILURE = FAILED | TIMEOUT | EXPIRED | LOST | UNREADABLE,
 	ANY_STATE = (RUNNING_JOB << 1) - 1,
-	UNLABELLED = DONE | CANCELLED | DISCARDED,
-	NEVER_OF_JOB = TIMEOUT | LOST | DEAD | DISCARDED,
+	UNLABELLED = DONE | CANCELLED,
+	NEVER_OF_JOB = TIMEOUT | LOST,
 };
 
 #define STATE_ROW(states, word) { word, states },
@@ -73,7 +71,7 @@ check_state(const char *text)
 	if (parse_state(text))
 		return NULL;
 	return "waiting, held, blocked, delayed, running, stopping, done, failed, timeout, cancelled, expired, "
-	       "skipped, lost, dead or discarded";
+	       "skipped or lost";
 }
 
 const char *
@@ -94,7 +92,6 @@ static const struct {
 	[SELECT_LIVE] = { "live", ANY_LIVE },
 	[SELECT_ALL] = { "all", ANY_STATE },
 	[SELECT_FAILED] = { "failed", ANY_FAILURE },
-	[SELECT_DEAD] = { "dead", DEAD },
 };
 
 enum select_scope
@@ -209,12 +206,6 @@ filter_evaluate_name(const struct filter *filter, const struct node *result, uin
 	const bool may_be_job = strlen(token) == TOKEN_LEN && possible & ~(unsigned)NEVER_OF_JOB;
 
 	return filter->members && may_be_job ? MATCH_MAYBE : MATCH_YES;
-}
-
-bool
-filter_allows_only(const struct filter *filter, const char *state)
-{
-	return filter->states == parse_state(state);
 }
 
 bool

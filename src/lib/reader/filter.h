@@ -29,9 +29,8 @@ enum select_scope {
 	SELECT_LIVE,
 	SELECT_ALL,
 	SELECT_FAILED,
-	SELECT_DEAD,
 };
-#define SCOPE_WORDS "waiting live all failed dead"
+#define SCOPE_WORDS "waiting live all failed"
 
 /* A state for filter_narrow_scope(): a job that is running. Unlike a running task, it can be held. */
 #define RUNNING_JOB_STATE "running job"
@@ -81,10 +80,8 @@ bool filter_allows_live(const struct filter *filter);
 bool filter_allows_ended(const struct filter *filter);
 /* Returns whether id_prefix allows the task with this token or, if token is NULL, some task of the segment. */
 bool filter_allows_id(const struct filter *filter, const char *queue, uint32_t seg, const char *token);
-/* Returns whether a result matches, as far as its name shows. label is as of result_label(), or STATE_DEAD. */
+/* Returns whether a result matches, as far as its name shows. label is as of result_label(). */
 enum name_match filter_evaluate_name(const struct filter *filter, const struct node *result, uint32_t label);
-/* Returns whether the state is the only one that the filter allows. */
-bool filter_allows_only(const struct filter *filter, const char *state);
 /* Returns whether the filter needs the definitions of live tasks, which cost a read each. */
 bool filter_needs_definition(const struct filter *filter);
 /* Applies all conditions except queue, not_retried and not_dismissed. */

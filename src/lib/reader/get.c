@@ -2,7 +2,7 @@
 /*
  * get.c: reads the current state of tasks.
  *
- * A task moves from an inbox to a segment, and from there to its result or dead letter. The reads follow the same
+ * A task moves from an inbox to a segment, and from there to its result. The reads follow the same
  * order, so that they cannot miss it. A task can still be absent if our server lags, or if it moves while its details
  * are read. Such tasks are looked up a second time, after a sync.
  */
@@ -206,7 +206,7 @@ on_result(void *context, const struct zk_reply *reply)
 }
 
 static void
-on_retry_key(void *context, const struct zk_reply *reply)
+on_retry_label(void *context, const struct zk_reply *reply)
 {
 	const struct lookup *lookup = &((struct chunk *)context)->lookups[reply->arg];
 	const struct task_id successor = retry_key_read(reply, &lookup->id);
@@ -236,9 +236,9 @@ read_places(struct chunk *chunk)
 		}
 		/* Only a result that contains its task can have been retried. */
 		if (tasks[i].place == LOCATION_ENDED && json_object_get(lookup->found.object, "task"))
-			retry_key_fetch(&chunk->call->plan, (uint64_t)i, &lookup->id);
+			retry_label_fetch(&chunk->call->plan, (uint64_t)i, &lookup->id);
 	}
-	return call_read(chunk->call, on_retry_key, chunk);
+	return call_read(chunk->call, on_retry_label, chunk);
 }
 
 /* ---- live tasks ---- */

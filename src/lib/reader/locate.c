@@ -86,7 +86,7 @@ locate_tasks(struct zkq_call *call, struct location *tasks, int count, enum reco
     void *context)
 {
 	/* The first read finds most ended tasks. The others follow the order in which a task moves. */
-	static const enum node_kind places[] = { NODE_RESULT, NODE_SEGMENT, NODE_DEAD, NODE_RESULT };
+	static const enum node_kind places[] = { NODE_RESULT, NODE_SEGMENT, NODE_RESULT };
 	struct locator locator = { tasks, count, kind, on_result, context };
 	int error = ZKQ_OK;
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * locate.h: finds tasks by their ids: in their segment, among the dead letters, or among the results.
+ * locate.h: finds tasks by their ids: in their segment, or among the results.
  */
 #pragma once
 
@@ -21,7 +21,7 @@ struct location {
  * Sets the place of each task, which must be LOCATION_NONE before. A task that ends meanwhile is not missed, but one
  * that our server does not know yet is, unless the caller has sent a sync.
  *
- * on_result gets the result or dead letter of each ended task once, decoded as kind, with the index of the task in
+ * on_result gets the result of each ended task once, decoded as kind, with the index of the task in
  * reply->arg. It must not block or add requests. It may be NULL. Returns an error of call_read().
  */
 int locate_tasks(struct zkq_call *call, struct location *tasks, int count, enum record_kind kind, reply_fn *on_result,

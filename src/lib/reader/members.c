@@ -159,7 +159,7 @@ job_member_states(const struct job_info *job)
 /* A member that was found in a listing, and the kind of znode that it has. */
 struct sighting {
 	uint32_t number;
-	enum node_kind kind; /* NODE_TASK, NODE_DEAD or NODE_RESULT */
+	enum node_kind kind; /* NODE_TASK or NODE_RESULT */
 };
 
 struct scan {
@@ -170,6 +170,8 @@ struct scan {
 	uint8_t *states;   /* as of job_member_states(), and from marks; STATE_RUNNING if a claim names the member */
 	int seen;          /* how many wanted members the listings have shown */
 	bool only_claimed; /* the filter allows no waiting member */
+	/* The verdict of the filter on each state. In a segment that has lost results, it is needed for every number. */
+	bool allows[STATES];
 	/* For the current segment: */
 	struct sighting *sightings;
 	int count, room;
@@ -225,7 +227,7 @@ on_listing(void *context, const struct zk_reply *reply)
 
 		if (!is_of_job(scan, child, &number))
 			continue;
-		if (child->kind == NODE_TASK || child->kind == NODE_DEAD || child->kind == NODE_RESULT)
+		if (child->kind == NODE_TASK || child->kind == NODE_RESULT)
 			*(struct sighting *)array_add(&scan->sightings, &scan->count, &scan->room,
 			    sizeof *scan->sightings) = (struct sighting){ number, child->kind };
 		if (child->kind != NODE_MARK || child->state == MARK_ORPHANS)
@@ -236,7 +238,7 @@ on_listing(void *context, const struct zk_reply *reply)
 }
 
 /*
- * Lists the live tasks, dead letters and results of a segment, as far as the filter needs them. That is the order in
+ * Lists the live tasks and results of a segment, as far as the filter needs them. That is the order in
  * which a member moves, so the listings cannot miss it. The end marks, which name the unsuccessful members, are removed
  * only after the job has ended, so they are complete if its record still exists afterwards.
  */
@@ -253,8 +255,6 @@ list_segment(struct scan *scan, uint32_t seg)
 	if (!job->summary && filter_allows_live(filter))
 		plan_list(plan, 0, 0, node_of_segment(NODE_SEGMENT, job->id.queue, seg), false);
 	if (ended)
-		plan_list(plan, 0, 0, node_of_segment(NODE_DEAD_SEG, job->id.queue, seg), false);
-	if (ended && !filter_allows_only(filter, "dead"))
 		plan_list(plan, 0, 0, node_of_segment(NODE_DONE_SEG, job->id.queue, seg), false);
 	if (ended && !job->summary) {
 		plan_list(plan, 0, 0, node_of_segment(NODE_RETRY_SEG, job->id.queue, seg), false);
@@ -271,9 +271,7 @@ result_may_match(const struct scan *scan, uint32_t number)
 {
 	const enum task_state state = scan->states[number] > STATE_DONE ? scan->states[number] : STATE_DONE;
 
-	/* A member that ended as a dead letter may have been discarded since, so its result can have another state. */
-	return !scan->states_known || state == STATE_DEAD ||
-	    filter_allows_state(scan->search->filter, task_state_word(state));
+	return !scan->states_known || scan->allows[state];
 }
 
 static bool
@@ -334,6 +332,8 @@ job_members(struct zkq_call *call, struct member_search *search)
 		.states = job_member_states(search->job),
 		.only_claimed = !filter_allows_waiting(search->filter) };
 
+	for (unsigned state = 0; state < STATES; state++)
+		scan.allows[state] = filter_allows_state(search->filter, task_state_word(state));
 	if (scan.only_claimed && filter_allows_live(search->filter) && !search->job->summary)
 		plan_list(&call->plan, 0, 0, node_plain(NODE_ASSIGN), false);
 	int error = call_read(call, on_claims, &scan);
@@ -380,14 +380,11 @@ job_add_error(struct zkq_call *call, json_t *task)
 	    !id_parse(get_string(task, "id"), &id))
 		return;
 	if (job_read(call, &id, &job) == ZKQ_OK && job_members(call, &search) == MEMBERS_STOP) {
-		const struct zk_reply *dead =
-		    call_get(call, node_of_token(NODE_DEAD, id.queue, id.seg, id.token), REC_RESULT);
 		const struct zk_reply *reply =
 		    call_get(call, node_of_token(NODE_RESULT, id.queue, id.seg, id.token), REC_RESULT);
-
-		if (call_await(call) == ZKQ_OK && dead->rc == RC_OK)
-			reply = dead;
-		const char *line = has_record(reply) ? result_error_line(&call->arena, &reply->record.result) : NULL;
+		const char *line = call_await(call) == ZKQ_OK && has_record(reply)
+		    ? result_error_line(&call->arena, &reply->record.result)
+		    : NULL;
 
 		put_string(task, "error_line", line);
 		put_string(task, "error_hash", line ? error_hash(line, hash) : NULL);

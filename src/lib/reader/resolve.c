@@ -2,7 +2,7 @@
 /*
  * resolve.c: resolves id prefixes and members of jobs to complete task ids.
  *
- * The names of live tasks, results and dead letters contain the tokens, so listings of segments are enough to resolve
+ * The names of live tasks and results contain the tokens, so listings of segments are enough to resolve
  * ids. Live tasks are listed first: a task that ends meanwhile is then seen twice, and never missed.
  */
 #include "config.h"
@@ -26,13 +26,12 @@ plan_segment(struct plan *plan, const struct task_id *id)
 {
 	plan_list(plan, 0, 0, node_of_segment(NODE_SEGMENT, id->queue, id->seg), false);
 	plan_list(plan, 0, 0, node_of_segment(NODE_DONE_SEG, id->queue, id->seg), false);
-	plan_list(plan, 0, 0, node_of_segment(NODE_DEAD_SEG, id->queue, id->seg), false);
 }
 
 static bool
 names_task(const struct node *node)
 {
-	return node->kind == NODE_TASK || node->kind == NODE_RESULT || node->kind == NODE_DEAD;
+	return node->kind == NODE_TASK || node->kind == NODE_RESULT;
 }
 
 /* ---- prefixes ---- */
@@ -102,9 +101,7 @@ on_search_reply(void *context, const struct zk_reply *reply)
 		if (child->kind == NODE_QUEUE && !search->prefix.queue[0]) {
 			plan_list(plan, 0, 0, node_of_queue(NODE_TASKS, child->queue), false);
 			plan_list(plan, 0, 0, node_of_queue(NODE_DONE_ALL, child->queue), false);
-			plan_list(plan, 0, 0, node_of_queue(NODE_DEAD_ALL, child->queue), false);
-		} else if (child->kind == NODE_SEGMENT || child->kind == NODE_DONE_SEG ||
-		    child->kind == NODE_DEAD_SEG) {
+		} else if (child->kind == NODE_SEGMENT || child->kind == NODE_DONE_SEG) {
 			plan_list(plan, 0, 0, *child, false);
 		} else if (names_task(child)) {
 			match_task(search, child);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * results.c: searches the results and dead letters.
+ * results.c: searches the results.
  *
  * Tasks of any segment can end at any time, so segment numbers do not order the results. However, no child of a znode
  * is newer than its pzxid. A search for the newest results therefore reads the parents in that order, and holds each
@@ -41,7 +41,7 @@ struct summary_entry {
 	struct result_summary summary;
 };
 
-/* The summaries of the children of one done/<seg> or dead/<seg>. */
+/* The summaries of the children of one done/<seg>. */
 struct summary_set {
 	UT_hash_handle hh;
 	char key[2 * ID_MAX];
@@ -55,10 +55,11 @@ struct summary_set {
 struct candidate {
 	char token[TOKEN_MAX + 1];
 	bool certain;          /* it matches, whatever its record contains */
+	bool retried;          /* it has LABEL_RETRIED */
 	struct parent *parent; /* set when its batch is read */
 };
 
-/* A done/<seg> or dead/<seg> that has candidates. */
+/* A done/<seg> that has candidates. */
 struct parent {
 	struct node node;
 	int64_t changed_zxid;
@@ -110,7 +111,7 @@ use_set(struct scan *scan, const struct zk_reply *listing)
 	struct summary_set *set;
 	char key[sizeof set->key];
 
-	snprintf(key, sizeof key, "%s.%u.%u.%lld.%lld", listing->node.queue, listing->node.seg, listing->node.kind,
+	snprintf(key, sizeof key, "%s.%u.%lld.%lld", listing->node.queue, listing->node.seg,
 	    (long long)listing->stat.czxid, (long long)zk_keys(link_zk(scan->search->call->handle->link))->restored_ms);
 	HASH_FIND_STR(*scan->sets, key, set);
 	if (!set) {
@@ -165,7 +166,7 @@ add_summary(struct summary_set *set, const struct zk_reply *reply)
 	summary->created_zxid = reply->stat.czxid;
 	summary->created_ms = facts->time_ms = reply->stat.ctime_ms;
 	if (reply->bad) {
-		facts->state = reply->node.kind == NODE_DEAD ? "dead" : "unknown";
+		facts->state = "unknown";
 		return;
 	}
 	json_auto_t *definition = result->task ? parse_json(result->task, 0, NULL) : NULL;
@@ -204,14 +205,12 @@ learn_time(struct scan *scan, int64_t zxid, int64_t time_ms)
 static void
 skip_denied(struct result_search *search, const struct node *node)
 {
-	const bool dead = node->kind == NODE_DEAD_SEG || node->kind == NODE_DEAD;
-
 	if (search->unreadable && !json_object_get(search->unreadable, node->queue))
-		put_format(search->unreadable, node->queue, "%s/%u%s%s", dead ? "dead" : "done", (unsigned)node->seg,
+		put_format(search->unreadable, node->queue, "done/%u%s%s", (unsigned)node->seg,
 		    node->task.token[0] ? "/" : "", node->task.token);
 }
 
-/* label is as of result_label(), or STATE_DEAD. */
+/* label is as of result_label(). */
 static enum name_match
 evaluate_name(const struct result_search *search, const struct node *node, uint32_t label)
 {
@@ -223,19 +222,18 @@ evaluate_name(const struct result_search *search, const struct node *node, uint3
 static void
 add_candidates(struct scan *scan, const struct zk_reply *reply)
 {
-	json_auto_t *labels = json_object();
+	json_auto_t *labels = json_object(), *retries = json_object();
 	json_t *dismissals = json_object_get(scan->dismissals, reply->node.queue);
 	const int first = scan->candidate_count;
 
-	EACH_CHILD (child, reply, NODE_LABEL)
-		put_int(child->state == LABEL_DISMISSED ? dismissals : labels, child->task.token, child->state);
-	for (int i = 0; i < reply->child_count; i++) {
-		const struct node *child = &reply->children[i];
-
-		if (child->kind != NODE_RESULT && child->kind != NODE_DEAD)
-			continue;
-		const int64_t label =
-		    child->kind == NODE_DEAD ? STATE_DEAD : get_int(labels, child->task.token, LABEL_NONE);
+	EACH_CHILD (child, reply, NODE_LABEL) {
+		if (child->state == LABEL_RETRIED)
+			put_bool(retries, child->task.token, true);
+		else
+			put_int(child->state == LABEL_DISMISSED ? dismissals : labels, child->task.token, child->state);
+	}
+	EACH_CHILD (child, reply, NODE_RESULT) {
+		const int64_t label = get_int(labels, child->task.token, LABEL_NONE);
 		const enum name_match match = evaluate_name(scan->search, child, (uint32_t)label);
 
 		if (match == MATCH_NO)
@@ -244,6 +242,7 @@ add_candidates(struct scan *scan, const struct zk_reply *reply)
 		    array_add(&scan->candidates, &scan->candidate_count, &scan->candidate_room, sizeof *added);
 		strcpy(added->token, child->task.token);
 		added->certain = match == MATCH_YES;
+		added->retried = get_bool(retries, child->task.token);
 	}
 	learn_time(scan, reply->stat.mzxid, reply->stat.mtime_ms);
 	if (scan->candidate_count == first)
@@ -259,7 +258,7 @@ on_listing(void *context, const struct zk_reply *reply)
 	struct scan *scan = context;
 	struct result_search *search = scan->search;
 
-	if (reply->node.kind == NODE_DONE_SEG || reply->node.kind == NODE_DEAD_SEG) {
+	if (reply->node.kind == NODE_DONE_SEG) {
 		if (reply->rc == RC_OK)
 			add_candidates(scan, reply);
 		else if (reply->rc == RC_NOAUTH)
@@ -290,7 +289,6 @@ compare_parents(const void *a, const void *b, void *context)
 	return COMPARE(other->changed_zxid, one->changed_zxid);
 }
 
-/* Lists the dead letters before the results, because a discarded task moves in that direction. */
 static int
 list_parents(struct scan *scan)
 {
@@ -298,10 +296,7 @@ list_parents(struct scan *scan)
 
 	EACH_ITEM (queue, search->queues) {
 		put_value(scan->dismissals, json_string_value(queue), json_object());
-		plan_list(&search->call->plan, 0, 0, node_of_queue(NODE_DEAD_ALL, json_string_value(queue)), false);
-		if (!filter_allows_only(search->filter, "dead"))
-			plan_list(&search->call->plan, 0, 0, node_of_queue(NODE_DONE_ALL, json_string_value(queue)),
-			    false);
+		plan_list(&search->call->plan, 0, 0, node_of_queue(NODE_DONE_ALL, json_string_value(queue)), false);
 	}
 	const int error = call_read(search->call, on_listing, scan);
 
@@ -318,7 +313,7 @@ result_of(const struct candidate *candidate)
 	const struct node *parent = &candidate->parent->node;
 
 	return (struct found_result){ .id = task_id_of(parent->queue, parent->seg, candidate->token),
-		.dead = parent->kind == NODE_DEAD_SEG,
+		.retried = candidate->retried,
 		.summary = find_summary(candidate) };
 }
 
@@ -327,8 +322,8 @@ fetch_result(struct zkq_call *call, int index, const struct found_result *result
 {
 	const struct task_id *id = &result->id;
 
-	plan_get(&call->plan, 0, (uint64_t)index,
-	    node_of_token(result->dead ? NODE_DEAD : NODE_RESULT, id->queue, id->seg, id->token), REC_RESULT, false);
+	plan_get(&call->plan, 0, (uint64_t)index, node_of_token(NODE_RESULT, id->queue, id->seg, id->token), REC_RESULT,
+	    false);
 }
 
 /* The dismissal of a job covers its members, which may be in other segments. */
@@ -367,28 +362,6 @@ examine(struct scan *scan, struct found_result result, const struct zk_reply *re
 	    result;
 }
 
-/* Requests the result that has replaced a dead letter since the listings, if the search wants it. */
-static void
-follow_discarded(const struct scan *scan, const struct zk_reply *reply)
-{
-	const struct result_search *search = scan->search;
-	struct node node = reply->node;
-
-	if (reply->rc != RC_NONODE || node.kind != NODE_DEAD || search->kind == SEARCH_FAILURES ||
-	    !filter_allows_state(search->filter, "discarded"))
-		return;
-	for (const struct parent *parent = scan->parents; parent < scan->parents + scan->parent_count; parent++) {
-		if (parent->node.kind != NODE_DONE_SEG || parent->node.seg != node.seg ||
-		    strcmp(parent->node.queue, node.queue) != 0)
-			continue;
-		for (int i = parent->first; i < parent->first + parent->count; i++)
-			if (strcmp(scan->candidates[i].token, node.task.token) == 0)
-				return;
-	}
-	node.kind = NODE_RESULT;
-	plan_get(&search->call->plan, 0, reply->arg, node, REC_RESULT, false);
-}
-
 static void
 on_result(void *context, const struct zk_reply *reply)
 {
@@ -399,7 +372,6 @@ on_result(void *context, const struct zk_reply *reply)
 		skip_denied(scan->search, &reply->node);
 		scan->search->budget++; /* it gets no summary, and must not keep later searches from advancing */
 	}
-	follow_discarded(scan, reply);
 	if (reply->rc != RC_OK)
 		return;
 	if (!find_summary(candidate))
@@ -439,8 +411,7 @@ on_detail(void *context, const struct zk_reply *reply)
 	const struct scan *scan = context;
 	struct found_result *match = &scan->matches[reply->arg];
 
-	follow_discarded(scan, reply);
-	if (reply->node.kind == NODE_KEY) {
+	if (reply->node.kind == NODE_LABEL) {
 		const struct task_id retried_as = retry_key_read(reply, &match->id);
 
 		put_id(match->task, "retried_as", &retried_as);
@@ -463,10 +434,9 @@ read_details(struct scan *scan, int count)
 
 	if (error != ZKQ_OK)
 		return error;
-	/* Only a result that contains its task can have been retried. */
 	for (int i = 0; i < count; i++)
-		if (json_object_get(matches[i].task, "task"))
-			retry_key_fetch(&call->plan, (uint64_t)i, &matches[i].id);
+		if (matches[i].task && matches[i].retried)
+			retry_label_fetch(&call->plan, (uint64_t)i, &matches[i].id);
 	return call_read(call, on_detail, scan);
 }
 
@@ -540,11 +510,7 @@ search_batch(struct scan *scan, int *next, int size)
 {
 	int end = *next;
 
-	/* The results and the dead letters of a segment stay together, because they are sorted together. */
-	while (end < scan->parent_count &&
-	    (size > 0 ||
-		(scan->parents[end].node.seg == scan->parents[end - 1].node.seg &&
-		    strcmp(scan->parents[end].node.queue, scan->parents[end - 1].node.queue) == 0)))
+	while (end < scan->parent_count && size > 0)
 		size -= scan->parents[end++].count;
 	const bool holds_back = scan->search->kind == SEARCH_NEWEST_FIRST && end < scan->parent_count;
 

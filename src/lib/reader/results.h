@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * results.h: searches the results and dead letters. Lists, selectors and the scan for failures all use it.
+ * results.h: searches the results. Lists, selectors and the scan for failures all use it.
  *
  * A search lists every segment, and reads only the results whose name and label allow a match (see "Result labels" in
  * PROTOCOL.md). Calls that use the cache leave a summary of each result in the handle, so the next search reads only
@@ -23,7 +23,7 @@ struct result_summary {
 
 struct found_result {
 	struct task_id id;
-	bool dead, dismissed;
+	bool dismissed, retried;
 	const struct result_summary *summary;
 	json_t *task; /* the complete object; NULL with SEARCH_FAILURES */
 };
@@ -31,7 +31,7 @@ struct found_result {
 enum search_kind {
 	SEARCH_NEWEST_FIRST, /* by the time of their end, across all queues */
 	SEARCH_AS_STORED,    /* by queue, segment and time */
-	SEARCH_FAILURES,     /* dead letters and labelled results other than skipped ones, in no order */
+	SEARCH_FAILURES,     /* labelled results other than skipped ones, in no order */
 };
 
 struct result_search {
@@ -54,7 +54,7 @@ struct result_search {
 	int64_t matching; /* including those beyond wanted that are known to match */
 	int64_t examined;
 	int64_t unexamined; /* results that may match, but were not read because of wanted or budget */
-	bool denied;        /* this client may not list done or dead of a queue */
+	bool denied;        /* this client may not list done of a queue */
 };
 
 /* Returns an error of call_read(). */

@@ -29,6 +29,12 @@ retry_key_fetch(struct plan *plan, uint64_t arg, const struct task_id *id)
 	plan_get(plan, 0, arg, node_of_hash(NODE_KEY, id->queue, retry_key_write(id, key)), REC_KEY, false);
 }
 
+void
+retry_label_fetch(struct plan *plan, uint64_t arg, const struct task_id *id)
+{
+	plan_get(plan, 0, arg, node_label(id, LABEL_RETRIED), REC_KEY, false);
+}
+
 struct task_id
 retry_key_read(const struct zk_reply *reply, const struct task_id *id)
 {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * retry_key.h: the idempotency key that links a retried task to the task that replaces it.
+ * retry_key.h: the idempotency key that links a retried task to the task that replaces it. The label "retried"
+ * of the old result has a copy of its record.
  */
 #pragma once
 
@@ -13,5 +14,7 @@
 uint64_t retry_key_write(const struct task_id *id, char key[RETRY_KEY_SIZE]);
 /* Adds a read of that key to the plan. */
 void retry_key_fetch(struct plan *plan, uint64_t arg, const struct task_id *id);
-/* Evaluates the reply to that read. Returns the id of the new task. Its token is empty if there was no retry. */
+/* Adds a read of the label, which is enough for a task that has a result. */
+void retry_label_fetch(struct plan *plan, uint64_t arg, const struct task_id *id);
+/* Evaluates the reply to either read. Returns the id of the new task. Its token is empty if there was no retry. */
 struct task_id retry_key_read(const struct zk_reply *reply, const struct task_id *id);

@@ -163,15 +163,24 @@ add_object_to_page(void *pager, json_t *object)
 }
 
 int
+select_check(struct zkq_call *call, const struct filter *filter)
+{
+	if (filter->given || json_object_get(call->request, "ids"))
+		return ZKQ_OK;
+	return call_fail(call, ZKQ_EREQUEST, "select tasks with ids, or with a condition such as queue or name");
+}
+
+int
 select_tasks(struct zkq_call *call, const struct filter *filter, page_fn *each, void *context)
 {
 	struct pager pager = { .each = each, .context = context };
+	const int error = select_check(call, filter);
 
+	if (error != ZKQ_OK)
+		return error;
 	if (filter->given)
 		return close_pager(&pager, select_objects(call, filter, true, add_object_to_page, &pager));
-	if (json_object_get(call->request, "ids"))
-		return close_pager(&pager, resolve_ids(call, filter, add_to_page, &pager));
-	return call_fail(call, ZKQ_EREQUEST, "select tasks with ids, or with a condition such as queue or name");
+	return close_pager(&pager, resolve_ids(call, filter, add_to_page, &pager));
 }
 
 void

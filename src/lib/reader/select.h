@@ -20,9 +20,11 @@ struct selection {
 /* The page is borrowed. The function may block. An error that it returns ends the selection. */
 typedef int page_fn(void *context, const struct selection *page);
 
+/* Returns ZKQ_EREQUEST if call->request has neither ids nor conditions, which would select all tasks by mistake. */
+int select_check(struct zkq_call *call, const struct filter *filter);
 /*
- * Resolves the ids of call->request and applies the filter. Without ids, lists the tasks that match it. A request that
- * has neither ids nor conditions is invalid (ZKQ_EREQUEST). If nothing matches, the only page is empty.
+ * Resolves the ids of call->request and applies the filter. Without ids, lists the tasks that match it. Calls
+ * select_check() first. If nothing matches, the only page is empty.
  */
 int select_tasks(struct zkq_call *call, const struct filter *filter, page_fn *each, void *context);
 /* Like inspect_tasks() for a page, but adds what describe_selected() does. */

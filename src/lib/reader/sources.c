@@ -142,8 +142,7 @@ on_result(void *context, const struct zk_reply *reply)
 
 	if (reply->rc == RC_NONODE)
 		return;
-	/* A worker key may not read a dead letter, but the refusal shows that it exists. */
-	if (reply->rc != RC_OK && reply->node.kind != NODE_DEAD)
+	if (reply->rc != RC_OK)
 		source->state = SOURCE_DENIED;
 	else if (!has_record(reply) || result->outcome.state != STATE_DONE || result->outcome.files_incomplete)
 		source->state = SOURCE_UNSUCCESSFUL;
@@ -161,7 +160,7 @@ on_result(void *context, const struct zk_reply *reply)
 
 /* Reads the znodes of one kind for the missing sources from position first on, a slice at a time to bound memory. */
 static int
-read_missing(struct sources *sources, int first, enum node_kind kind)
+read_results(struct sources *sources, int first)
 {
 	struct plan *plan = &sources->call->plan;
 	int error = ZKQ_OK;
@@ -170,8 +169,8 @@ read_missing(struct sources *sources, int first, enum node_kind kind)
 		const struct task_id *id = &sources->list[i].id;
 
 		if (sources->list[i].state == SOURCE_MISSING)
-			plan_get(plan, 0, (uint64_t)i, node_of_token(kind, id->queue, id->seg, id->token), REC_RESULT,
-			    false);
+			plan_get(plan, 0, (uint64_t)i, node_of_token(NODE_RESULT, id->queue, id->seg, id->token),
+			    REC_RESULT, false);
 		if (plan->count == REQUESTS_MAX || i + 1 == sources->count)
 			error = call_read(sources->call, on_result, sources);
 	}
@@ -196,12 +195,8 @@ check_source(struct zkq_call *call, const struct source *source, bool optional)
 int
 sources_read(struct sources *sources, int first, const char *name, bool optional)
 {
-	/* A dead letter that is discarded meanwhile becomes a result. */
-	static const enum node_kind places[] = { NODE_RESULT, NODE_DEAD, NODE_RESULT };
-	int error = ZKQ_OK, count = first;
+	int error = read_results(sources, first), count = first;
 
-	for (size_t i = 0; error == ZKQ_OK && i < sizeof places / sizeof *places; i++)
-		error = read_missing(sources, first, places[i]);
 	for (int i = first; error == ZKQ_OK && i < sources->count; i++) {
 		error = check_source(sources->call, &sources->list[i], optional);
 		if (sources->list[i].bytes)

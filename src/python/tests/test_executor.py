@@ -64,7 +64,7 @@ def test_exceptions_are_not_blamed_on_the_worker(executor):
 def test_exception_after_the_last_retry(cluster):
     with zkq.Executor(retries=1, retry_delay=0.01) as executor:
         future = executor.submit(divmod, 1, 0)
-    assert isinstance(future.exception(), ZeroDivisionError) and future.task.refresh().state == "dead"
+    assert isinstance(future.exception(), ZeroDivisionError) and future.task.refresh().state == "failed"
 
 
 def test_second_attempt_finds_no_remains(cluster):

@@ -42,7 +42,7 @@ DOWNLOAD_PAUSE_S = 1.0
 LOSSES_MAX = 3  # a value that is lost more often points to a lasting problem, such as a firewall
 SURVEY_INTERVAL_S = 3.0  # of reading the number of slots while calls are held back
 NOT_STARTED = "waiting", "held", "blocked", "delayed"
-CRASHED = "done", "failed", "timeout", "lost", "dead"  # the states that a call can cause by ending its process
+CRASHED = "done", "failed", "timeout", "lost"  # the states that a call can cause by ending its process
 
 
 class Tracker:
@@ -489,8 +489,7 @@ class Tracker:
 
 def _has_survived_stop(task: Task) -> bool:
     """Whether the task was stopped, but SIGTERM did not end it. Any call may have handled that, and returned early."""
-    has_timed_out = task.state == "timeout" or task.state == "dead" and str(task.reason).endswith(": timeout")
-    return (has_timed_out or task.state == "cancelled") and task.exit_code != -signal.SIGTERM
+    return task.state in ("timeout", "cancelled") and task.exit_code != -signal.SIGTERM
 
 
 def _warn_of_left_files(function: str, names: list[str]) -> None:

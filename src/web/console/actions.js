@@ -40,7 +40,7 @@ export function control({ command: argv, action }, subject) {
 		{ key: action.method },
 		verbButton(action, subject),
 		copyButton(argv),
-		action.method === 'task.retry' && verbButton({ ...action, method: 'task.discard' }, subject),
+		action.method === 'task.retry' && verbButton({ ...action, method: 'task.dismiss' }, subject),
 	);
 }
 

@@ -23,7 +23,7 @@ import {
 } from './widgets.js';
 
 const FILTERS = ['queue', 'name', 'worker', 'user', 'schedule', 'error', 'job'];
-const FAILED = ['failed', 'timeout', 'lost', 'dead', 'expired'];
+const FAILED = ['failed', 'timeout', 'lost', 'expired'];
 const STATES = { running: ['running', 'stopping'], waiting: ['waiting', 'blocked', 'delayed', 'held'], failed: FAILED };
 const FIELDS = (
 	'id name queue state reason job member worker claimed started ended run_seconds error_line ' + 'message attempt'

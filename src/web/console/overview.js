@@ -22,7 +22,7 @@ export const watches = () => OVERVIEW_WATCHES;
 /** The headline and the problems. A state that affects the whole cluster comes first, and replaces its problems. */
 function attention({ summary, problems }, history) {
 	const unreadable = Object.keys(summary.unreadable ?? {});
-	const isEmpty = !['waiting', 'held', 'running', 'inbox', 'results', 'dead', 'schedules'].some(
+	const isEmpty = !['waiting', 'held', 'running', 'inbox', 'results', 'schedules'].some(
 		name => summary[name],
 	);
 	let state, replaced;
@@ -231,7 +231,7 @@ const runningTable = ({ running, running_more, summary }) =>
 			? link(address('/jobs'), T.more(running_more))
 			: !running.length && [
 					S.noneRunning,
-					summary.results + summary.dead > 0 && link(address('/jobs'), S.showEnded),
+					summary.results > 0 && link(address('/jobs'), S.showEnded),
 				],
 	);
 

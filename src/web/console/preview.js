@@ -98,7 +98,7 @@ async function previewSchedule({ name, queue }) {
 const PREVIEWS = {
 	'task.retry': previewRetry,
 	'task.cancel': request => listRows('task.cancel', { ...request, dry_run: true }, item => taskRow(item.task)),
-	'task.discard': previewDismissal,
+	'task.dismiss': previewDismissal,
 	'task.hold': request => listRows('task.list', request),
 	'task.release': request => listRows('task.list', request.ids ? request : { ...request, states: ['held'] }),
 	'queue.pause': previewQueue,

@@ -20,7 +20,6 @@ export function problemAddress({ kind, subject, queue, id, code, error_hash }) {
 	if (kind === 'schedule') return scheduleAddress(subject, queue);
 	if (code === 'NoWorker') return address('/workers');
 	if (id) return taskAddress(id);
-	if (code === 'DeadLetters') return address('/failures');
 	return kind === 'worker' ? workerAddress(subject) : kind === 'queue' ? queueAddress(subject) : null;
 }
 

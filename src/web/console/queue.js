@@ -31,7 +31,6 @@ function usage(queue) {
 			],
 		],
 		[S.held, count(queue.held, 'held')],
-		[S.dead, count(queue.dead, 'dead')],
 		[S.results, count(queue.results)],
 		[S.oldest, queue.oldest && when(queue.oldest)],
 		[T.header.workers, S.capacity(queue)],

@@ -61,7 +61,7 @@ export const T = {
 	actions: {
 		verbs: {
 			'task.retry': 'Retry',
-			'task.discard': 'Dismiss',
+			'task.dismiss': 'Dismiss',
 			'task.cancel': 'Cancel',
 			'task.hold': 'Hold',
 			'task.release': 'Release',
@@ -77,7 +77,7 @@ export const T = {
 		},
 		effects: {
 			'task.retry': 'The work runs again under a new ID. A job keeps its successful members.',
-			'task.discard': 'The failures no longer count as problems, for all users. Their results stay.',
+			'task.dismiss': 'The failures no longer count as problems, for all users. Their results stay.',
 			'task.cancel': 'Running tasks are stopped, and waiting tasks never start.',
 			'task.hold': 'Waiting tasks do not start until they are released.',
 			'task.release': 'The tasks start as soon as workers are free.',
@@ -255,7 +255,6 @@ export const T = {
 		kept: (time, n, size) => `${time}, at most ${count(n, 'result')} or ${size}`,
 		usage: 'Usage',
 		held: 'Held',
-		dead: 'Dead letters',
 		results: 'Results',
 		oldest: 'Oldest task',
 		limits: 'Limits',

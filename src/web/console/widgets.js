@@ -46,7 +46,7 @@ const MARKS = {
 	waiting: 'waiting held blocked delayed unknown',
 	running: 'running stopping',
 	done: 'done',
-	cancelled: 'cancelled skipped discarded returned',
+	cancelled: 'cancelled skipped returned',
 };
 export const markOf = state => Object.keys(MARKS).find(kind => MARKS[kind].split(' ').includes(state)) ?? 'failed';
 export const WORKER_MARKS = {

@@ -113,7 +113,7 @@ is_task_state(const struct audit *audit, const char *path, char part[PART_SIZE])
 
 	if (strncmp(path, audit->options.root, len) == 0)
 		sscanf(path + len, "/queues/%*[^/]/%15[^/]/%n", part, &end);
-	return end > 0 && has_word("tasks requests retry done dead moved", part);
+	return end > 0 && has_word("tasks requests retry done moved", part);
 }
 
 /* Parses the path of each change. Returns false if none is in the zkq tree. */
@@ -227,10 +227,15 @@ audit_change(struct step *step, const struct change *change, const struct node *
 		hook_task_changed(step, change, node);
 		break;
 	case NODE_RESULT:
-	case NODE_DEAD:
 		session_record_name(step, change);
 		task_state_ended(step, change, node);
 		hook_result_changed(step, change, node);
+		break;
+	case NODE_LABEL:
+		task_state_label_changed(step, change, node);
+		break;
+	case NODE_KEY:
+		task_state_key_changed(step, change);
 		break;
 	case NODE_HOOK:
 		hook_record_changed(step, change, node);

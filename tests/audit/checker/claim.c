@@ -167,8 +167,7 @@ claim_assigned(struct step *step, const struct change *change, const struct node
 static bool
 ends_here(const struct step *step, const struct node *node)
 {
-	return step_find_same(step, CHANGE_CREATE, NODE_RESULT, node) ||
-	    step_find_same(step, CHANGE_CREATE, NODE_DEAD, node);
+	return step_find_same(step, CHANGE_CREATE, NODE_RESULT, node);
 }
 
 /* Returns the task's retry record if this transaction writes it, or NULL. */

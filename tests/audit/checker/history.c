@@ -276,7 +276,7 @@ history_free(struct audit *audit)
 
 /*
  * Finds the submission of a task in the clients' history, by the name in its payload. task is NULL if the leader stored
- * the payload as a dead letter without creating a task.
+ * the payload in a result without creating a task.
  */
 static void
 note_name(const struct step *step, const json_t *payload, struct task *task)
@@ -325,7 +325,7 @@ history_accepted(const struct step *step, const struct node *node, const struct 
 }
 
 void
-history_dead_letter(const struct step *step, const struct change *change)
+history_rejected(const struct step *step, const struct change *change)
 {
 	if (step->audit->history)
 		note_name(step, json_object_get(record_read(step->audit, change), "task"), NULL);

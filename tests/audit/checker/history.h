@@ -24,8 +24,8 @@ struct cancelled {
 char *history_read(struct audit *audit, FILE *file);
 /* Matches an accepted task with the history, by the name in its payload. Does nothing without a history. */
 void history_accepted(const struct step *step, const struct node *node, const struct change *change, struct task *task);
-/* Like history_accepted(), for an inbox task that became a dead letter immediately. */
-void history_dead_letter(const struct step *step, const struct change *change);
+/* Like history_accepted(), for an inbox task that was rejected. */
+void history_rejected(const struct step *step, const struct change *change);
 /*
  * Returns when a worker that was suspended at some time between from_ms and to_ms resumed, or 0 if it was not
  * suspended. worker is a name, optionally followed by a dot and an incarnation.

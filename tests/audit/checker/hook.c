@@ -17,8 +17,7 @@ hook_record_changed(struct step *step, const struct change *change, const struct
 		return;
 	if (step->actor != ACTOR_WORKER || change->kind != CHANGE_CREATE)
 		session_by_hand(step, NULL, "I26", change->path, change->kind == CHANGE_DELETE ? "deleted" : "written");
-	else if (!step_find_same(step, CHANGE_CREATE, NODE_RESULT, node) &&
-	    !step_find_same(step, CHANGE_CREATE, NODE_DEAD, node))
+	else if (!step_find_same(step, CHANGE_CREATE, NODE_RESULT, node))
 		finding_fault(step, "I26", "%s is created without the result of its task", change->path);
 }
 
@@ -26,7 +25,7 @@ hook_record_changed(struct step *step, const struct change *change, const struct
 void
 hook_result_changed(struct step *step, const struct change *change, const struct node *node)
 {
-	static const char *const failures[] = { "failed", "timeout", "lost", "expired", "dead" };
+	static const char *const failures[] = { "failed", "timeout", "lost", "expired" };
 	char state[16], reason[32];
 
 	if (change->kind != CHANGE_CREATE || (step->actor != ACTOR_LEADER && step->actor != ACTOR_WORKER))

@@ -8,6 +8,5 @@
 #include "tests/audit/checker/step.h"
 
 void hook_record_changed(struct step *step, const struct change *change, const struct node *node);
-/* node is a result or a dead letter. */
 void hook_result_changed(struct step *step, const struct change *change, const struct node *node);
 void hook_task_changed(struct step *step, const struct change *change, const struct node *node);

@@ -20,7 +20,7 @@ struct inbox_task {
 };
 
 /*
- * Checks the leader's deletion of an inbox task. The same transaction must create a task or a dead letter, and an entry
+ * Checks the leader's deletion of an inbox task. The same transaction must create a task or a result, and an entry
  * in moved that names it. For a duplicate, the transaction instead checks the idempotency key, and the entry names the
  * original task.
  */
@@ -41,7 +41,7 @@ check_move(struct step *step, const struct node *inbox)
 		entries++;
 		if (record_string(record_read(step->audit, change), "id", text, sizeof text) && id_parse(text, &id))
 			made += step_find(step, CHANGE_CREATE, NODE_TASK, id.queue, id.seg, id.token) != NULL ||
-			    step_find(step, CHANGE_CREATE, NODE_DEAD, id.queue, id.seg, id.token) != NULL ||
+			    step_find(step, CHANGE_CREATE, NODE_RESULT, id.queue, id.seg, id.token) != NULL ||
 			    step_find(step, CHANGE_CHECK, NODE_KEY, id.queue, UINT32_MAX, NULL) != NULL;
 	}
 	if (entries == 1 && made == 1)

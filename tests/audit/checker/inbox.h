@@ -2,7 +2,7 @@
 /*
  * inbox.h: checks inbox tasks, which are submitted by plain ZooKeeper clients without libzkq.
  *
- * I3: an inbox task leaves the inbox only by becoming a task or a dead letter.
+ * I3: an inbox task leaves the inbox only by becoming a task or a result.
  */
 #pragma once
 

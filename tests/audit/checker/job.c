@@ -31,7 +31,6 @@ enum member_state {
 	STATE_TIMEOUT,
 	STATE_LOST,
 	STATE_EXPIRED,
-	STATE_DEAD,
 	STATES
 };
 
@@ -41,8 +40,7 @@ static const char *const state_words[STATES] = { [STATE_DONE] = "done",
 	[STATE_FAILED] = "failed",
 	[STATE_TIMEOUT] = "timeout",
 	[STATE_LOST] = "lost",
-	[STATE_EXPIRED] = "expired",
-	[STATE_DEAD] = "dead" };
+	[STATE_EXPIRED] = "expired" };
 
 struct job {
 	char name[QUEUE_NAME_MAX + TOKEN_LEN + 2]; /* "<queue>/<token>" */

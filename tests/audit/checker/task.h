@@ -11,11 +11,11 @@ struct task {
 	struct task_id key;
 	struct task_name name;
 	uint8_t in_tasks; /* number of its znodes below tasks/ */
-	bool done, dead;
+	bool done;
 	bool known;   /* false = it may have existed before the log began */
 	bool born;    /* the task's creation is in the log */
 	bool by_hand; /* an operator changed it, so it is no longer checked */
-	bool removed; /* removed legitimately: by retention, with its queue, or by a discard */
+	bool removed; /* removed legitimately: by retention, or with its queue */
 	bool loss_reported;
 	struct task_condition *conditions;
 	bool saw_failure; /* an after-fail dependency has failed, or may have */
@@ -25,7 +25,7 @@ struct task {
 	bool hold_wanted; /* the task's retry record asks for a hold */
 	bool requested;   /* the task had a request or a condition, so its assignment order is not checked */
 	int64_t asked_ms; /* when the request znode named after this task was written; 0 = there is none */
-	uint8_t results, letters;
+	uint8_t results;
 	bool in_job;            /* the task is the entry or a member of a job, which controls its start */
 	bool final;             /* the task is a final member of a job, which runs after the others in any case */
 	bool counts_as_running; /* the task counts towards the max-running limit of its job */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * task_state.c: checks the creation and deletion of tasks, results and dead letters; see task_state.h.
+ * task_state.c: checks the creation and deletion of tasks and results; see task_state.h.
  */
 #include "tests/audit/checker/task_state.h"
 
@@ -84,7 +84,7 @@ task_created(struct step *step, const struct change *change, const struct node *
 	segment->live++;
 	if (is_rename(step, task, node)) {
 		check_renamed(step, task, node);
-	} else if (task->born || task->results || task->letters) {
+	} else if (task->born || task->results) {
 		if (!task->by_hand)
 			finding_add(step, session_blame_duplicate(step), "I3", "task %s is created a second time",
 			    audit_task_id(task));
@@ -118,8 +118,7 @@ task_deleted(struct step *step, const struct change *change, const struct node *
 		task->removed = true;
 	} else if (step->actor == ACTOR_LEADER && job_is_abandoned(step->audit, task) &&
 	    !step_find_same(step, CHANGE_CREATE, NODE_TASK, node) &&
-	    !step_find_same(step, CHANGE_CREATE, NODE_RESULT, node) &&
-	    !step_find_same(step, CHANGE_CREATE, NODE_DEAD, node)) {
+	    !step_find_same(step, CHANGE_CREATE, NODE_RESULT, node)) {
 		task->removed = true;
 	} else if (step->actor != ACTOR_LEADER && step->actor != ACTOR_WORKER) {
 		session_by_hand(step, &task->by_hand, "I7", change->path, "deleted");
@@ -143,7 +142,7 @@ task_state_changed(struct step *step, const struct change *change, const struct 
 	}
 }
 
-/* ---- results and dead letters ---- */
+/* ---- results ---- */
 
 /* I7: a result is written by the incarnation that holds the claim. I10: it names the attempt of that claim. */
 static void
@@ -174,30 +173,33 @@ check_result_author(struct step *step, const struct change *change, const struct
 		    audit_task_id(task), attempt, claim->run);
 }
 
-/* Returns true if a user discards or retries a dead letter, which replaces it with a result in one transaction. */
+/* Returns true if the result is a failure, and the transaction records that an inbox entry has become its task. */
 static bool
-is_discard(const struct step *step, const struct node *node, const struct task *task)
+is_rejection(struct step *step, const struct change *result, const struct task *task)
 {
-	return (task->letters || !task->born) && node->kind == NODE_RESULT &&
-	    step_find_same(step, CHANGE_DELETE, NODE_DEAD, node);
+	char text[ID_MAX + 1];
+
+	if (!record_string(record_read(step->audit, result), "state", text, sizeof text) || strcmp(text, "failed") != 0)
+		return false;
+	for (int i = 0; i < step->txn->count; i++)
+		if (step->nodes[i].kind == NODE_MOVED_TASK && step->txn->changes[i].kind != CHANGE_DELETE &&
+		    record_string(record_read(step->audit, &step->txn->changes[i]), "id", text, sizeof text) &&
+		    strcmp(text, audit_task_id(task)) == 0)
+			return true;
+	return false;
 }
 
 static void
 result_created(struct step *step, const struct change *change, const struct node *node, struct task *task)
 {
 	struct audit_totals *totals = &step->audit->totals;
-	const bool dead = node->kind == NODE_DEAD, discard = is_discard(step, node, task);
-	const bool from_inbox =
-	    dead && !task->known && step_find(step, CHANGE_CREATE, NODE_MOVED_TASK, node->queue, UINT32_MAX, NULL);
+	const bool from_inbox = !task->known && is_rejection(step, change, task);
 
-	if (dead ? task->letters++ : task->results++)
-		session_fault(step, "I5", "task %s gets a second %s", audit_task_id(task),
-		    dead ? "dead letter" : "result");
-	else if (task->results && task->letters && !discard)
-		session_fault(step, "I5", "task %s gets a result and a dead letter", audit_task_id(task));
+	if (task->results++)
+		session_fault(step, "I5", "task %s gets a second result", audit_task_id(task));
 	if (from_inbox) {
 		totals->accepted++;
-		history_dead_letter(step, change);
+		history_rejected(step, change);
 	}
 	if (!task->known && !from_inbox && totals->whole && step->actor != ACTOR_IMPORT) {
 		if (session_blame(step) == BLAME_ZKQ)
@@ -205,59 +207,31 @@ result_created(struct step *step, const struct change *change, const struct node
 	} else if (!task->known && !from_inbox) {
 		totals->preexisting++;
 	}
-	if (!discard)
-		check_result_author(step, change, node, task);
-	if (dead)
-		task->dead = true;
-	else
-		task->done = true;
+	check_result_author(step, change, node, task);
+	task->done = true;
 	task->known = true;
 	task->state[0] = '\0';
 	record_string(record_read(step->audit, change), "state", task->state, sizeof task->state);
-	if (discard && strcmp(task->state, "discarded") != 0)
-		session_fault(step, "I5", "the dead letter of %s is replaced with a result in state '%s'",
-		    audit_task_id(task), task->state);
 	task->ended_ms = step->txn->wall_ms;
 	task->ended_zxid = step->txn->zxid;
 	if (step->actor == ACTOR_WORKER && step->worker)
-		worker_count(step, node->queue, !dead && strcmp(task->state, "done") == 0);
+		worker_count(step, node->queue, strcmp(task->state, "done") == 0);
 	ledger_ended(step, task, change);
-}
-
-/* A user may delete a dead letter, but must replace it with a result for as long as done/<seg> exists. */
-static void
-dead_removed(struct step *step, const struct change *change, const struct node *node, struct task *task)
-{
-	const struct segment *segment = queue_segment(step->audit, node->queue, node->seg);
-
-	task->removed = true;
-	if (step->actor == ACTOR_OTHER && step_find_same(step, CHANGE_CREATE, NODE_RESULT, node))
-		return;
-	if (step->actor != ACTOR_OTHER || segment->done_exists)
-		session_by_hand(step, &task->by_hand, "I6", change->path, "deleted");
 }
 
 static void
 result_deleted(struct step *step, const struct change *change, const struct node *node, struct task *task)
 {
 	const struct segment *segment = queue_segment(step->audit, node->queue, node->seg);
-	const bool dead = node->kind == NODE_DEAD;
 
-	if (dead)
-		task->dead = false;
-	else
-		task->done = false;
+	task->done = false;
 	task->known = true;
 	if (step->actor == ACTOR_LEADER) {
 		task->removed = true;
 		if (segment->done_exists && segment->known && segment->done_version < 2)
 			finding_fault(step, "I3",
-			    "the %s of %s is removed without a retention mark on its parent znode",
-			    dead ? "dead letter" : "result", audit_task_id(task));
-		return;
-	}
-	if (dead) {
-		dead_removed(step, change, node, task);
+			    "the result of %s is removed without a retention mark on its parent znode",
+			    audit_task_id(task));
 		return;
 	}
 	task->removed = false;
@@ -274,11 +248,36 @@ task_state_ended(struct step *step, const struct change *change, const struct no
 	} else if (change->kind == CHANGE_DELETE) {
 		result_deleted(step, change, node, task);
 	} else {
-		session_fault(step, "I5", "the record of %s in %s is changed", audit_task_id(task),
-		    node->kind == NODE_DEAD ? "dead" : "done");
+		session_fault(step, "I5", "the record of %s in done is changed", audit_task_id(task));
 		if (session_blame(step) == BLAME_HAND)
 			session_by_hand(step, &task->by_hand, "I5", change->path, "changed");
 	}
+}
+
+void
+task_state_label_changed(struct step *step, const struct change *change, const struct node *node)
+{
+	const struct task *task = task_find(step->audit, node->queue, node->seg, node->task.token);
+
+	if (change->kind == CHANGE_DELETE && step->actor == ACTOR_LEADER && task && task->done)
+		finding_fault(step, "I5", "%s is removed before its result", change->path);
+}
+
+void
+task_state_key_changed(struct step *step, const struct change *change)
+{
+	static const char prefix[] = "retry of ";
+	char key[sizeof prefix + ID_MAX];
+	struct task_id id;
+
+	if (change->kind != CHANGE_CREATE || step->actor != ACTOR_OTHER ||
+	    !record_string(record_read(step->audit, change), "key", key, sizeof key) ||
+	    strncmp(key, prefix, strlen(prefix)) != 0 || !id_parse(key + strlen(prefix), &id))
+		return;
+	const struct task *task = task_find(step->audit, id.queue, id.seg, id.token);
+
+	if (task && task->done && !step_find(step, CHANGE_CREATE, NODE_LABEL, id.queue, id.seg, id.token))
+		finding_fault(step, "I5", "task %s is retried without a label on its result", audit_task_id(task));
 }
 
 /* ---- checks after the transaction ---- */
@@ -286,7 +285,7 @@ task_state_ended(struct step *step, const struct change *change, const struct no
 static void
 check_place(struct step *step, struct task *task)
 {
-	const int places = task->in_tasks + task->done + task->dead;
+	const int places = task->in_tasks + task->done;
 
 	if (places > 1 && !task->by_hand)
 		finding_add(step, session_blame_duplicate(step), "I3", "task %s is in %d places", audit_task_id(task),
@@ -294,7 +293,7 @@ check_place(struct step *step, struct task *task)
 	if (places || !task->known || task->loss_reported)
 		return;
 	if (!task->by_hand && session_blame(step) != BLAME_HAND && !task->removed)
-		finding_fault(step, "I3", "task %s is lost: it is not in tasks, done or dead", audit_task_id(task));
+		finding_fault(step, "I3", "task %s is lost: it is neither in tasks nor in done", audit_task_id(task));
 	task->loss_reported = true;
 }
 
@@ -344,12 +343,12 @@ forget_segment(struct audit *audit, struct segment *segment)
 	queue_forget_batches(segment);
 }
 
-/* Frees the tasks of a segment once none has a znode left. Dead letters may be retained longer than results. */
+/* Frees the tasks of a segment once none has a znode left. */
 static void
 forget_ended(struct audit *audit, struct segment *segment)
 {
 	for (const struct task *task = segment->tasks; task; task = task->next)
-		if (task->dead || task->done || task->in_tasks || task->claims)
+		if (task->done || task->in_tasks || task->claims)
 			return;
 	if (!audit->totals.has_ledger && !audit->totals.has_history)
 		forget_segment(audit, segment);
@@ -361,8 +360,7 @@ task_state_forget_ended(struct step *step)
 	for (int i = 0; i < step->txn->count; i++) {
 		const struct node *node = &step->nodes[i];
 
-		if (step->txn->changes[i].kind == CHANGE_DELETE &&
-		    (node->kind == NODE_DONE_SEG || node->kind == NODE_DEAD_SEG))
+		if (step->txn->changes[i].kind == CHANGE_DELETE && node->kind == NODE_DONE_SEG)
 			forget_ended(step->audit, queue_segment(step->audit, node->queue, node->seg));
 	}
 }

@@ -2,9 +2,9 @@
 /*
  * task_state.h: checks where each task is stored.
  *
- * I3: an accepted task is always in exactly one of tasks, done and dead, until it is legitimately removed.
+ * I3: an accepted task is always in exactly one of tasks and done, until it is legitimately removed.
  *
- * I5: a task gets one result, which never changes.
+ * I5: a task gets one result, which never changes. It is labelled when the task is retried, and keeps its labels.
  *
  * I7: a result is written by the worker that holds the claim, or by the leader.
  *
@@ -14,9 +14,12 @@
 
 #include "tests/audit/checker/step.h"
 
-/* Check a change to a task's znode in tasks, and to its result or dead letter, respectively. */
+/* Check a change to a task's znode in tasks, and to its result, respectively. */
 void task_state_changed(struct step *step, const struct change *change, const struct node *node);
 void task_state_ended(struct step *step, const struct change *change, const struct node *node);
+/* Check a change to the label of a result, and to an idempotency key, which may be that of a retry. */
+void task_state_label_changed(struct step *step, const struct change *change, const struct node *node);
+void task_state_key_changed(struct step *step, const struct change *change);
 /* Checks all tasks that the transaction affected, after its changes have been processed. */
 void task_state_check(struct step *step);
 void task_state_end(struct audit *audit);

@@ -40,8 +40,7 @@ count_tasks(const struct znode *znode, json_t *counts)
 	struct node node;
 	char id[ID_MAX + 1];
 
-	if (path_parse(COPY_ROOT, znode->path, &node) &&
-	    (node.kind == NODE_TASK || node.kind == NODE_RESULT || node.kind == NODE_DEAD)) {
+	if (path_parse(COPY_ROOT, znode->path, &node) && (node.kind == NODE_TASK || node.kind == NODE_RESULT)) {
 		const struct task_id parsed = task_id_of(node.queue, node.seg, node.task.token);
 
 		id_write(&parsed, id);

@@ -45,7 +45,7 @@ struct known_task {
 	int64_t accepted_zxid;           /* for a member, that of its job; 0 = not accepted */
 	int64_t ended_zxid;
 	int64_t hold_request_zxids[2]; /* of the last two requests to hold or release it, the newer one first */
-	struct fact held, dead, has_result;
+	struct fact held, dismissed, has_result;
 	UT_hash_handle hh;
 };
 
@@ -144,7 +144,7 @@ void retry_on_job_znode(struct library *library, const struct txn *txn, const st
 /* ---- requests.c ---- */
 
 action_fn act_request;
-/* Soon updates or discards some tasks, which moves their znodes while a call that starts now reads them. */
+/* Soon updates or dismisses some tasks, which changes their znodes while a call that starts now reads them. */
 void requests_disturb_read(struct library *library, struct rng *rng);
 void requests_on_created(struct library *library, const struct change *change, const struct node *node);
 

@@ -9,20 +9,16 @@
 
 #include "parts.h"
 
-/* Only the object of a task that has ended has this member. */
 static bool
 shows_end(const json_t *item)
 {
-	return json_object_get(item, "dead");
+	return has_any(item, "state", "done failed timeout cancelled lost expired skipped unknown");
 }
 
 static void
 check_end(const struct operation *operation, const struct known_task *task, const json_t *item)
 {
-	const bool was_dead = task->dead.changed_zxid != 0;
-
-	if (!shows_end(item) || (task->end && has_string(item, "state", task_state_word(task->end))) ||
-	    (was_dead && (has_string(item, "state", "dead") || has_string(item, "state", "discarded"))))
+	if (!shows_end(item) || (task->end && has_string(item, "state", task_state_word(task->end))))
 		return;
 	VIOLATION(operation->library, "L%d (%s) reports task %s as %s, but it is %s", operation->number,
 	    operation->method, task->id, get_string(item, "state"), task_state_word(task->end));
@@ -63,7 +59,7 @@ must_be_listed(const struct operation *operation, const struct known_task *task)
 		return false;
 	if (!json_object_get(operation->request, "states"))
 		return true;
-	return task->end == STATE_FAILED && task->ended_zxid <= operation->common_zxid && !task->dead.changed_zxid;
+	return task->end == STATE_FAILED && task->ended_zxid <= operation->common_zxid;
 }
 
 static void

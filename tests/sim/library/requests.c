@@ -41,7 +41,6 @@ find_false_report(const struct operation *operation, const struct known_task *ta
 	const struct task_id *id = &task->parsed;
 	const int priority = (int)get_int(operation->request, "priority", -1);
 	const bool complete = !json_object_get(item, "error") && !get_bool(item, "pending");
-	const bool discards = strcmp(operation->method, "task.discard") == 0;
 
 	if (get_bool(item, "cancelled") && task->end != STATE_CANCELLED)
 		return "cancelled";
@@ -54,14 +53,12 @@ find_false_report(const struct operation *operation, const struct known_task *ta
 	if (get_bool(item, "changed") && priority >= 0 && !task->is_job &&
 	    !invariant_had_priority(operation->library->cluster->invariant, id->queue, id->seg, id->token, priority))
 		return "changed";
-	if (get_bool(item, "discarded") && (task->dead.value || !task->end))
-		return "discarded";
+	if (get_bool(item, "dismissed") && !task->dismissed.changed_zxid && !tasks_is_removed(task))
+		return "dismissed";
 	if (has_error(item, ZKQ_EENDED) && !task->end)
 		return "ended";
-	if (has_error(item, ZKQ_ENOENT) && discards && !fact_was(&task->dead, false, operation))
-		return "no dead letter";
 	/* For a job, this error also means that the method applies to none of its members. */
-	if (has_error(item, ZKQ_ENOENT) && !discards && !task->is_job && !tasks_is_removed(task))
+	if (has_error(item, ZKQ_ENOENT) && !task->is_job && !tasks_is_removed(task))
 		return "not found";
 	if (get_bool(item, "requested") && get_string(operation->request, "reason") &&
 	    !json_object_get(operation->written, id->token) && !task->end && !get_bool(item, "held"))
@@ -121,9 +118,9 @@ is_held(const struct known_task *task)
 }
 
 static bool
-is_dead(const struct known_task *task)
+is_open_failure(const struct known_task *task)
 {
-	return task->dead.value;
+	return task->end == STATE_FAILED && task->has_result.value && !task->dismissed.value;
 }
 
 static bool
@@ -152,7 +149,7 @@ act_request(struct library *library, struct program *program, struct rng *rng)
 		{ "task.update", "{'time_limit_seconds':30}", is_live },
 		{ "task.migrate", "{'to':'w1','wait':true}", is_live },
 		{ "task.signal", "{'signal':'USR1'}", is_live },
-		{ "task.discard", "{}", is_dead },
+		{ "task.dismiss", "{}", is_open_failure },
 	};
 	const size_t row = rng_below(rng, sizeof rows / sizeof *rows);
 	const struct known_task *first = tasks_pick(library, rng, rows[row].wanted);
@@ -176,15 +173,16 @@ on_move_due(void *context, void *object, uint64_t seed)
 	struct library *library = context;
 	struct rng rng = rng_of(seed, 'm', 0);
 	struct program *program = &library->users[pick(&rng, 0, USERS - 1)];
-	const struct known_task *task = tasks_pick(library, &rng, odds(&rng, 50) ? is_dead : is_held);
+	const struct known_task *task = tasks_pick(library, &rng, odds(&rng, 50) ? is_open_failure : is_held);
 
 	if (!task || !program_is_running(program))
 		return;
 	json_t *request = make_json("{'ids':['%s']}", task->id);
 
-	if (!is_dead(task))
+	if (!is_open_failure(task))
 		put_int(request, "priority", pick(&rng, 1, PRIORITY_MAX));
-	operation_start(library, program, &rng, is_dead(task) ? "task.discard" : "task.update", request, check_request);
+	operation_start(library, program, &rng, is_open_failure(task) ? "task.dismiss" : "task.update", request,
+	    check_request);
 }
 
 void

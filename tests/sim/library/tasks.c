@@ -31,7 +31,19 @@ tasks_pick(const struct library *library, struct rng *rng, bool (*wanted)(const 
 bool
 tasks_is_removed(const struct known_task *task)
 {
-	return task->end && !task->dead.value && !task->has_result.value;
+	return task->end && !task->has_result.value;
+}
+
+static bool
+is_known(const struct library *library, const struct node *node)
+{
+	const struct task_id parsed = task_id_of(node->queue, node->seg, node->task.token);
+	const struct known_task *task;
+	char id[ID_MAX + 1];
+
+	id_write(&parsed, id);
+	HASH_FIND_STR(library->tasks, id, task);
+	return task != NULL;
 }
 
 static struct known_task *
@@ -120,7 +132,7 @@ on_result_changed(struct library *library, const struct txn *txn, const struct c
 	struct record record;
 	const char *why;
 
-	fact_set(node->kind == NODE_DEAD ? &task->dead : &task->has_result, change->kind != CHANGE_DELETE, txn->zxid);
+	fact_set(&task->has_result, change->kind != CHANGE_DELETE, txn->zxid);
 	if (!task->end && change->blob &&
 	    record_decode(&arena, REC_RESULT, change->blob->data, change->blob->len, &record, &why)) {
 		task->end = record.result.outcome.state;
@@ -142,8 +154,10 @@ tasks_on_change(struct library *library, const struct txn *txn, const struct cha
 		retry_on_assigned(library, find_or_add(library, node), node);
 	if (node->kind == NODE_TASK && change->kind == CHANGE_CREATE)
 		on_task_created(library, txn, change, node);
-	else if (node->kind == NODE_RESULT || node->kind == NODE_DEAD)
+	else if (node->kind == NODE_RESULT)
 		on_result_changed(library, txn, change, node);
+	else if (node->kind == NODE_LABEL && node->state == LABEL_DISMISSED && is_known(library, node))
+		fact_set(&find_or_add(library, node)->dismissed, change->kind != CHANGE_DELETE, txn->zxid);
 	else if (node->kind == NODE_CONDITION && node->condition.kind == CONDITION_HOLD)
 		fact_set(&find_or_add(library, node)->held, change->kind != CHANGE_DELETE, txn->zxid);
 }

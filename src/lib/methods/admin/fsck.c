@@ -197,9 +197,8 @@ report(struct fsck *fsck)
 	}
 	if (!fsck->frame)
 		json_object_update_new(reply,
-		    json_pack("{si sI sI sI sI}", "znodes", fsck->tree.count, "tasks", (json_int_t)broken->tasks,
-			"claims", (json_int_t)broken->claims, "results", (json_int_t)broken->results, "dead",
-			(json_int_t)broken->dead));
+		    json_pack("{si sI sI sI}", "znodes", fsck->tree.count, "tasks", (json_int_t)broken->tasks, "claims",
+			(json_int_t)broken->claims, "results", (json_int_t)broken->results));
 	put_int(reply, "errors", broken->count - notes);
 	put_int(reply, "notes", notes);
 	put_int(reply, "repaired", fsck->repaired);

@@ -465,7 +465,6 @@ put_counts(json_t *reply, const struct import *import)
 	put_int(reply, "claimed", counts->claimed);
 	put_int(reply, "inbox", counts->inbox);
 	put_int(reply, "results", counts->results);
-	put_int(reply, "dead", counts->dead);
 	put_int(reply, "lost", counts->lost);
 	put_int(reply, "ended", counts->ended);
 	put_int(reply, "ephemerals", counts->ephemerals);

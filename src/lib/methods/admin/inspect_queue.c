@@ -9,7 +9,7 @@
 static void
 check_parts(const struct inspection *state, const struct tree_node *segment)
 {
-	static const enum node_kind kinds[] = { NODE_RETRY_SEG, NODE_DONE_SEG, NODE_DEAD_SEG };
+	static const enum node_kind kinds[] = { NODE_RETRY_SEG, NODE_DONE_SEG };
 	const struct node *node = &segment->node;
 
 	for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {
@@ -26,7 +26,7 @@ check_parts(const struct inspection *state, const struct tree_node *segment)
 static void
 add_segment(const struct inspection *state, struct violation *one, const char *queue, uint32_t seg)
 {
-	static const enum node_kind kinds[] = { NODE_SEGMENT, NODE_RETRY_SEG, NODE_DONE_SEG, NODE_DEAD_SEG };
+	static const enum node_kind kinds[] = { NODE_SEGMENT, NODE_RETRY_SEG, NODE_DONE_SEG };
 
 	for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++)
 		if (!violation_find(state, queue, seg, "", kinds[i]))

@@ -116,7 +116,6 @@ record_kind_of(enum node_kind kind)
 	case NODE_RETRY:
 		return REC_RETRY;
 	case NODE_RESULT:
-	case NODE_DEAD:
 		return REC_RESULT;
 	case NODE_MOVED_TASK:
 		return REC_MOVED;
@@ -191,7 +190,7 @@ repair_record(const struct inspection *state, struct violation *one, const struc
 		repair_class(state, one, node);
 		break;
 	case NODE_BATCH:
-		one->advice = "no action needed: its tasks become dead letters when they are due to start";
+		one->advice = "no action needed: its tasks fail when they are due to start";
 		break;
 	case NODE_JOB:
 	case NODE_JOB_DATA:
@@ -202,7 +201,6 @@ repair_record(const struct inspection *state, struct violation *one, const struc
 		violation_set(one, node, retry, strlen(retry));
 		break;
 	case NODE_RESULT:
-	case NODE_DEAD:
 		one->advice = "delete it, unless you need its contents";
 		one->destructive = true;
 		violation_delete(one, node);
@@ -329,7 +327,7 @@ check_payload(const struct inspection *state, const struct tree_node *task)
 	if (why)
 		violation_add(state, VIOLATION_INVALID_TASK, task->path,
 		    arena_printf(&state->broken->arena, "cannot be run: %s", why),
-		    "no action needed: it becomes a dead letter when it is due to start");
+		    "no action needed: it fails when it is due to start");
 	arena_free(&arena);
 }
 

@@ -25,7 +25,7 @@ is_of_deleted_queue(const struct inspection *state, const struct node *node)
 /* All znodes about one task. */
 struct group {
 	const struct ref *of;
-	const struct tree_node *task, *result, *label, *dead, *retry, *about, *claim, *second;
+	const struct tree_node *task, *result, *label, *retry, *about, *claim, *second;
 };
 
 /* Returns whether the request lists its tasks. If it does, its name is not the token of a task. */
@@ -63,9 +63,6 @@ group_of(const struct inspection *state, int first, int *next)
 			break;
 		case NODE_LABEL:
 			group.label = node;
-			break;
-		case NODE_DEAD:
-			group.dead = node;
 			break;
 		case NODE_RETRY:
 			group.retry = node;
@@ -116,22 +113,17 @@ check_claims(const struct inspection *state, const struct group *group)
 static void
 check_places(const struct inspection *state, const struct group *group)
 {
-	const struct tree_node *end = group->result ? group->result : group->dead;
-
-	if (group->result && group->dead)
-		violation_add_destructive(state, VIOLATION_RESULT_AND_DEAD_LETTER, group->dead,
-		    "the task also has a result", "delete the dead letter, and keep the result");
-	if (group->label && group->task && !end)
+	if (group->label && group->task && !group->result)
 		violation_add_destructive(state, VIOLATION_LIVE_AND_ENDED, group->label,
 		    "labels the result of a task that is live, which may keep the task from ending", "delete it");
-	if (!group->task || !end)
+	if (!group->task || !group->result)
 		return;
-	struct violation *one = violation_add(state, VIOLATION_LIVE_AND_ENDED, group->task->path,
-	    arena_printf(&state->broken->arena, "is live, but also in %s", group->result ? "done" : "dead"),
-	    group->claim ? return_claims_advice(state, group->claim) : "delete it from tasks: it has ended");
+	struct violation *one =
+	    violation_add(state, VIOLATION_LIVE_AND_ENDED, group->task->path, "is live, but also in done",
+		group->claim ? return_claims_advice(state, group->claim) : "delete it from tasks: it has ended");
 	if (group->claim)
 		return;
-	violation_check(one, end);
+	violation_check(one, group->result);
 	violation_delete(one, group->task);
 }
 
@@ -140,7 +132,6 @@ check_task(const struct inspection *state, const struct group *group)
 {
 	state->broken->tasks += group->task != NULL;
 	state->broken->results += group->result != NULL;
-	state->broken->dead += group->dead != NULL;
 	state->broken->claims += group->claim != NULL;
 	check_claims(state, group);
 	check_places(state, group);

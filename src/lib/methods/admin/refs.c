@@ -53,13 +53,12 @@ refs_add(struct refs *refs, const struct node *node, int index)
 		return;
 	case NODE_TASK:
 	case NODE_RESULT:
-	case NODE_DEAD:
 	case NODE_RETRY:
 	case NODE_CONDITION:
 	case NODE_REQUEST:
 		break;
 	case NODE_LABEL:
-		if (node->state == LABEL_DISMISSED)
+		if (node->state == LABEL_DISMISSED || node->state == LABEL_RETRIED)
 			return;
 		break;
 	case NODE_JOB:
@@ -72,7 +71,6 @@ refs_add(struct refs *refs, const struct node *node, int index)
 	case NODE_SEGMENT:
 	case NODE_RETRY_SEG:
 	case NODE_DONE_SEG:
-	case NODE_DEAD_SEG:
 		ref.token = "";
 		break;
 	case NODE_MOVED_TASK:

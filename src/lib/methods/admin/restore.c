@@ -138,7 +138,7 @@ new_tail(const struct restore *restore, const char *queue, int index)
 static void
 emit_queue(struct restore *restore, const char *queue, int index)
 {
-	static const enum node_kind firsts[] = { NODE_SEGMENT, NODE_RETRY_SEG, NODE_DONE_SEG, NODE_DEAD_SEG };
+	static const enum node_kind firsts[] = { NODE_SEGMENT, NODE_RETRY_SEG, NODE_DONE_SEG };
 	struct record tail = { .kind = REC_TAIL };
 	int tasks = -1;
 
@@ -162,7 +162,6 @@ emit_segment(struct restore *restore, const struct node *node)
 	emit(restore, path_of(restore, node), node->kind, NULL, 0, 1);
 	emit_node(restore, node_of_segment(NODE_RETRY_SEG, node->queue, node->seg), NULL);
 	emit_node(restore, node_of_segment(NODE_DONE_SEG, node->queue, node->seg), NULL);
-	emit_node(restore, node_of_segment(NODE_DEAD_SEG, node->queue, node->seg), NULL);
 }
 
 /* Restores done/<seg> of a deleted segment. Retention needs its stamp, so a missing one is added. */
@@ -195,8 +194,7 @@ static bool
 is_live(const struct restore *restore, const char *queue, uint32_t seg, const char *token)
 {
 	return has_live_tasks(restore, queue, seg) && refs_find(&restore->refs, queue, seg, token, NODE_TASK) &&
-	    !refs_find(&restore->refs, queue, seg, token, NODE_RESULT) &&
-	    !refs_find(&restore->refs, queue, seg, token, NODE_DEAD);
+	    !refs_find(&restore->refs, queue, seg, token, NODE_RESULT);
 }
 
 /* Whether the job of an entry, a member or a record is live in the new tree. */
@@ -246,9 +244,7 @@ emit_mark_of_result(struct restore *restore, int index)
 	mark.state = MARK_ORPHANS;
 	if (valid && record.result.outcome.orphans_killed)
 		emit_mark(restore, mark);
-	mark.state = valid ? record.result.outcome.state : STATE_DEAD;
-	if (mark.state == STATE_DISCARDED)
-		mark.state = STATE_DEAD;
+	mark.state = valid ? record.result.outcome.state : STATE_FAILED;
 	if (mark.state != STATE_DONE)
 		emit_mark(restore, mark);
 	arena_free(&arena);
@@ -258,7 +254,7 @@ emit_mark_of_result(struct restore *restore, int index)
 static void
 emit_old_marks(struct restore *restore, const struct node *old)
 {
-	static const enum node_kind places[] = { NODE_TASK, NODE_RESULT, NODE_DEAD };
+	static const enum node_kind places[] = { NODE_TASK, NODE_RESULT };
 	struct node mark = *old;
 
 	if (!token_is_member(old->task.token, NULL, &mark.last) || !is_job_kept(restore, old->queue, old->task.token))
@@ -484,7 +480,7 @@ emit_requests(struct restore *restore)
 static bool
 names_known(const struct restore *restore, int index)
 {
-	static const enum node_kind places[] = { NODE_TASK, NODE_RESULT, NODE_DEAD };
+	static const enum node_kind places[] = { NODE_TASK, NODE_RESULT };
 	struct arena arena = { 0 };
 	struct record record;
 	bool known = false;
@@ -594,10 +590,6 @@ emit_one(struct restore *restore, int index)
 		if (!has_live_tasks(restore, node->queue, node->seg) || restore->znodes[index].stat.version >= 2)
 			emit_done(restore, index);
 		break;
-	case NODE_DEAD_SEG:
-		if (!has_live_tasks(restore, node->queue, node->seg))
-			emit_same(restore, index, 0);
-		break;
 	case NODE_TASK:
 		emit_task(restore, index);
 		break;
@@ -631,20 +623,12 @@ emit_one(struct restore *restore, int index)
 		emit_moved(restore, index);
 		break;
 	case NODE_LABEL:
-		if (node->state == LABEL_DISMISSED &&
-		    refs_find(&restore->refs, node->queue, node->seg, node->task.token, NODE_RESULT))
+		if (node->state == LABEL_DISMISSED || node->state == LABEL_RETRIED)
 			emit_same(restore, index, 0);
 		break;
 	case NODE_RESULT:
 		restore->counts.results++;
 		emit_label(restore, index);
-		emit_same(restore, index, 0);
-		emit_mark_of_result(restore, index);
-		break;
-	case NODE_DEAD:
-		if (refs_find(&restore->refs, node->queue, node->seg, node->task.token, NODE_RESULT))
-			break; /* discarded or retried during the export */
-		restore->counts.dead++;
 		emit_same(restore, index, 0);
 		emit_mark_of_result(restore, index);
 		break;

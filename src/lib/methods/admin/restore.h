@@ -41,7 +41,7 @@ struct restored_request {
 struct restore_counts {
 	int64_t tasks;   /* tasks that wait in the new tree */
 	int64_t claimed; /* waiting tasks that had been assigned to a worker */
-	int64_t inbox, results, dead;
+	int64_t inbox, results;
 	int64_t lost; /* tasks that had started and must not run twice */
 	/*
 	 * task znodes that were omitted, because the task had ended or left the inbox during the export, or its job is

@@ -24,7 +24,6 @@ enum {
 	WAVE_INBOX,
 	WAVE_JOBS,
 	WAVE_TASKS,
-	WAVE_DEAD,
 	WAVE_REST,
 	WAVES
 };
@@ -56,13 +55,13 @@ tree_wanted(const struct tree *tree, const struct node *child)
 	if (tree->wave < WAVE_REST)
 		return true; /* we are inside the part that this wave reads */
 	return child->kind != NODE_ASSIGN && child->kind != NODE_INBOX && child->kind != NODE_JOBS &&
-	    child->kind != NODE_TASKS && child->kind != NODE_DEAD_ALL;
+	    child->kind != NODE_TASKS;
 }
 
 static void
 visit_segment(struct tree *tree, const char *queue, uint32_t seg)
 {
-	static const enum node_kind kinds[] = { NODE_SEGMENT, NODE_RETRY_SEG, NODE_DONE_SEG, NODE_DEAD_SEG };
+	static const enum node_kind kinds[] = { NODE_SEGMENT, NODE_RETRY_SEG, NODE_DONE_SEG };
 
 	for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {
 		struct node node = node_of_segment(kinds[i], queue, seg);
@@ -200,7 +199,7 @@ static bool
 is_read(const struct tree *tree, enum node_kind kind)
 {
 	return !tree->frame || kind == NODE_ROOT || kind == NODE_QUEUES || kind == NODE_QUEUE || kind == NODE_TASKS ||
-	    kind == NODE_SEGMENT || kind == NODE_RETRY_SEG || kind == NODE_DONE_SEG || kind == NODE_DEAD_SEG;
+	    kind == NODE_SEGMENT || kind == NODE_RETRY_SEG || kind == NODE_DONE_SEG;
 }
 
 static void
@@ -311,9 +310,7 @@ tree_require_admin_key(struct zkq_call *call)
 int
 tree_read(struct tree *tree, struct zkq_call *call, bool want_acl)
 {
-	static const char *const parts[] = {
-		[WAVE_INBOX] = "inbox", [WAVE_JOBS] = "jobs", [WAVE_TASKS] = "tasks", [WAVE_DEAD] = "dead"
-	};
+	static const char *const parts[] = { [WAVE_INBOX] = "inbox", [WAVE_JOBS] = "jobs", [WAVE_TASKS] = "tasks" };
 	int error = ZKQ_OK;
 
 	*tree = (struct tree){ .call = call, .handle = call->handle, .want_acl = want_acl, .vanished = json_object() };

@@ -3,7 +3,7 @@
  * tree.h: reads a whole tree into memory, for export and fsck.
  *
  * The result is not a consistent snapshot, because tasks move meanwhile. But the parts of the tree are read in the
- * order in which tasks pass through them: claims, inbox, tasks, dead, and then the rest with done. So a task that
+ * order in which tasks pass through them: claims, inbox, tasks, and then the rest with done. So a task that
  * existed when the reading began is found in one place, or in two if it moved, but never in none. The records of jobs
  * are read before the tasks, so a job that is found as accepted had all its members by then.
  */

@@ -31,7 +31,6 @@ const struct violation_type violation_types[] = {
 	[VIOLATION_ORPHANED_REQUEST] = { "OrphanedRequest", "orphan", true },
 	[VIOLATION_ORPHANED_RETRY] = { "OrphanedRetry", "orphan", true },
 	[VIOLATION_PERMISSION_DENIED] = { "PermissionDenied", "denied", false },
-	[VIOLATION_RESULT_AND_DEAD_LETTER] = { "ResultAndDeadLetter", "place", false },
 	[VIOLATION_SEGMENT_BEYOND_TAIL] = { "SegmentBeyondTail", "segment", false },
 	[VIOLATION_SEGMENT_NOT_CLOSED] = { "SegmentNotClosed", "segment", false },
 	[VIOLATION_STILL_IN_INBOX] = { "StillInInbox", "place", false },

@@ -31,7 +31,6 @@ enum violation_code {
 	VIOLATION_ORPHANED_REQUEST,
 	VIOLATION_ORPHANED_RETRY,
 	VIOLATION_PERMISSION_DENIED,
-	VIOLATION_RESULT_AND_DEAD_LETTER,
 	VIOLATION_SEGMENT_BEYOND_TAIL,
 	VIOLATION_SEGMENT_NOT_CLOSED,
 	VIOLATION_STILL_IN_INBOX,
@@ -65,7 +64,7 @@ struct violation_list {
 	struct arena arena;
 	struct violation *list;
 	int count, room;
-	int64_t tasks, results, dead, claims;
+	int64_t tasks, results, claims;
 };
 
 /* How far the deletion of a queue has progressed; LASTING means that none was requested. */

@@ -24,7 +24,7 @@
 struct queue_summary {
 	const struct queue *queue;
 	const struct snapshot_queue *record;
-	int64_t live, held, blocked, delayed, running, results, dead, inbox;
+	int64_t live, held, blocked, delayed, running, results, inbox;
 	const struct task *oldest;
 	int64_t oldest_ctime_ms;
 	const struct task *next; /* the waiting or delayed task that would start first; NULL = none */
@@ -92,7 +92,6 @@ add_queue(struct queue_list *list, const struct queue *queue, const struct snaps
 				count_task(counts, segment->tasks[i]);
 	plan_exists(plan, 0, index, node_of_queue(NODE_INBOX, queue->name), false);
 	plan_list(plan, 0, index, node_of_queue(NODE_DONE_ALL, queue->name), false);
-	plan_list(plan, 0, index, node_of_queue(NODE_DEAD_ALL, queue->name), false);
 	if (with_age && counts->oldest)
 		plan_exists(plan, 0, index, task_node(counts->oldest), false);
 }
@@ -119,12 +118,10 @@ on_count(void *context, const struct zk_reply *reply)
 		counts->inbox = reply->stat.children;
 	else if (reply->node.kind == NODE_DONE_SEG)
 		counts->results += reply_count_children(reply, NODE_RESULT);
-	else if (reply->node.kind == NODE_DEAD_SEG)
-		counts->dead += reply->stat.children;
 	else if (reply->node.kind == NODE_TASK)
 		counts->oldest_ctime_ms = reply->stat.ctime_ms;
 	for (int i = 0; i < reply->child_count; i++)
-		if (reply->children[i].kind == NODE_DONE_SEG || reply->children[i].kind == NODE_DEAD_SEG)
+		if (reply->children[i].kind == NODE_DONE_SEG)
 			plan_list(&list->call->plan, 0, reply->arg, reply->children[i], false);
 }
 
@@ -193,7 +190,6 @@ describe_queue(const struct tree *tree, const struct queue_summary *counts)
 	put_int(item, "running", counts->running);
 	put_int(item, "inbox", counts->inbox);
 	put_int(item, "results", counts->results);
-	put_int(item, "dead", counts->dead);
 	add_workers(item, tree, queue);
 	put_int(item, "slots_wanted", demand_slots(queue));
 	put_int(item, "weight", queue->round.weight);

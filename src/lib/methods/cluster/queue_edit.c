@@ -105,7 +105,7 @@ static void
 plan_creation(struct plan *plan, const char *name, const struct hooks *hooks, const struct zk_reply *config,
     const struct remains *remains)
 {
-	static const enum node_kind segments[] = { NODE_SEGMENT, NODE_RETRY_SEG, NODE_DONE_SEG, NODE_DEAD_SEG };
+	static const enum node_kind segments[] = { NODE_SEGMENT, NODE_RETRY_SEG, NODE_DONE_SEG };
 	const struct record defaults = { .kind = REC_QUEUE,
 		.queue = { .hooks = *hooks,
 		    .retain_age_ms = RETAIN_AGE_MS,
@@ -390,23 +390,22 @@ check_contents(struct zkq_call *call, const json_t *queue)
 	const char *name = get_string(queue, "name");
 	const json_int_t waiting = get_count(queue, "waiting") + get_count(queue, "held");
 	const json_int_t running = get_count(queue, "running"), inbox = get_count(queue, "inbox");
-	const json_int_t results = get_count(queue, "results"), dead = get_count(queue, "dead");
+	const json_int_t results = get_count(queue, "results");
 	const struct zk_reply *names = call_list(call, node_of_queue(NODE_SCHEDULES, name));
 
 	const int error = call_await(call);
 	const json_int_t schedules = reply_count_children(names, NODE_SCHEDULE);
-	const bool empty = waiting + running + inbox + results + dead + schedules == 0;
+	const bool empty = waiting + running + inbox + results + schedules == 0;
 	put_string(call->reply, "name", name);
 	put_bool(call->reply, "empty", empty);
 	json_t *contents = put_value(call->reply, "contents",
-	    json_pack("{sI sI sI sI sI sI}", "waiting", waiting, "running", running, "inbox", inbox, "results", results,
-		"dead", dead, "schedules", schedules));
+	    json_pack("{sI sI sI sI sI}", "waiting", waiting, "running", running, "inbox", inbox, "results", results,
+		"schedules", schedules));
 	const char *schedules_text = "";
 	if (schedules)
 		schedules_text = arena_printf(&call->arena, ", %lld schedule%s", schedules, plural(schedules));
-	put_format(contents, "summary",
-	    "%lld waiting, %lld running, %lld in the inbox, %lld result%s, %lld dead letter%s%s", waiting, running,
-	    inbox, results, plural(results), dead, plural(dead), schedules_text);
+	put_format(contents, "summary", "%lld waiting, %lld running, %lld in the inbox, %lld result%s%s", waiting,
+	    running, inbox, results, plural(results), schedules_text);
 	if (error != ZKQ_OK || get_bool(call->request, "force"))
 		return error;
 	if (get_string(queue, "unreadable"))

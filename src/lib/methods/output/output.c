@@ -80,7 +80,7 @@ last_attempt(const struct output *output)
 static bool
 has_ended(const struct output *output)
 {
-	return json_object_get(output->task, "dead") != NULL;
+	return describes_result(output->task);
 }
 
 static uint64_t
@@ -489,7 +489,7 @@ on_result(void *context, const struct answer *answer)
 
 	output->final = true;
 	if (answer->kind == ANSWER_RESULT)
-		output->task = describe_result(&output->id, &answer->result, answer->dead);
+		output->task = describe_result(&output->id, &answer->result);
 	else
 		set_error(output, answer->kind == ANSWER_REFUSED ? error_of_refusal(answer) : ZKQ_ENOENT);
 }

@@ -17,12 +17,11 @@
 #include "codec/signature.h"
 #include "core/model/numbers.h"
 #include "core/util/alloc.h"
-#include "core/util/array.h"
 #include "lib/methods/job/submit.h"
 #include "lib/methods/retry/changes.h"
 #include "lib/methods/retry/order.h"
 #include "lib/methods/store/input.h"
-#include "lib/methods/task/discard.h"
+#include "lib/methods/task/dismiss.h"
 #include "lib/methods/task/receive.h"
 #include "lib/reader/locate.h"
 #include "lib/reader/members.h"
@@ -60,8 +59,6 @@ struct rebuild {
 	struct location slice[SLICE_SIZE];
 	json_t *slice_stages[SLICE_SIZE];
 	int slice_count, error;
-	struct task_id *dead_letters;
-	int dead_count, dead_room;
 };
 
 /* ---- reading the old job ---- */
@@ -74,9 +71,6 @@ on_member_result(void *context, const struct zk_reply *reply)
 	const struct rec_result *result = &reply->record.result;
 	uint32_t number;
 
-	if (reply->node.kind == NODE_DEAD)
-		*(struct task_id *)array_add(&rebuild->dead_letters, &rebuild->dead_count, &rebuild->dead_room,
-		    sizeof *id) = *id;
 	if (!has_record(reply) || result->outcome.state == STATE_DONE || !token_is_member(id->token, NULL, &number))
 		return;
 	rebuild->states[number] = (uint8_t)result->outcome.state;
@@ -134,13 +128,12 @@ count_missing(const struct rebuild *rebuild, const json_t *stages)
 	return missing;
 }
 
-/* Reads the dead letters, and the other unsuccessful members if the job's result does not describe them all. */
+/* Reads the results of the unsuccessful members. */
 static int
 read_members(struct rebuild *rebuild)
 {
-	const bool complete = count_missing(rebuild, rebuild->stored) == 0;
-	json_auto_t *selector = json_pack("{so}", "states",
-	    split_list(complete ? "dead" : "failed,timeout,lost,expired,dead,discarded,cancelled,skipped"));
+	json_auto_t *selector =
+	    json_pack("{so}", "states", split_list("failed,timeout,lost,expired,cancelled,skipped"));
 	const struct filter filter = filter_parse(selector, SELECT_ALL);
 	struct member_search search = {
 		.job = &rebuild->job, .filter = &filter, .each = add_to_slice, .context = rebuild
@@ -166,7 +159,7 @@ read_stages(struct rebuild *rebuild)
 	const char *first = get_string(json_array_get(rebuild->stored, 0), "numbers");
 
 	rebuild->first_stored = first ? (uint32_t)atoi(first) : UINT32_MAX;
-	const int error = read_members(rebuild);
+	const int error = count_missing(rebuild, rebuild->stored) ? read_members(rebuild) : ZKQ_OK;
 
 	json_array_extend(rebuild->stages, rebuild->stored);
 	const int missing = count_missing(rebuild, rebuild->stages);
@@ -537,14 +530,14 @@ submit_job(const struct rebuild *rebuild, json_t *job, json_t *reply)
 	json_object_del(job, "idempotency_key");
 	if (error != ZKQ_OK || rebuild->set->dry_run)
 		return error;
+	plan.replaces = rebuild->old->id;
 	error = job_submit(call, rebuild->old->id.queue, &plan, reply);
 	if (error == ZKQ_EKEYREUSED)
 		return call_fail(call, ZKQ_EBUSY, "it has just been retried in another way, as %s; wait for that job",
 		    get_string_or(call->error, "existing_id", "a new job"));
-	/* If this fails, the dead letters stay listed, but cannot be retried a second time by accident. */
+	/* If this fails, retention only keeps the failed members for longer. */
 	if (error == ZKQ_OK)
-		discard_letters(call, rebuild->dead_letters, rebuild->dead_count,
-		    arena_printf(&call->arena, "retried as %s", get_string(reply, "id")), NULL, NULL);
+		label_members(call, &rebuild->job, LABEL_RETRIED);
 	return error;
 }
 
@@ -574,7 +567,6 @@ job_retry(struct retry_set *set, const struct retry_task *old, json_t *job, json
 	json_decref(rebuild->stages);
 	json_decref(rebuild->stored);
 	json_decref(rebuild->shared);
-	free(rebuild->dead_letters);
 	free(rebuild->actions);
 	free(rebuild->states);
 	free(rebuild);

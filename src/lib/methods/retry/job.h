@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * job.h: continues an ended job as a new job. See "Dead letters and retries" in PROTOCOL.md.
+ * job.h: continues an ended job as a new job. See "Retries" in PROTOCOL.md.
  */
 #pragma once
 

@@ -191,14 +191,14 @@ on_key(void *context, const struct zk_reply *reply)
 		assert(key); /* added by fetch_signing_key() */
 		reply_signing_key(reply, key->key);
 		key->denied = reply->rc == RC_NOAUTH;
-	} else if (reply->kind != REQ_SYNC) {
+	} else if (reply->kind != REQ_SYNC && !task->retried_as.token[0]) {
 		task->retried_as = retry_key_read(reply, &task->id);
 	}
 }
 
 /*
- * Reads the idempotency keys that record earlier retries. This comes first, because a submit that is refused for its
- * key costs a write and delays the next one.
+ * Reads the labels and idempotency keys that record earlier retries; either may outlast the other. This comes first,
+ * because a submit that is refused for its key costs a write and delays the next one.
  */
 static int
 read_keys(struct slice *slice)
@@ -206,6 +206,7 @@ read_keys(struct slice *slice)
 	plan_sync(&slice->call->plan, 0, 0, node_plain(NODE_ROOT));
 	for (int i = 0; i < slice->count; i++) {
 		fetch_signing_key(slice->set, slice->tasks[i]);
+		retry_label_fetch(&slice->call->plan, (uint64_t)i, &slice->tasks[i]->id);
 		retry_key_fetch(&slice->call->plan, (uint64_t)i, &slice->tasks[i]->id);
 	}
 	return call_read(slice->call, on_key, slice);
@@ -220,7 +221,6 @@ on_record(void *context, const struct zk_reply *reply)
 	const size_t len = reply->record.bytes.len;
 
 	task->ended = true;
-	task->dead = reply->node.kind == NODE_DEAD;
 	decode_result(slice->set, task, arena_copy(arena, reply->record.bytes.data, len), len);
 }
 

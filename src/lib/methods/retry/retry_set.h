@@ -21,7 +21,7 @@ struct retry_task {
 	bool key_used; /* this call has given the retry key of the task to a new task */
 	/* Its retry by an earlier call; token "" = none. If set, the members below are set only if it is named. */
 	struct task_id retried_as;
-	bool live, ended, dead;
+	bool live, ended;
 	struct rec_result result; /* if ended; its state is STATES if it cannot be decoded */
 	int error;       /* why it cannot be retried; with ZKQ_OK, the members from when to class_hash are set */
 	const char *why; /* details of error, or NULL */

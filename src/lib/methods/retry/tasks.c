@@ -3,8 +3,8 @@
  * tasks.c: the method task.retry. selection.c chooses the tasks and jobs, order.c adds those that were skipped because
  * of them, and job.c decides which members of a job run. They are submitted in waves, each after its dependencies.
  *
- * A dead letter is replaced by the new task in one transaction (core/submitter/group.c). A result stays, and the
- * idempotency key of the new task records the retry. So each task is retried only once, even by different clients.
+ * The transaction that creates the new task also creates an idempotency key and labels the old result
+ * (core/submitter/group.c). So each task is retried only once, even by different clients.
  */
 #include "config.h"
 
@@ -131,6 +131,7 @@ add_retry_key(struct retry_set *set, const struct retry_task *task, struct submi
 	latest->key_used = true;
 	prepared->idempotency_hash = retry_key_write(&latest->id, key);
 	prepared->key = arena_string(&set->call->arena, key);
+	prepared->replaces = latest->id;
 }
 
 static int
@@ -163,7 +164,6 @@ prepare_task(struct retry_set *set, struct retry_task *task, json_t *definition,
 		prepared->class_hash = task->class_hash;
 	}
 	prepared->priority = (int)get_int(changes, "priority", task->result.priority);
-	prepared->letter = task->dead ? &task->result : NULL;
 	add_retry_key(set, task, prepared);
 	return ZKQ_OK;
 }

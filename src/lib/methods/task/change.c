@@ -118,7 +118,7 @@ verdict_of_conflict(const char *code, const char *message)
 struct task_verdict
 verdict_of_missing(const struct change *change, const struct target *target)
 {
-	const char *message = target->selected->problem ? target->selected->problem : change->kind->missing;
+	const char *message = target->selected->problem;
 	const char *usual = target->selected->job_id ? NO_MEMBER_MESSAGE : NO_TASK_MESSAGE;
 
 	return (struct task_verdict){ .error = ZKQ_ENOENT, .message = message ? message : usual };
@@ -150,8 +150,7 @@ verdict_of_record(const struct change *change, const struct target *target, cons
 	assert(reply->rc == RC_OK);
 	if (reply->bad)
 		return verdict_of_rc(RC_INVALID, "the result record is invalid; see zkq admin fsck");
-	return verdict_of_result(change, target,
-	    describe_result(&target->selected->id, &reply->record.result, reply->node.kind == NODE_DEAD));
+	return verdict_of_result(change, target, describe_result(&target->selected->id, &reply->record.result));
 }
 
 struct task_verdict
@@ -280,7 +279,7 @@ on_task(void *context, int index, json_t *task)
 		change_finish_answered(change, target, task);
 	else if (json_object_get(task, "error"))
 		change_finish(change, target, verdict_of_missing(change, target));
-	else if (json_object_get(task, "dead")) /* only a result has this member */
+	else if (describes_result(task))
 		change_finish(change, target, verdict_of_result(change, target, json_incref(task)));
 	else
 		review->on_live(change, target, task);

@@ -74,7 +74,6 @@ struct change {
 	inspect_fn *inspect;       /* for check, or NULL */
 	review_fn *check;  /* if not NULL, the tasks are read first, and it may finish those that need no request */
 	json_t *totals;    /* by the id of a job that stands for its members: how many had which outcome */
-	json_t *handled;   /* a set of ids that already have an item, or NULL */
 	int64_t processed; /* tasks of earlier pages */
 	/* The current page: */
 	struct target *targets;
@@ -93,7 +92,6 @@ struct request_kind {
 	const char *unchanged;     /* there was nothing to do */
 	const char *superseded;    /* a later request has undone this one */
 	const char *busy;          /* a worker has the task */
-	const char *missing;       /* replaces NO_TASK_MESSAGE */
 	const char *pending;       /* the request is stored, but the wait has timed out */
 	const char *no_dispatcher; /* replaces 'pending' if no dispatcher is running */
 };
@@ -125,6 +123,6 @@ struct task_verdict verdict_of_rc(enum rc rc, const char *message);
 struct task_verdict verdict_of_missing(const struct change *change, const struct target *target);
 /* Takes ownership of task, which has ended. */
 struct task_verdict verdict_of_result(const struct change *change, const struct target *target, json_t *task);
-/* reply has the task's result or dead letter, which may be invalid. */
+/* reply has the task's result, which may be invalid. */
 struct task_verdict verdict_of_record(const struct change *change, const struct target *target,
     const struct zk_reply *reply);

@@ -1,32 +1,103 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * dismiss.c: writes the transaction "dismiss" of PROTOCOL.md.
+ * dismiss.c: the method task.dismiss. A dismissal is a label beside the unchanged result, and needs no dispatcher.
  */
 #include "config.h"
 
 #include "lib/methods/task/dismiss.h"
 
+#include "lib/handle/method.h"
 #include "lib/reader/describe.h"
-#include "lib/reader/members.h"
 #include "lib/reader/select.h"
 
 struct dismissal {
 	struct zkq_call *call;
-	json_t *tasks; /* the members that identify each selected failure */
-	json_t *handled;
-	json_t *other_jobs;  /* ids of jobs that have not failed, but may have failed members */
-	struct job_info job; /* the one whose members are being added */
+	json_t *tasks;       /* the members that identify each selected failure */
+	json_t *jobs;        /* the objects of the selected jobs that have not succeeded */
+	struct job_info job; /* the one that is being handled */
 };
+
+/* ---- the members of a job ---- */
+
+static void
+plan_member_label(struct plan *plan, const struct task_id *id, uint32_t label)
+{
+	add_create(plan, plan_multi(plan, "label-members", 0, id->seg), node_label(id, label), 0, NULL);
+}
+
+struct labelling {
+	struct plan *plan;
+	struct task_id id;
+	uint32_t label;
+};
+
+/* A refusal means that the label exists, or that retention has removed the segment's results. */
+static void
+on_member_label(void *context, const struct zk_reply *reply)
+{
+	struct labelling *labelling = context;
+
+	labelling->id.seg = (uint32_t)reply->arg;
+	if (reply->rc == RC_UNKNOWN)
+		plan_member_label(labelling->plan, &labelling->id, labelling->label);
+}
+
+int
+label_members(struct zkq_call *call, const struct job_info *job, uint32_t label)
+{
+	struct labelling labelling = { &call->plan, job->id, label };
+
+	for (int i = 0; i < job->data.part_count; i++) {
+		const uint32_t seg = job->data.parts[i].seg;
+
+		if (seg == job->id.seg || seg == labelling.id.seg)
+			continue;
+		labelling.id.seg = seg;
+		plan_member_label(&call->plan, &labelling.id, label);
+	}
+	return call_read(call, on_member_label, &labelling);
+}
+
+/* ---- selecting ---- */
+
+static bool
+has_failed(const json_t *task)
+{
+	return has_any(task, "state", "failed timeout lost expired unknown");
+}
+
+/* Emits the item for a task object that is not a failure, or for an error item. */
+static void
+refuse_task(struct zkq_call *call, json_t *task)
+{
+	const char *id = get_string(task, "id");
+	json_t *item;
+
+	if (json_object_get(task, "error")) {
+		item = json_incref(task);
+	} else if (describes_result(task)) {
+		item = error_item(call->handle, id, ZKQ_EENDED, NULL);
+		put_value(item, "task", json_incref(task));
+	} else {
+		item = error_item(call->handle, id, ZKQ_EBUSY, "nothing to dismiss: it has not ended");
+		put_string(json_object_get(item, "error"), "code", "NotEnded");
+	}
+	put_bool(item, "requested", false);
+	put_bool(item, "dismissed", false);
+	call_emit(call, copy_members(item, task, "job_id member"));
+}
 
 static void
 keep_failure(void *context, json_t *task)
 {
 	const struct dismissal *dismissal = context;
 
-	if (has_any(task, "state", "failed timeout lost expired"))
+	if (has_failed(task))
 		add_value(dismissal->tasks, copy_members(json_object(), task, "id job_id member"));
-	else if (json_object_get(task, "job") && !has_string(task, "state", "done"))
-		add_string(dismissal->other_jobs, get_string(task, "id"));
+	if (json_object_get(task, "job") && !has_string(task, "state", "done"))
+		json_array_append(dismissal->jobs, task);
+	else if (!has_failed(task))
+		refuse_task(dismissal->call, task);
 }
 
 static int
@@ -37,28 +108,32 @@ keep_member(void *context, const struct task_id *id)
 
 	put_id(task, "id", id);
 	describe_member(task, id);
-	put_bool(dismissal->handled, dismissal->job.name, true);
 	return ZKQ_OK;
 }
 
+/* The dismissal of a failed job covers its members. Any other job stands for the members that have failed so far. */
 static int
-keep_failed_members(struct dismissal *dismissal, const char *job_id)
+include_members(struct dismissal *dismissal, json_t *job)
 {
-	json_auto_t *selector = json_pack("{s[ssss]}", "states", "failed", "timeout", "lost", "expired");
-	const struct filter filter = filter_parse(selector, SELECT_ALL);
+	const struct filter filter = filter_parse(NULL, SELECT_FAILED);
 	struct member_search search = {
 		.job = &dismissal->job, .filter = &filter, .each = keep_member, .context = dismissal
 	};
+	const size_t count = json_array_size(dismissal->tasks);
 	struct task_id id;
+	int error = id_parse(get_string(job, "id"), &id) ? job_read(dismissal->call, &id, &dismissal->job) : ZKQ_ENOENT;
 
-	dismissal->job = (struct job_info){ 0 };
-	int error = id_parse(job_id, &id) ? job_read(dismissal->call, &id, &dismissal->job) : ZKQ_ENOENT;
-
-	if (error == ZKQ_OK)
+	if (error == ZKQ_OK && has_failed(job))
+		error = label_members(dismissal->call, &dismissal->job, LABEL_DISMISSED);
+	else if (error == ZKQ_OK)
 		error = job_members(dismissal->call, &search);
 	job_info_free(&dismissal->job);
-	return error;
+	if (error == ZKQ_OK && !has_failed(job) && json_array_size(dismissal->tasks) == count)
+		refuse_task(dismissal->call, job);
+	return error == ZKQ_ENOENT && has_failed(job) ? ZKQ_OK : error;
 }
+
+/* ---- the transaction "dismiss" of PROTOCOL.md ---- */
 
 /* The check keeps a label from outliving its result. */
 static void
@@ -93,29 +168,33 @@ on_dismissal(void *context, const struct zk_reply *reply)
 
 	json_object_update(item, task);
 	put_bool(item, "requested", dismissed);
-	put_bool(item, "discarded", dismissed);
-	put_bool(dismissal->handled, id, true);
+	put_bool(item, "dismissed", dismissed);
 	call_emit(dismissal->call, item);
 }
 
-int
-dismiss_failures(struct zkq_call *call, json_t *handled)
+static int
+dismiss_tasks(struct zkq_call *call, const json_t *request)
 {
-	const struct filter filter = filter_parse(call->request, SELECT_FAILED);
+	const struct filter filter = filter_parse(request, SELECT_FAILED);
 	json_auto_t *tasks = json_array(), *jobs = json_array();
-	struct dismissal dismissal = { .call = call, .tasks = tasks, .handled = handled, .other_jobs = jobs };
+	struct dismissal dismissal = { .call = call, .tasks = tasks, .jobs = jobs };
+	int error = select_check(call, &filter);
 
-	/* The caller rejects a request that selects nothing. */
-	if ((!filter.given && !json_object_get(call->request, "ids")) || filter_allows_only(&filter, "dead"))
-		return ZKQ_OK;
-	int error = select_objects(call, &filter, true, keep_failure, &dismissal);
-
+	if (error == ZKQ_OK)
+		error = select_objects(call, &filter, true, keep_failure, &dismissal);
 	EACH_ITEM (job, jobs)
 		if (error == ZKQ_OK)
-			error = keep_failed_members(&dismissal, json_string_value(job));
+			error = include_members(&dismissal, job);
 	if (error != ZKQ_OK)
 		return error;
 	for (size_t i = 0; i < json_array_size(tasks); i++)
 		plan_dismissal(&dismissal, i);
 	return call_outcome(call, call_read(call, on_dismissal, &dismissal));
 }
+
+const struct method method_task_dismiss = {
+	.name = "task.dismiss",
+	.params = (const struct param[]){ SELECTOR_PARAMS, { 0 } },
+	.run = dismiss_tasks,
+	.items = true,
+};

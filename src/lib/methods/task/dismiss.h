@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * dismiss.h: removes failures from the list of problems. A dismissal is a label beside the unchanged result.
+ * dismiss.h: labels the members of a job that has been dismissed or retried.
  */
 #pragma once
 
-#include "lib/handle/method.h"
+#include "lib/reader/members.h"
 
 /*
- * Dismisses the failed tasks and jobs that the request of the call selects, other than dead letters. Emits an item of
- * task.discard for each, and adds its id to the set "handled". Returns an error of select_objects() or call_outcome().
+ * Repeats a label of an ended job in the other segments of its members, so that retention can decide about them from
+ * one listing. label is LABEL_DISMISSED or LABEL_RETRIED. Blocks, and returns an error of call_read().
  */
-int dismiss_failures(struct zkq_call *call, json_t *handled);
+int label_members(struct zkq_call *call, const struct job_info *job, uint32_t label);

@@ -427,8 +427,8 @@ state_if_lost(const struct found_task *found)
 	    loss_outcome(class->phase == CLASS_KNOWN ? &rules : NULL, &found->retry, found->started);
 
 	assert(found->task->phase == TASK_CLAIMED);
-	if (fate == FATE_LOST || fate == FATE_DEAD)
-		return fate == FATE_LOST ? STATE_LOST : STATE_DEAD;
+	if (fate == FATE_LOST || fate == FATE_FAIL)
+		return fate == FATE_LOST ? STATE_LOST : STATE_FAILED;
 	if (waiting_state(found->task) == STATE_STOPPING)
 		return STATE_CANCELLED;
 	return fate == FATE_HOLD || json_object_get(found->object, "held") ? STATE_HELD : STATE_WAITING;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * request.c: the methods that change existing tasks: cancel, signal, hold, release, update, migrate and discard.
+ * request.c: the methods that change existing tasks: cancel, signal, hold, release, update and migrate.
  *
  * A method first writes the requests for all selected tasks, and then waits for their effect. Each task gets exactly
  * one item, as soon as its outcome is known. If the method has to stop early, the stage of a task shows whether its
@@ -21,8 +21,6 @@
 #include "core/tree/task.h"
 #include "core/util/alloc.h"
 #include "lib/handle/method.h"
-#include "lib/methods/task/discard.h"
-#include "lib/methods/task/dismiss.h"
 #include "lib/methods/task/request_group.h"
 #include "lib/reader/describe.h"
 #include "lib/reader/get.h"
@@ -108,15 +106,6 @@ static const struct request_kind kind_anywhere = {
 	.unchanged = "was not bound to a worker",
 	.pending = NOT_DONE_YET,
 	.no_dispatcher = "requested; may run anywhere when a dispatcher is back",
-};
-
-/* A discard needs no dispatcher: the client writes it directly. */
-static const struct request_kind kind_discard = {
-	.member = "discarded",
-	.wait = NO_WAIT,
-	.scope = SELECT_DEAD,
-	.applied = "discarded",
-	.missing = "no such dead letter or failed task",
 };
 
 /* ---- checks of tasks ---- */
@@ -262,48 +251,6 @@ check_movable(struct change *change, struct target *target, json_t *task)
 
 /* ---- writing requests and waiting for them ---- */
 
-struct discarded {
-	struct change *change;
-	struct target **targets; /* by the index of their ids */
-};
-
-static void
-on_discard_outcome(void *context, int index, int error, const struct zk_reply *reply)
-{
-	const struct discarded *discarded = context;
-	struct change *change = discarded->change;
-	struct target *target = discarded->targets[index];
-
-	if (error == ZKQ_EUNKNOWN)
-		target->stage = STAGE_SENT;
-	else if (error == ZKQ_OK)
-		change_finish(change, target,
-		    (struct task_verdict){ .applied = true, .message = change->kind->applied });
-	else if (error == ZKQ_ENOENT)
-		change_finish(change, target, verdict_of_missing(change, target));
-	else if (error == ZKQ_EENDED)
-		change_finish(change, target, verdict_of_record(change, target, reply));
-	else
-		change_finish(change, target,
-		    verdict_of_rc(reply->rc, "ZooKeeper refused to discard the dead letter; see zkq admin fsck"));
-}
-
-static int
-discard_targets(struct change *change)
-{
-	struct arena *arena = &change->call->arena;
-	struct discarded discarded = { change, arena_alloc(arena, (size_t)change->count * sizeof *discarded.targets) };
-	struct task_id *ids = arena_alloc(arena, (size_t)change->count * sizeof *ids);
-	int count = 0;
-
-	for (int i = 0; i < change->count; i++)
-		if (change->targets[i].stage == STAGE_NEW) {
-			discarded.targets[count] = &change->targets[i];
-			ids[count++] = change->targets[i].selected->id;
-		}
-	return discard_letters(change->call, ids, count, change->wanted.reason, on_discard_outcome, &discarded);
-}
-
 /* Returns the number of running dispatchers, or an error. */
 static int
 count_dispatchers(struct zkq_call *call)
@@ -350,7 +297,7 @@ send_requests(struct change *change, int dispatchers)
 
 	call_set_timeout(call, change->timeout_ms);
 	call->grace_ms = change->timeout_ms < WRITE_TIMEOUT_MS ? WRITE_TIMEOUT_MS - change->timeout_ms : 0;
-	int error = change->kind == &kind_discard ? discard_targets(change) : request_write_all(change, &stored);
+	int error = request_write_all(change, &stored);
 
 	call->grace_ms = 0;
 	if (call->writes == WRITES_PENDING)
@@ -419,14 +366,10 @@ change_page(void *context, const struct selection *page)
 		struct target *target = &change->targets[i];
 
 		target->selected = &page->tasks[i];
-		if (get_bool(change->handled, target->selected->text)) {
-			target->stage = STAGE_FINISHED;
-			change->unfinished--;
-		} else if (!target->selected->valid) {
-			change_finish(change, target, verdict_of_missing(change, target));
-		} else {
+		if (target->selected->valid)
 			has_member |= token_is_member(target->selected->id.token, NULL, NULL);
-		}
+		else
+			change_finish(change, target, verdict_of_missing(change, target));
 	}
 	/*
 	 * Check for members of rolling runs only if the selection has one page, because the check reads the whole
@@ -516,17 +459,6 @@ release_tasks(struct zkq_call *call, const json_t *request)
 }
 
 static int
-discard_tasks(struct zkq_call *call, const json_t *request)
-{
-	struct change change = new_change(call, &kind_discard);
-	json_auto_t *dismissed = json_object();
-	const int error = dismiss_failures(call, dismissed);
-
-	change.handled = dismissed;
-	return error == ZKQ_OK ? run_change(&change, NULL, NULL) : error;
-}
-
-static int
 update_tasks(struct zkq_call *call, const json_t *request)
 {
 	struct change change = new_change(call, &kind_update);
@@ -596,13 +528,6 @@ const struct method method_task_cancel = {
 		{ 0 },
 	    },
 	.run = cancel_tasks,
-	.items = true,
-};
-
-const struct method method_task_discard = {
-	.name = "task.discard",
-	.params = (const struct param[]){ SELECTOR_PARAMS, { "reason", PARAM_STRING, .check = check_remark }, { 0 } },
-	.run = discard_tasks,
 	.items = true,
 };
 

@@ -296,9 +296,9 @@ on_result(void *context, const struct zk_reply *reply)
 		    (struct task_verdict){ .applied = true, .message = change->kind->applied });
 	} else if (reply->rc == RC_OK) {
 		change_finish(change, target, verdict_of_record(change, target, reply));
-	} else if (reply->node.kind == NODE_DEAD && target->missed) {
+	} else if (target->missed) {
 		change_finish(change, target, verdict_of_missing(change, target));
-	} else if (reply->node.kind == NODE_DEAD) {
+	} else {
 		/* Our server may not know the task yet, so the next round searches again after a sync. */
 		target->missed = true;
 		group->watched = false;
@@ -315,10 +315,9 @@ request_round_find_ended(const struct request_round *round)
 		EACH_TARGET (target, group) {
 			const struct task_id *id = &target->selected->id;
 
-			for (int dead = 0; dead < 2 && !target->listed.live; dead++)
+			if (!target->listed.live)
 				plan_get(&call->plan, 0, (uintptr_t)target,
-				    node_of_token(dead ? NODE_DEAD : NODE_RESULT, id->queue, id->seg, id->token),
-				    REC_RESULT, false);
+				    node_of_token(NODE_RESULT, id->queue, id->seg, id->token), REC_RESULT, false);
 		}
 		if (call->plan.count >= REQUESTS_MAX && (error = call_read(call, on_result, NULL)) != ZKQ_OK)
 			return error;

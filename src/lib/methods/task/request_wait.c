@@ -179,8 +179,7 @@ on_ended(void *context, const struct answer *answer)
 
 	if (answer->kind == ANSWER_RESULT)
 		change_finish(change, target,
-		    verdict_of_result(change, target,
-			describe_result(&answer->task_id, &answer->result, answer->dead)));
+		    verdict_of_result(change, target, describe_result(&answer->task_id, &answer->result)));
 	else if (answer->kind == ANSWER_NOTASK)
 		change_finish(change, target, verdict_of_missing(change, target));
 	else

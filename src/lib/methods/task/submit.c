@@ -194,8 +194,7 @@ describe_earlier(void *context, int index, json_t *task)
 	json_t *item = json_array_get(context, (size_t)index);
 
 	put_string(item, "state", get_string(task, "state"));
-	/* Only a task that has ended has this member. */
-	if (json_object_get(task, "dead") && !has_string(task, "state", "done"))
+	if (describes_result(task) && !has_string(task, "state", "done"))
 		put_value(item, "result", json_incref(task));
 }
 

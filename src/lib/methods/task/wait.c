@@ -81,7 +81,7 @@ on_answer(void *context, const struct answer *answer)
 	id_write(id, text);
 	json_t *item;
 	if (answer->kind == ANSWER_RESULT)
-		item = describe_result(id, &answer->result, answer->dead);
+		item = describe_result(id, &answer->result);
 	else
 		item = error_item(waiter->call->handle, text, ZKQ_ENOENT,
 		    token_is_member(id->token, NULL, NULL) ? NO_MEMBER_MESSAGE : NO_TASK_MESSAGE);

@@ -27,7 +27,7 @@
 #define HISTOGRAM_STEPS 48 /* in a period; the histogram has one more, because the steps are aligned */
 /* This many failed attempts, all on one worker, point to that worker once one of the tasks succeeds on another. */
 #define DRAIN_FAILURES_MIN 3
-/* Cancelled retries of one task that are followed. Idempotency keys that were written by hand can form a cycle. */
+/* Cancelled retries of one task that are followed. Labels that were written by hand can form a cycle. */
 #define RETRIES_FOLLOWED 10
 
 /* What has become of a failure. A member shares the fate of its job if that is further down. */
@@ -67,62 +67,11 @@ struct grouping {
 	struct ended *ended;
 	int ended_count, ended_room;
 	struct ended *jobs; /* a hash of the jobs among them */
-	/* the set of existing idempotency keys; wanted is the set of the parent znodes to list. See key_name(). */
-	json_t *keys;
-	json_t *wanted;
 };
 
 /* ---- tasks that were retried by hand ---- */
 
-/*
- * Formats "QUEUE.HASH", the name of an idempotency key in the sets of struct grouping. A hash that has only its top
- * byte names the parent znode of such keys.
- */
-static const char *
-key_name(const char *queue, uint64_t hash, char name[ID_MAX + 1])
-{
-	snprintf(name, ID_MAX + 1, "%s.%llx", queue, (unsigned long long)hash);
-	return name;
-}
-
-static uint64_t
-retry_hash(const struct task_id *id)
-{
-	char key[RETRY_KEY_SIZE];
-
-	return retry_key_write(id, key);
-}
-
-static void
-want_key(struct grouping *grouping, const struct task_id *id)
-{
-	char name[ID_MAX + 1];
-
-	if (!get_bool(grouping->wanted, id->queue))
-		plan_list(&grouping->call->plan, 0, 0, node_of_queue(NODE_KEYS, id->queue), false);
-	put_bool(grouping->wanted, id->queue, true);
-	put_bool(grouping->wanted, key_name(id->queue, retry_hash(id) >> 56 << 56, name), true);
-}
-
-/* Listing the parents of the keys costs at most 257 requests for a queue, however many tasks have failed. */
-static void
-on_keys(void *context, const struct zk_reply *reply)
-{
-	struct grouping *grouping = context;
-	char name[ID_MAX + 1];
-
-	for (int i = 0; i < reply->child_count; i++) {
-		const struct node *child = &reply->children[i];
-
-		key_name(child->queue, child->hash, name);
-		if (child->kind == NODE_KEY)
-			put_bool(grouping->keys, name, true);
-		else if (child->kind == NODE_KEY_DIR && get_bool(grouping->wanted, name))
-			plan_list(&grouping->call->plan, 0, 0, *child, false);
-	}
-}
-
-/* Follows a key to the result or dead letter of the retry, and from a cancelled retry to the next key. */
+/* Follows a label to the result of the retry, and from a cancelled retry to the next label. */
 static void
 on_retry(void *context, const struct zk_reply *reply)
 {
@@ -131,15 +80,12 @@ on_retry(void *context, const struct zk_reply *reply)
 	struct ended *ended = &grouping->ended[reply->arg];
 	const struct task_id *id = &ended->latest;
 
-	if (reply->node.kind == NODE_KEY) {
+	if (reply->node.kind == NODE_LABEL) {
 		ended->latest = retry_key_read(reply, id);
 		if (!id->token[0])
 			return;
 		ended->fate = FAILURE_IS_RETRIED;
 		plan_get(plan, 0, reply->arg, node_of_token(NODE_RESULT, id->queue, id->seg, id->token), REC_RESULT,
-		    false);
-	} else if (reply->rc == RC_NONODE && reply->node.kind == NODE_RESULT) {
-		plan_get(plan, 0, reply->arg, node_of_token(NODE_DEAD, id->queue, id->seg, id->token), REC_RESULT,
 		    false);
 	} else if (has_record(reply)) {
 		const enum task_state state = reply->record.result.outcome.state;
@@ -147,18 +93,13 @@ on_retry(void *context, const struct zk_reply *reply)
 		if (state == STATE_DONE || task_state_is_failure(state))
 			ended->fate = FAILURE_IS_CLOSED;
 		else if (++ended->retries < RETRIES_FOLLOWED)
-			retry_key_fetch(plan, reply->arg, id);
+			retry_label_fetch(plan, reply->arg, id);
 	}
 }
 
 static int
 read_fates(struct grouping *grouping)
 {
-	const int error = call_read(grouping->call, on_keys, grouping);
-	char name[ID_MAX + 1];
-
-	if (error != ZKQ_OK)
-		return error;
 	for (int i = 0; i < grouping->ended_count; i++) {
 		struct ended *ended = &grouping->ended[i];
 		const struct task_id *id = &ended->failure.id;
@@ -168,8 +109,8 @@ read_fates(struct grouping *grouping)
 			HASH_ADD_STR(grouping->jobs, key, ended);
 		if (ended->failure.dismissed)
 			ended->fate = FAILURE_IS_CLOSED;
-		else if (get_bool(grouping->keys, key_name(id->queue, retry_hash(id), name)))
-			retry_key_fetch(&grouping->call->plan, (uint64_t)i, id);
+		else if (ended->failure.retried)
+			retry_label_fetch(&grouping->call->plan, (uint64_t)i, id);
 	}
 	return call_read(grouping->call, on_retry, grouping);
 }
@@ -243,7 +184,6 @@ keep_failure(void *context, const struct failure *failure)
 	struct ended *ended = array_add(&grouping->ended, &grouping->ended_count, &grouping->ended_room, sizeof *ended);
 
 	*ended = (struct ended){ .failure = *failure, .latest = failure->id };
-	want_key(grouping, &failure->id);
 }
 
 /* job may be NULL. */
@@ -260,7 +200,6 @@ add_open_failure(struct open_failures *open, const struct ended *ended, const st
 		.error_hash = hash,
 		.exit_code = failure->attempt.has_exit ? failure->attempt.exit_code : 0,
 		.ended_ms = failure->attempt.ended_wall_ms,
-		.dead = failure->task_state == STATE_DEAD,
 		.retried = ended->fate == FAILURE_IS_RETRIED };
 	if (job)
 		facts->job = job->failure.id;
@@ -479,9 +418,7 @@ read_outputs(struct zkq_call *call, json_t *groups)
 		const json_t *last = json_object_get(group, "last");
 
 		if (id_parse(get_string(last, "id"), &id))
-			plan_get(&call->plan, 0, group_index,
-			    node_of_token(has_string(last, "state", "dead") ? NODE_DEAD : NODE_RESULT, id.queue, id.seg,
-				id.token),
+			plan_get(&call->plan, 0, group_index, node_of_token(NODE_RESULT, id.queue, id.seg, id.token),
 			    REC_RESULT, false);
 	}
 	return call_read(call, on_last_result, groups);
@@ -523,12 +460,7 @@ read_failures(struct zkq_call *call, int64_t period_ms, int64_t since_ms, int64_
 	struct failure_scan scan = { .call = call,
 		.queue = queue,
 		.since_ms = period_ms ? ensemble_clock_now(call->handle) - period_ms : since_ms };
-	struct grouping grouping = { .call = call,
-		.queue = queue,
-		.period_ms = period_ms,
-		.until_ms = until_ms,
-		.keys = json_object(),
-		.wanted = json_object() };
+	struct grouping grouping = { .call = call, .queue = queue, .period_ms = period_ms, .until_ms = until_ms };
 	int error = failure_scan_run(&scan);
 	const bool denied = error == ZKQ_ENOAUTH;
 
@@ -548,8 +480,6 @@ read_failures(struct zkq_call *call, int64_t period_ms, int64_t since_ms, int64_
 	put_ms(reply, "histogram_step_seconds", grouping.step_ms);
 	HASH_CLEAR(hh, grouping.jobs);
 	free(grouping.ended);
-	json_decref(grouping.keys);
-	json_decref(grouping.wanted);
 	free(scan.failures);
 	return error == ZKQ_OK && denied ? ZKQ_ENOAUTH : error;
 }
@@ -600,7 +530,7 @@ const struct method method_failure_list = {
 	.name = "failure.list",
 	.params =
 	    (const struct param[]){
-		{ "period_seconds", PARAM_SECONDS, .min = 60000, .max = RETAIN_DEAD_AGE_MS },
+		{ "period_seconds", PARAM_SECONDS, .min = 60000, .max = 30LL * 24 * HOUR_MS },
 		{ "queue", PARAM_STRING, .check = check_queue_name },
 		{ "since", .type = PARAM_TIME },
 		{ "until", .type = PARAM_TIME },

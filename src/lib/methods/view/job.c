@@ -206,7 +206,7 @@ look_up_member(const struct job_view *view, uint32_t number, struct node *node)
 	if (live && block < live->block_count && live->blocks[block])
 		end = live->blocks[block]->ends[number % MULTI_TASKS_MAX];
 	if (node && job_member_id(&view->job, number, &id))
-		*node = node_of_token(end == STATE_DEAD ? NODE_DEAD : NODE_RESULT, id.queue, id.seg, id.token);
+		*node = node_of_token(NODE_RESULT, id.queue, id.seg, id.token);
 	if (!live && !(view->job.summary && view->job.summary->has_members))
 		return '?';
 	return mark_of(end < STATE_DONE ? STATE_DONE : end, false);

@@ -65,8 +65,8 @@ int
 put_progress(struct zkq_call *call, json_t *row, const json_t *task, struct job_info *job)
 {
 	const int64_t done = count_states(task, "done");
-	const int64_t skipped = count_states(task, "cancelled skipped discarded");
-	const int64_t failed = count_states(task, "failed timeout lost dead expired");
+	const int64_t skipped = count_states(task, "cancelled skipped");
+	const int64_t failed = count_states(task, "failed timeout lost expired");
 	const int64_t running = count_states(task, "running stopping");
 	const int64_t size = get_int(json_object_get(task, "job"), "size", 1), started_ms = get_time(task, "started");
 	const bool is_job = json_object_get(task, "job") != NULL;

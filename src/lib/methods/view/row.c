@@ -192,11 +192,6 @@ put_step(json_t *row, const struct problem_list *list, const struct problem *pro
 	case PROBLEM_QUEUE_NEARLY_FULL:
 		PUT_COMMAND(row, "zkq", "queue", "show", subject);
 		break;
-	case PROBLEM_DEAD_LETTERS:
-		PUT_COMMAND(row, "zkq", "retry", "--failed", "-s", "dead", "-Q", subject);
-		put_action(row, "task.retry", json_pack("{ss s[s]}", "queue", subject, "states", "dead"),
-		    problem->count);
-		break;
 	case PROBLEM_INCOMPLETE:
 	case PROBLEM_CODES:
 		PUT_COMMAND(row, "zkq", "doctor");

@@ -63,7 +63,7 @@ is_missed(const json_t *run)
 static bool
 is_failed(const json_t *run)
 {
-	return has_any(run, "state", "failed timeout lost dead");
+	return has_any(run, "state", "failed timeout lost");
 }
 
 /* Sets the state of a run from the cursor and the snapshot. Returns false if its task has to be looked up. */

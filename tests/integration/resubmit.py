@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tests listing, showing, retrying and discarding failed tasks and dead letters."""
+"""Tests listing, showing, retrying and dismissing failed tasks, and their retention."""
 import json
+import pathlib
 import subprocess
 import unittest
 
@@ -8,11 +9,7 @@ import stories
 from stories import Cluster, Ledger
 
 
-class DeadLetters(unittest.TestCase):
-    def record(self, cluster, one, place="done"):
-        queue, seg, token = one.split(".")
-        return cluster.record("%s/queues/%s/%s/%s/%s" % (stories.ROOT, queue, place, seg, token))
-
+class Resubmit(unittest.TestCase):
     def payload(self, cluster, one):
         """What a live or ended task says."""
         shown = json.loads(cluster.zkq("show", "--json", one).stdout)["items"][0]
@@ -50,7 +47,7 @@ class DeadLetters(unittest.TestCase):
             self.assertEqual(cluster.result(first[0])["state"], "failed")
             self.assertEqual(self.payload(cluster, first[0])["retry_of"], bad[0])
             self.assertEqual(self.payload(cluster, first[0])["name"], "n0")
-            self.assertEqual(self.record(cluster, bad[0])["state"], "failed")
+            self.assertEqual(cluster.result(bad[0])["state"], "failed")
             done = cluster.zkq("retry", bad[0])
             self.assertEqual((done.returncode, done.stdout), (1, ""))
             self.assertIn("already retried as " + first[0], done.stderr)
@@ -67,8 +64,8 @@ class DeadLetters(unittest.TestCase):
 
     @stories.sanitized
     @stories.short
-    def test_dead_letter_is_retried_once(self):
-        """A dead letter keeps the task, every attempt and the output. Concurrent retries replace it with exactly one
+    def test_failure_is_retried_once(self):
+        """A failure keeps the task, every attempt and the output. Concurrent retries create exactly one
         new task."""
         with Cluster() as cluster:
             ledger = Ledger(cluster.folder)
@@ -77,12 +74,12 @@ class DeadLetters(unittest.TestCase):
             cluster.ready(1)
             one, = cluster.submit("--retries=1", "--retry-delay=50ms", "sh", "-c",
                                   'echo x >> "$1"; echo came to "$ZKQ_ATTEMPT"; [ $(wc -l < "$1") -gt 2 ] || exit 4', "sh", ledger.path)
-            cluster.wait(lambda: cluster.client.exists(cluster.result_path(one, "dead")), 30, "it is a dead letter")
+            cluster.result(one)
             cluster.client.create(stories.ROOT + "/queues/default/inbox/t-", b'{"argv":"no list"}', sequence=True)
-            cluster.wait(lambda: len(json.loads(cluster.zkq("status", "-s", "dead", "--json").stdout)["items"]) == 2, 20, "both are listed")
-            self.assertRegex(cluster.zkq("status", "-s", "dead").stdout, one + ".*retries used up")
+            cluster.wait(lambda: len(json.loads(cluster.zkq("status", "--failed", "--json").stdout)["items"]) == 2, 20, "both are listed")
+            self.assertRegex(cluster.zkq("status", "--failed").stdout, one + ".*retries used up")
             shown = cluster.zkq("show", one).stdout
-            for text in ("DEAD", "retries used up", "Command", "came to 2", "exit 4", "w1"):
+            for text in ("FAILED", "retries used up", "Command", "came to 2", "exit 4", "w1"):
                 self.assertIn(text, shown)
             racers = [subprocess.Popen(cluster.program("zkq") + ["retry", one], stdout=subprocess.PIPE,
                                        stderr=subprocess.PIPE, text=True, env=cluster.environment) for _ in range(4)]
@@ -91,22 +88,58 @@ class DeadLetters(unittest.TestCase):
             self.assertEqual((len(new), sorted(code for _, _, code in outs)), (1, [0, 1, 1, 1]), outs)
             new = new[0].strip()
             self.assertEqual(cluster.result(new)["state"], "done")
-            old = self.record(cluster, one)
-            self.assertEqual((old["state"], old["reason"]), ("discarded", "retried as " + new))
-            self.assertEqual(len(old["attempts"]), 1)
-            self.assertIsNone(cluster.client.exists(cluster.result_path(one, "dead")))
-            # What is no task cannot be retried; it is discarded, once.
-            broken, = [item["id"] for item in json.loads(cluster.zkq("status", "-s", "dead", "--json").stdout)["items"]]
+            self.assertEqual(len(cluster.result(one)["attempts"]), 1)
+            self.assertIn("retried as " + new, cluster.zkq("show", one).stdout)
+            # An invalid task cannot be retried, but it can be dismissed.
+            broken, = {item["id"] for item in json.loads(cluster.zkq("status", "--failed", "--json").stdout)["items"]} - {one}
             done = cluster.zkq("retry", broken)
             self.assertEqual((done.returncode, done.stdout), (1, ""))
             self.assertIn("its task is not valid", done.stderr)
-            done = cluster.zkq("discard", "--all", "--yes")
-            self.assertEqual((done.returncode, done.stdout), (0, broken + "  discarded\n"), done.stderr)
-            self.assertEqual(self.record(cluster, broken)["state"], "discarded")
-            done = cluster.zkq("discard", broken)
-            self.assertEqual(done.returncode, 1)
-            self.assertIn("nothing to discard: DISCARDED", done.stderr)
-            self.assertEqual(json.loads(cluster.zkq("status", "-s", "dead", "--json").stdout)["items"], [])
-            self.assertNotIn("failed in the last hour", cluster.zkq("status").stdout)
+            done = cluster.zkq("dismiss", broken)
+            self.assertEqual((done.returncode, done.stdout), (0, broken + "  dismissed\n"), done.stderr)
+            self.assertNotIn("Task ", cluster.zkq("status").stdout)
             self.assertEqual(cluster.zkq("admin", "fsck").returncode, 0)
             cluster.judge([new], {"done"})
+
+    def test_open_failures_outlast_other_results(self):
+        """They survive a change of the leader and an import, and expire once they are retried or dismissed."""
+        with Cluster() as cluster:
+            def exists(one):
+                return bool(cluster.client.exists(cluster.result_path(one)))
+
+            def output(*arguments, **options):
+                done = cluster.zkq(*arguments, **options)
+                self.assertEqual(done.returncode, 0, done.stderr)
+                return done.stdout
+
+            dispatcher, worker = cluster.dispatcher("d1"), cluster.worker("w1", 4)
+            cluster.ready(1)
+            fixed = cluster.folder + "/fixed"
+            good, retried, dismissed = (cluster.submit(*command)[0] for command in (["true"], ["test", "-e", fixed], ["false"]))
+            # The job spans two segments.
+            lines = [{"argv": ["test", "-e", fixed]}] + [{"noop": True}] * 800
+            job = output("submit", "--file=-", text="".join(json.dumps(line) + "\n" for line in lines)).strip()
+            cluster.zkq("wait", job)
+            member = json.loads(output("status", "--json", "--failed", "--members", job))["items"][0]["id"]
+            self.assertNotEqual(member.split(".")[1], job.split(".")[1])
+            cluster.result(cluster.submit_many([{"noop": True}] * 800)[-1])
+            cluster.client.set(stories.QUEUE, b'{"v":1,"retain_count":1}')
+            cluster.wait(lambda: not exists(good), 30, "the success is removed")
+            output("admin", "fsck")
+            worker.terminate()
+            dispatcher.terminate()
+            export = output("admin", "export")
+            cluster.client.delete(stories.ROOT, recursive=True)
+            output("admin", "import", text=export)
+            cluster.dispatcher("d2")
+            cluster.worker("w2", 4)
+            cluster.ready(1)
+            self.assertCountEqual(output("status", "--failed", "--no-header", "-q", "-o", "id").split(), [retried, dismissed, job])
+            self.assertIn("its result was removed", cluster.zkq("show", good).stderr)
+            pathlib.Path(fixed).touch()
+            output("retry", "--wait", retried, job)
+            cluster.wait(lambda: not any(map(exists, (retried, member, job))), 30, "the retried failures are removed")
+            self.assertIn("already retried", cluster.zkq("retry", retried).stderr)
+            self.assertTrue(exists(dismissed))
+            output("dismiss", dismissed)
+            cluster.wait(lambda: "0" not in cluster.children(stories.QUEUE + "/done"), 30, "the dismissed failure is removed")
