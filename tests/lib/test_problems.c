@@ -16,17 +16,26 @@ static const char *
 problems(const char *paths)
 {
 	json_auto_t *findings = json_array();
-	char expected[1000];
+	char expected[1000], levels[200];
 
 	ck_assert_int_eq(invoke("cluster.doctor", "{'dry_run':true}"), ZKQ_OK);
 	EACH_ITEM (finding, json_object_get(reply, "items"))
 		if (has_string(finding, "check", "problems"))
 			json_array_append(findings, finding);
-	snprintf(expected, sizeof expected, "%s", members_of(findings, "code level object value"));
+	snprintf(expected, sizeof expected, "%s", members_of(findings, "code object value"));
 	ck_assert_int_eq(invoke("task.list", "{'problems':true,'count':1}"), ZKQ_OK);
-	ck_assert_str_eq(members_of(json_object_get(item_at(0), "problems"), "code level title detail"), expected);
+	ck_assert_str_eq(members_of(json_object_get(item_at(0), "problems"), "code title detail"), expected);
+	snprintf(levels, sizeof levels, "%s", members_of(json_object_get(item_at(0), "problems"), "level"));
 	ck_assert_int_eq(invoke("cluster.overview", "{}"), ZKQ_OK);
-	ck_assert_str_eq(members_of(json_object_get(reply, "problems"), "code level title detail"), expected);
+	ck_assert_str_eq(members_of(json_object_get(reply, "problems"), "code title detail"), expected);
+	ck_assert_str_eq(members_of(json_object_get(reply, "problems"), "level"), levels);
+	/* The doctor fails only for the setup, so it lowers the level of a problem of a task or schedule. */
+	for (size_t i = 0; i < json_array_size(findings); i++) {
+		const json_t *problem = json_array_get(json_object_get(reply, "problems"), i);
+
+		ck_assert_str_eq(get_string(json_array_get(findings, i), "level"),
+		    has_any(problem, "kind", "task schedule") ? "warning" : get_string(problem, "level"));
+	}
 	return members_of(json_object_get(reply, "problems"), paths);
 }
 

@@ -375,10 +375,13 @@ START_TEST(acl_follows_the_root)
 	session_close(session);
 	session = session_open("127.0.0.1:2181", 4000, "digest:a:b", box, 1, NULL);
 	expect_acl(&multi, "31 auth:");
-	/* Its changes are counted, not told. */
+	/* A change of the root is counted, and also reported, because the root records restores. */
 	session_set_keys(session, "/zkq", &keys);
 	watcher((zhandle_t *)handle_memory, ZOO_CHANGED_EVENT, ZOO_CONNECTED_STATE, "/zkq", watcher_context);
-	ck_assert(session_root_changes(session) == 1 && !mailbox_take(box));
+	ck_assert_int_eq(session_root_changes(session), 1);
+	void *event = mailbox_take(box);
+	ck_assert_ptr_nonnull(event);
+	free(event);
 	watcher((zhandle_t *)handle_memory, ZOO_CHANGED_EVENT, ZOO_CONNECTED_STATE, "/zkq/x", watcher_context);
 	ck_assert_int_eq(session_root_changes(session), 1);
 	free(mailbox_take(box));
