@@ -74,7 +74,7 @@ search_shell_command(const char *text, directive_lookup_fn *lookup, void *contex
 
 	while (word && precedes_program(word))
 		word = strtok_r(NULL, DELIMITERS, &rest);
-	char *found = word && lookup(context, word) ? xstrdup(word) : NULL;
+	char *found = word && lookup(context, word, false) ? xstrdup(word) : NULL;
 	free(copy);
 	return found;
 }
@@ -91,7 +91,7 @@ directive_find_script(const json_t *task, directive_lookup_fn *lookup, void *con
 			return directive_in_text(word) ? xstrdup("the shell command")
 						       : search_shell_command(word, lookup, context);
 		if (!precedes_program(word))
-			return lookup(context, word) ? xstrdup(word) : NULL;
+			return lookup(context, word, i == 0) ? xstrdup(word) : NULL;
 		is_code |= word[0] == '-' && word[1] != '-' && strchr(word, 'c');
 	}
 	return argv && directive_in_text(get_string_or(task, "stdin", "")) ? xstrdup("standard input") : NULL;

@@ -26,8 +26,11 @@ enum directive_line directive_classify(const char *text);
  */
 bool directive_in_text(const char *text);
 
-/* Inspects the file that a task runs, and returns whether the task must be refused. */
-typedef bool directive_lookup_fn(void *context, const char *word);
+/*
+ * Inspects the file that a task runs, and returns whether the task must be refused. is_first is true for the first word
+ * of the command, which is searched in PATH, whereas an interpreter prefers a file in the working directory.
+ */
+typedef bool directive_lookup_fn(void *context, const char *word, bool is_first);
 /*
  * Calls lookup once, for the program of a task's command (zkq-task(5)): the first word that is not a shell, an
  * interpreter, a launcher such as env, or one of their options. If lookup refuses it, or a shell command or the input

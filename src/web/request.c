@@ -201,13 +201,14 @@ struct packing {
 };
 
 static bool
-lookup_script(void *context, const char *word)
+lookup_script(void *context, const char *word, bool is_first)
 {
 	const struct packing *packing = context;
 	char *name = tarball_name_of(word);
 	const char *text = word[0] == '/' ? NULL : get_string(packing->scripts, name);
 	const bool found = text && directive_in_text(text);
 
+	(void)is_first; /* the server does not know the PATH of the workers */
 	if (text)
 		warn_about_slurm(packing->draft->warnings, name, text);
 	/* Many tasks may run one file, so keep only what the next lookup needs. */

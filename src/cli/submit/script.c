@@ -473,12 +473,14 @@ script_note_in_place(void)
 
 /* Prints the warnings about a program that is not sent, and returns whether it has directives. */
 static bool
-inspect_program(void *directory, const char *program)
+inspect_program(void *directory, const char *program, bool is_first)
 {
 	static json_t *checked; /* the set of accepted paths; many lines repeat one program */
 	char path[PATH_MAX];
+	const bool is_installed_name = is_first && !strchr(program, '/') && cli_in_path(program, path);
 
-	snprintf(path, sizeof path, "%s/%s", directory ? (char *)directory : ".", program);
+	if (!is_installed_name)
+		snprintf(path, sizeof path, "%s/%s", directory ? (char *)directory : ".", program);
 	if (!checked)
 		checked = json_object();
 	if (json_object_get(checked, path))
