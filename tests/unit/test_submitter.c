@@ -284,6 +284,16 @@ reread_tail(uint32_t tail)
 	answer_queue(&conf, 200000);
 }
 
+/* After each connection, the signing key is read again, together with the tail. */
+static void
+read_key_again(uint32_t tail)
+{
+	struct zk_request tail_get = want(REQ_GET, NODE_TASKS), conf = want(REQ_GET, NODE_QUEUE);
+
+	answer_tail(&tail_get, tail);
+	answer_queue(&conf, 200000);
+}
+
 static struct zk_request
 first_multi(int count, bool batch)
 {
@@ -755,6 +765,7 @@ START_TEST(unknown_not_found)
 	else
 		answer_version(&look.folder, _i);
 	if (_i <= 1) {
+		read_key_again(4);
 		multi = want(REQ_MULTI, 0);
 		ck_assert_str_eq(multi.ops[2].node.task.token, token);
 	} else {
@@ -808,6 +819,7 @@ START_TEST(unknown_keeps_order)
 		next_effect++; /* two looks */
 	want_end();
 	call_submit(11, 1, false);
+	read_key_again(4);
 	struct zk_request c = want(REQ_MULTI, 0); /* to the same segment: allowed */
 	ck_assert_uint_eq(c.ops[0].node.seg, 4);
 	fail_op(&c, 0, RC_BADVERSION);
@@ -931,10 +943,7 @@ START_TEST(key_resolves_unknown_outcome)
 			want_answer(ANSWER_UNKNOWN, 10, 0);
 			return;
 		}
-		/* The new session reads the signing key again, together with the tail. */
-		struct zk_request tail_get = want(REQ_GET, NODE_TASKS), conf = want(REQ_GET, NODE_QUEUE);
-		answer_tail(&tail_get, 4);
-		answer_queue(&conf, 200000);
+		read_key_again(4);
 		want(REQ_MULTI, 0);
 		return;
 	}

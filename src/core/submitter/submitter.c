@@ -91,7 +91,8 @@ submitter_step(struct submitter *s, const struct core_event *event, struct plan 
 	case EV_CONNECTED:
 		/* A watch event may have been lost while disconnected, even if the session survived. */
 		wait_recheck(s);
-		submit_queue_forget_key(s, NULL); /* and a restore of ZooKeeper brings back an old key without one */
+		/* A restore of ZooKeeper can bring back an earlier signing key without any watch event. */
+		submit_queue_forget_key(s, NULL);
 		s->connected = true;
 		s->session = event->session.id;
 		s->session_timeout_ms = event->session.timeout_ms;

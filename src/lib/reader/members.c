@@ -170,7 +170,7 @@ struct scan {
 	uint8_t *states;   /* as of job_member_states(), and from marks; STATE_RUNNING if a claim names the member */
 	int seen;          /* how many wanted members the listings have shown */
 	bool only_claimed; /* the filter allows no waiting member */
-	/* The verdict of the filter on each state. In a segment that has lost results, it is needed for every number. */
+	/* The filter's verdict on each state. In a segment that has lost results, it is needed for every number. */
 	bool allows[STATES];
 	/* For the current segment: */
 	struct sighting *sightings;
