@@ -167,6 +167,17 @@ class Problems(unittest.TestCase):
             self.assertCountEqual([item["id"] for item in items], others)
             self.assertEqual(len(zkq(cluster, "retry", dismissed).split()), 1)
 
+    def test_invalid_inbox_entries_are_dismissed(self):
+        with Cluster() as cluster:
+            start_daemons(cluster)
+            for data in b"", b"garbage", b"garbage":
+                cluster.client.create(QUEUE + "/inbox/t-", data, sequence=True)
+            cluster.wait_ended(3, 30)
+            for problem in status_problems(cluster):
+                self.assertEqual(problem["action"]["method"], "task.dismiss")
+                zkq(cluster, *problem["command"][1:], "--yes")
+            self.assertEqual(status_problems(cluster), [])
+
     def test_causes_of_a_job(self):
         with Cluster() as cluster:
             start_daemons(cluster)

@@ -303,6 +303,7 @@ add_cause(struct problem_list *found, struct problem_list *list, struct cause *c
 		.subject = listed_name(newest),
 		.queue = cause->one_queue ? newest->id.queue : NULL,
 		.id = is_job ? newest->job : newest->id,
+		.invalid = newest->invalid,
 		.cause = problem_error_text(list->arena, cause->example->line, cause->example->exit_code) };
 	const struct problem *schedule = remove_schedules(list, cause);
 

@@ -82,6 +82,7 @@ struct problem {
 	/* For failures: */
 	const char *error_hash; /* selects the tasks; NULL = id covers all of them */
 	int64_t retried;        /* the tasks that already have a retry */
+	bool invalid;           /* see failure_facts */
 };
 
 /* Set the first two members, and zero the third. */
@@ -138,6 +139,7 @@ struct failure_facts {
 	int exit_code;
 	int64_t ended_ms;
 	bool retried; /* it has a retry, which has not ended or was cancelled */
+	bool invalid; /* the leader has rejected it as invalid, so it cannot be retried */
 };
 
 /*

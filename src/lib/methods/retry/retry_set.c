@@ -141,7 +141,8 @@ decode_result(const struct retry_set *set, struct retry_task *task, const char *
 		return;
 	}
 	if (!task_decode(arena, task->result.task, strlen(task->result.task), &spec, &why)) {
-		refuse(task, ZKQ_EINVAL, arena_printf(arena, "its task is not valid: %s", why));
+		refuse(task, ZKQ_EINVAL,
+		    arena_printf(arena, "its task is not valid: %s; submit a correct one, and use 'zkq dismiss'", why));
 		return;
 	}
 	const bool verified = signature_verify_task(key->key, &task->id, task->result.task);

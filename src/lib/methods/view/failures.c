@@ -186,6 +186,13 @@ keep_failure(void *context, const struct failure *failure)
 	*ended = (struct ended){ .failure = *failure, .latest = failure->id };
 }
 
+/* Returns whether the failure is an invalid inbox entry, which has no task that could be retried. */
+static bool
+is_invalid(const struct failure *failure)
+{
+	return failure->attempt.reason_code == END_INVALID && !failure->attempt.worker;
+}
+
 /* job may be NULL. */
 static void
 add_open_failure(struct open_failures *open, const struct ended *ended, const struct ended *job, const char *hash)
@@ -200,6 +207,7 @@ add_open_failure(struct open_failures *open, const struct ended *ended, const st
 		.error_hash = hash,
 		.exit_code = failure->attempt.has_exit ? failure->attempt.exit_code : 0,
 		.ended_ms = failure->attempt.ended_wall_ms,
+		.invalid = is_invalid(failure),
 		.retried = ended->fate == FAILURE_IS_RETRIED };
 	if (job)
 		facts->job = job->failure.id;
@@ -304,6 +312,7 @@ static void
 propose_retry(const struct grouping *grouping, const struct group *group, json_t *object)
 {
 	const char *hash = group->last.hash;
+	const bool invalid = is_invalid(&group->last);
 	const bool hours = grouping->period_ms % HOUR_MS == 0;
 	char period[32];
 	json_t *request = json_pack("{ss ss*}", "error", hash, "queue", grouping->queue);
@@ -313,14 +322,14 @@ propose_retry(const struct grouping *grouping, const struct group *group, json_t
 	put_time(request, "since", group->first_ms);
 	if (grouping->until_ms != INT64_MAX)
 		put_time(request, "until", grouping->until_ms);
-	PUT_COMMAND(object, "zkq", "retry", "--error", hash, "--since",
+	PUT_COMMAND(object, "zkq", invalid ? "dismiss" : "retry", "--error", hash, "--since",
 	    grouping->period_ms ? period : get_string(request, "since"), grouping->queue ? "--queue" : NULL,
 	    grouping->queue);
 	if (grouping->until_ms != INT64_MAX) {
 		add_string(json_object_get(object, "command"), "--until");
 		add_string(json_object_get(object, "command"), get_string(request, "until"));
 	}
-	put_action(object, "task.retry", request, group->count);
+	put_action(object, invalid ? "task.dismiss" : "task.retry", request, group->count);
 }
 
 static void

@@ -99,6 +99,7 @@ static void
 put_retry_step(json_t *row, const struct problem_list *list, const struct problem *problem)
 {
 	const char *id = get_string(row, "id"), *queue = problem->queue;
+	const char *verb = problem->invalid ? "dismiss" : "retry";
 	const char *age =
 	    arena_printf(list->arena, "%lldh", (long long)((list->now_ms - problem->since_ms) / HOUR_MS + 1));
 	json_t *request;
@@ -109,19 +110,18 @@ put_retry_step(json_t *row, const struct problem_list *list, const struct proble
 		return;
 	}
 	if (problem->error_hash) {
-		PUT_COMMAND(row, "zkq", "retry", "--error", problem->error_hash, "--since", age, queue ? "-Q" : NULL,
+		PUT_COMMAND(row, "zkq", verb, "--error", problem->error_hash, "--since", age, queue ? "-Q" : NULL,
 		    queue);
 		request = json_pack("{ss ss* sO*}", "error", problem->error_hash, "queue", queue, "since",
 		    json_object_get(row, "since"));
 	} else if (problem->code == PROBLEM_ALWAYS_FAILS) {
-		PUT_COMMAND(row, "zkq", "retry", "--failed", "--schedule", problem->subject, "--since", age, "-Q",
-		    queue);
+		PUT_COMMAND(row, "zkq", verb, "--failed", "--schedule", problem->subject, "--since", age, "-Q", queue);
 		request = copy_members(json_pack("{ss}", "schedule", problem->subject), row, "queue since");
 	} else {
-		PUT_COMMAND(row, "zkq", "retry", id);
+		PUT_COMMAND(row, "zkq", verb, id);
 		request = json_pack("{s[s]}", "ids", id);
 	}
-	put_action(row, "task.retry", request,
+	put_action(row, problem->invalid ? "task.dismiss" : "task.retry", request,
 	    problem->code == PROBLEM_ALWAYS_FAILS ? 1 : problem->count - problem->retried);
 }
 
