@@ -101,6 +101,37 @@ class Resubmit(unittest.TestCase):
             self.assertEqual(cluster.zkq("admin", "fsck").returncode, 0)
             cluster.judge([new], {"done"})
 
+    def test_retry_after_later_results_have_expired(self):
+        """An earlier run of a schedule does not become the latest, and a pipeline names the way to get its input back."""
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            cluster.worker("w1", 4)
+            cluster.ready(1)
+            cluster.store()
+            fixed = cluster.folder + "/fixed"
+            cluster.zkq("cron", "set", "dump", "--at=@yearly", "--", "test", "-e", fixed)
+            runs = []
+            for _ in range(2):
+                runs.append(cluster.zkq("cron", "run", "dump").stdout.strip())
+                cluster.result(runs[-1])
+            pathlib.Path(cluster.folder, "job.yaml").write_text(
+                "stages:\n  a: {shell: touch x, return: x}\n  b: {receive: a, shell: exit 1}\n", encoding="ascii")
+            job, = cluster.submit("--file=job.yaml")
+            cluster.result(job)
+            filler = cluster.submit_many([{"noop": True}] * 600)
+            cluster.result(filler[-1])
+            cluster.client.set(stories.QUEUE, b'{"v":1,"retain_count":1}')
+            cluster.wait(lambda: not cluster.record(cluster.result_path(job + "_1")), 30, "the successes are removed")
+            self.assertIn("zkq retry --from STAGE " + job, cluster.zkq("retry", job).stderr)
+
+            pathlib.Path(fixed).touch()
+            self.assertEqual(len(cluster.zkq("retry", "--schedule=dump").stdout.split()), 1)
+            cluster.wait(lambda: not cluster.record(cluster.result_path(runs[1])), 30, "the retried run is removed")
+            done = cluster.zkq("retry", "--schedule=dump")
+            self.assertEqual((done.returncode, done.stdout), (0, ""))
+            self.assertIn("--all-runs to include 1 more", done.stderr)
+            self.assertEqual(len(cluster.zkq("retry", "--all-runs", "--schedule=dump").stdout.split()), 1)
+
     def test_open_failures_outlast_other_results(self):
         """They survive a change of the leader and an import, and expire once they are retried or dismissed."""
         with Cluster() as cluster:

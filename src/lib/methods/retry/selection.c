@@ -7,8 +7,10 @@
 #include "lib/methods/retry/selection.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "core/model/numbers.h"
+#include "lib/methods/task/manual_runs.h"
 #include "lib/reader/members.h"
 #include "lib/reader/select.h"
 
@@ -145,8 +147,36 @@ name_schedule(struct arena *arena, const struct retry_task *task)
 	return arena_printf(arena, "%s/%s", task->id.queue, task->result.schedule);
 }
 
+/*
+ * Sets *hidden if retention may have removed a later run that a user has retried. An open failure outlasts the results
+ * of later runs, and would then appear to be the latest. Returns ZKQ_OK or the error of a read.
+ */
+static int
+find_hidden_run(struct zkq_call *call, const struct retry_task *run, bool *hidden)
+{
+	const char *queue = run->id.queue;
+	struct rec_cursor history = { 0 };
+
+	if (!worker_name_ok(run->result.schedule))
+		return ZKQ_OK;
+	const struct zk_reply *done = call_exists(call, node_of_segment(NODE_DONE_SEG, queue, run->id.seg));
+	const struct zk_reply *runs =
+	    call_get(call, node_schedule(NODE_SCHEDULE_RUNS, queue, run->result.schedule), REC_BYTES);
+	const int error = call_await_optional(call, runs);
+
+	/* Retention raises the data version to 2 before it removes any result of the segment. */
+	if (error != ZKQ_OK || runs->rc != RC_OK || (done->rc == RC_OK && done->stat.version < 2))
+		return error;
+	manual_runs_merge(&call->arena, queue,
+	    arena_copy(&call->arena, runs->record.bytes.data, runs->record.bytes.len), &history);
+	const struct rec_run *last = history.last_count ? &history.last[history.last_count - 1] : NULL;
+
+	*hidden = last && last->at_ms > run->result.outcome.ended_wall_ms && strcmp(last->id, run->name) != 0;
+	return ZKQ_OK;
+}
+
 /* The latest run counts even if it has been retried, so that repeating a request does not work through the others. */
-static void
+static int
 drop_earlier_runs(struct retry_set *set)
 {
 	json_auto_t *latest_ms = json_object();
@@ -160,13 +190,20 @@ drop_earlier_runs(struct retry_set *set)
 	EACH_RETRY_TASK (set, task) {
 		const char *schedule = name_schedule(&set->call->arena, task);
 
-		if (!task->selected || !schedule ||
-		    task->result.outcome.ended_wall_ms >= get_count(latest_ms, schedule))
+		if (!task->selected || !schedule)
+			continue;
+		bool superseded = task->result.outcome.ended_wall_ms < get_count(latest_ms, schedule);
+		const int error = superseded ? ZKQ_OK : find_hidden_run(set->call, task, &superseded);
+
+		if (error != ZKQ_OK)
+			return error;
+		if (!superseded)
 			continue;
 		task->selected = false;
 		task->details = json_pack("{sb}", "superseded", true);
 		retry_set_answer(set, task, ZKQ_OK, NULL);
 	}
+	return ZKQ_OK;
 }
 
 int
@@ -204,7 +241,7 @@ retry_select(struct retry_set *set, json_t *named)
 			task->selected = true;
 		}
 	}
-	if (json_is_boolean(all_runs) ? json_is_false(all_runs) : !json_object_get(request, "ids"))
-		drop_earlier_runs(set);
+	if (error == ZKQ_OK && (json_is_boolean(all_runs) ? json_is_false(all_runs) : !json_object_get(request, "ids")))
+		error = drop_earlier_runs(set);
 	return error;
 }

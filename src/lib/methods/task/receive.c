@@ -205,7 +205,8 @@ check_earlier_members(struct check *check, const json_t *stages, const struct jo
 	if (error == ZKQ_OK)
 		error = sources_read(&check->sources, 0, retry_of, true);
 	if (error == ZKQ_ENOENT)
-		put_format(call->error, "hint", "to repeat its stage too: zkq retry --from STAGE %s", retry_of);
+		put_format(call->error, "message", "%s; to repeat its stage too: zkq retry --from STAGE %s",
+		    get_string_or(call->error, "message", "a received result has expired"), retry_of);
 	return error;
 }
 
