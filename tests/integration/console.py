@@ -253,8 +253,7 @@ class Console(unittest.TestCase):
             # Several commands may concern the same task, and only the first finds something to do.
             repeated = line.split()[1] in order and done.returncode == 1
             if not repeated:
-                # The doctor reports the failing import as an error.
-                self.assertEqual(done.returncode, int(line == "zkq doctor"), "%s: %s" % (line, done.stderr))
+                self.assertEqual(done.returncode, 0, "%s: %s" % (line, done.stderr))
 
     def test_keyboard(self):
         """Without a pointer, a user finds a failed task, reads its error and copies the command that retries it."""
