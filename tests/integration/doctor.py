@@ -201,7 +201,7 @@ class Doctor(unittest.TestCase):
             cluster.client.create(QUEUE + "/schedules/hand", b"{}")
             _, items = examine(cluster)
             self.one(items, "warning", "schedules", "schedule old: stores time zone rules for Europe/Berlin")
-            self.one(items, "error", "problems", "Schedule hand is invalid")
+            self.one(items, "warning", "problems", "Schedule hand is invalid")
             program = cluster.program
             cluster.environment["ASAN_OPTIONS"] += ":verify_asan_link_order=0"
             cluster.program = lambda name: ["faketime", "-f", "+3d"] + program(name)

@@ -337,7 +337,7 @@ class Files(unittest.TestCase):
         client.write("job.sh", "#!/bin/sh\ntest -e %s && test $(wc -c <data) = 108000" % client.path("fixed"))
         client.write("data", random.Random(1).randbytes(54000).hex())
         job = ("--send=data", "./job.sh")
-        failed, dead = client.submit(*job), client.submit("-r", "1", "--retry-delay=1ms", *job)
+        failed, exhausted = client.submit(*job), client.submit("-r", "1", "--retry-delay=1ms", *job)
         cancelled = [client.submit("--hold", *job) for _ in range(15)]     # more than fit into one request
         client.zkq("cancel", *cancelled)
         client.zkq("wait", failed, exhausted, code=1)
