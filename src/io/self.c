@@ -55,6 +55,8 @@ self_set_undumpable(void)
 	prctl(PR_SET_DUMPABLE, 0, 0, 0, 0);
 }
 
+#define NO_GROUP 65534 /* "nogroup" or "nobody", which by convention owns no files */
+
 static bool
 switch_user(const char *user, bool with_groups)
 {
@@ -63,9 +65,12 @@ switch_user(const char *user, bool with_groups)
 
 	if (!account && !errno)
 		errno = ENOENT;
+	if (!account)
+		return false;
+	const gid_t gid = with_groups ? account->pw_gid : NO_GROUP;
+
 	/* Change the user id last, because changing the groups requires root. */
-	return account && (with_groups ? initgroups(user, account->pw_gid) : setgroups(0, NULL)) == 0 &&
-	    setresgid(account->pw_gid, account->pw_gid, account->pw_gid) == 0 &&
+	return (with_groups ? initgroups(user, gid) : setgroups(0, NULL)) == 0 && setresgid(gid, gid, gid) == 0 &&
 	    setresuid(account->pw_uid, account->pw_uid, account->pw_uid) == 0;
 }
 

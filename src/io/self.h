@@ -19,8 +19,8 @@ bool self_outdated(const char *path);
 void self_set_undumpable(void);
 /*
  * Drops privileges: does self_set_undumpable(), sets no_new_privs, and if running as root switches permanently to user.
- * with_groups keeps the user's supplementary groups, which may be needed to read an access key. Returns false with
- * errno if the process remains root; ENOENT means that the user does not exist.
+ * Without with_groups, the process gets none of the user's groups, not even the primary one, because they can read its
+ * access key. Returns false with errno if the process remains root; ENOENT means that the user does not exist.
  */
 bool self_drop_privileges(const char *user, bool with_groups);
 /*

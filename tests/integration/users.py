@@ -156,12 +156,12 @@ class Users(unittest.TestCase):
         self.assertEqual(found.split("\n")[:3], ["denied", "0", ""])
 
     def test_http_process_cannot_read_key(self):
-        """Of the two processes exposed to the network, only the coordinator is in the group that can read key files."""
+        """Of the two processes exposed to the network, only the coordinator is in the group of the worker's key."""
         groups = {}
         for pid in self.own_processes():
             with open("/proc/%s/status" % pid, encoding="ascii") as file:
                 status = dict(line.rstrip("\n").split(":\t", 1) for line in file if ":\t" in line)
-            groups[status["Name"]] = (status["Uid"].split()[0], "54020" in status["Groups"].split())
+            groups[status["Name"]] = (status["Uid"].split()[0], str(OWN) in (status["Gid"] + " " + status["Groups"]).split())
         self.assertEqual((groups["zkq-coordinator"], groups["zkq-http"]), ((str(OWN), True), (str(OWN), False)))
 
     def test_task_binds_server_port(self):
