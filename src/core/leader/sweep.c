@@ -22,6 +22,7 @@
 
 struct child {
 	struct node node;
+	char *text; /* owns node.text, which must outlast the listing */
 	struct sweep *sweep;
 	struct read *read;
 	bool selected;
@@ -46,8 +47,10 @@ struct sweep {
 static void
 forget_children(struct dispatcher *d, struct sweep *sweep)
 {
-	for (int i = 0; i < sweep->count; i++)
+	for (int i = 0; i < sweep->count; i++) {
 		read_free(d->tree, sweep->children[i].read);
+		free(sweep->children[i].text);
+	}
 	free(sweep->children);
 	sweep->children = NULL;
 	sweep->count = sweep->read_count = sweep->left = sweep->selected_count = 0;
@@ -299,6 +302,7 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 		struct child *child = &sweep->children[(conf->turn + (uint32_t)i) % (uint32_t)sweep->count];
 
 		child->sweep = sweep;
+		child->node.text = child->text = xstrdup(child->node.text);
 		if (child->node.kind == NODE_LABEL) {
 			/* Without its labels, a failure would be missing from lists, or could be retried twice. */
 			child->selected = !child->labelled;
