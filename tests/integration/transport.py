@@ -121,8 +121,8 @@ class Transport(unittest.TestCase):
             self.assertEqual(sorted(item["check"] for item in findings(cluster, "PortMoved")), ["output", "store"])
             await_upload(cluster, task)
             for address, token in (record["log"], record["token"]), (client.record["address"], client.record["token"]):
-                for path in "/livez", "/readyz", "/metrics":
-                    self.assertEqual(web.ask(address, path)[0], 200)
+                for path in "/livez", "/readyz", "/metrics":        # readiness is reported periodically
+                    cluster.wait(lambda: web.ask(address, path)[0] == 200, 60, path + " without TLS")
                 for path in "/", "/log/%s/1/stdout" % task, client.path(b""):
                     with socket.create_connection(tuple(address.split(":")), 60) as peer:
                         peer.sendall(("GET %s HTTP/1.0\r\nAuthorization: Bearer %s\r\n\r\n" % (path, token)).encode())
