@@ -100,6 +100,7 @@ EXTRA_DIST += \
 	%D%/priority.py \
 	%D%/problems.py \
 	%D%/proxy.py \
+	%D%/randomized.py \
 	%D%/recipes.py \
 	%D%/recovery.py \
 	%D%/resources.py \
