@@ -72,7 +72,6 @@ libcli_a_SOURCES = \
 	%D%/task/results.c \
 	%D%/task/retry.c \
 	%D%/task/show.c \
-	%D%/task/stale.c %D%/task/stale.h \
 	%D%/task/status.c \
 	%D%/task/update.c \
 	%D%/task/wait.c %D%/task/wait.h \

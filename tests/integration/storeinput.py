@@ -9,10 +9,8 @@ import os
 import random
 import select
 import signal
-import shutil
 import socket
 import subprocess
-import tarfile
 import unittest
 
 import files
@@ -175,69 +173,6 @@ class Input(unittest.TestCase):
         client.zkq("cron", "set", "lost", "--at=@yearly", *command)
         client.zkq("cron", "run", "--follow", "lost", code=1)
 
-    def test_retry_with_another_script_keeps_stored_files(self):
-        self.create("data", MIB)
-        for job in [], ["--array=1"]:
-            self.client.write("job.sh", "#!/bin/sh\nfalse")
-            task = self.client.submit(*job, "--send=data", "./job.sh")
-            self.client.zkq("wait", task, code=1)
-            self.client.write("job.sh", "#!/bin/sh\ntest -s data")
-            self.client.zkq("wait", self.client.zkq("retry", "--script=job.sh", task).stdout.strip())
-
-    def fail_with_files(self, *arguments):
-        """Runs a script that lists its files. It is not in the client's directory afterwards."""
-        self.client.write("job.sh", "#!/bin/sh\nfind * -type f ! -name job.sh -exec sha256sum {} +; false")
-        self.client.zkq("run", *arguments, "./job.sh", code=1)
-        os.unlink(self.client.path("job.sh"))
-
-    def assert_files(self, expected, task="last"):
-        self.client.zkq("wait", task, code=1)
-        lines = self.client.zkq("logs", "--no-header", task).stdout.splitlines()
-        self.assertEqual(dict(reversed(line.split()) for line in lines), expected)
-
-    def correct(self, path):
-        self.client.zkq("retry", "--as-submitted", "--send=" + path, "last")
-
-    @stories.sanitized
-    def test_correction_removes_deleted_files(self):
-        many = ["f%d" % number for number in range(16)]
-        for size, job in (10, []), (100000, []), (MIB + 1, ["--array=1"]):
-            for sent, path in (["."], "."), (["."], "a,b"), (many + ["a,b"], "a,b/sub"), (many + ["a,b"], "."):
-                with self.subTest(size=size, sent=sent, path=path):
-                    expected = {name: self.create(name, 1) for name in many}
-                    expected.update({name: self.create(name, size) for name in ("a,b/subset", "a,b/sub/gone")})
-                    expected["outside"] = self.create("../outside", 1)
-                    self.fail_with_files(*job, "--send=../outside", *("--send=" + name for name in sent))
-                    os.unlink(self.client.path("a,b/sub/gone"))
-                    del expected["a,b/sub/gone"]
-                    self.correct(path)
-                    self.assert_files(expected)
-
-    @stories.sanitized
-    def test_corrections_of_files_that_moved_to_the_store(self):
-        expected = {name: self.create(name, 10) for name in ("kept", "data/gone")}
-        self.fail_with_files("--send=kept", "--send=data")
-        expected["large"] = self.create("large", 100000)
-        self.correct("large")
-        self.assert_files(expected)
-        # A directory becomes a file, and then a directory again.
-        for old, new, remove in ("data/gone", "data", shutil.rmtree), ("data", "data/new", os.unlink):
-            remove(self.client.path("data"))
-            del expected[old]
-            expected[new] = self.create(new, 10)
-            self.correct(new)
-            self.assert_files(expected)
-
-    def test_correction_of_several_tasks(self):
-        tasks = []
-        for text in "a", "a", "b":
-            self.client.write("own", text)
-            tasks.append(self.client.submit("--send=own", "cat", "own", "new"))
-        self.client.zkq("wait", *tasks, code=1)
-        self.client.write("new", "!")
-        retries = self.client.zkq("retry", "--as-submitted", "--send=new", *tasks).stdout.split()
-        self.assertEqual([self.cluster.result(task)["tail"] for task in retries], ["a!", "a!", "b!"])
-
     @stories.sanitized
     def test_correction_of_a_schedule(self):
         def is_changed(*options):
@@ -250,34 +185,20 @@ class Input(unittest.TestCase):
         lost = self.create("data/lost", MIB)
         zkq("cron", "set", "partial", "--at=@yearly", *command)
         self.take_uploaded()
-        for path in "data", "data/large", "other":
-            self.assertFalse(is_changed("--send=" + path))
+        self.assertFalse(is_changed(*command))
         self.assertLess(self.take_uploaded(), 20000)
         self.lose(lost)
         self.create("data/lost", MIB)
-        self.assertTrue(is_changed("--dry-run", "--send=data/lost"))
+        self.assertTrue(is_changed("--dry-run", *command))
         self.assertEqual(self.take_uploaded(), 0)
-        self.assertTrue(is_changed("--send=data/lost"))
+        self.assertTrue(is_changed(*command))
         zkq("cron", "run", "--wait", "partial")
         self.assertFalse(is_changed(*command))
         self.create("data/lost", 1)
         self.assertTrue(is_changed(*command))
         self.lose(json.loads(self.client.submit("--dry-run", *command))["inputs"][0]["sha256"])
-        self.assertIn("with its command and all files", zkq("cron", "set", "partial", "--send=other", code=65).stderr)
         self.assertFalse(is_changed(*command))
         zkq("cron", "run", "--wait", "partial")
-
-    def test_correction_over_http(self):
-        web = Web(self.cluster, "--allow-actions")
-        for size in 10, 100000:
-            expected = {"kept": self.create("kept", size)}
-            self.create("data/gone", size)
-            old = subprocess.check_output(["tar", "-cz", "."], cwd=self.client.directory)
-            task = web.submit({"argv": ["sh", "-c", "find * -type f -exec sha256sum {} +; false"],
-                               "files_base64": base64.b64encode(old).decode()}, "?wait=1m")["id"]
-            changes = {"files_base64": files.archive(("data", tarfile.DIRTYPE, ""))}
-            reply = web("POST", "/v1/task.retry", {"ids": [task], "changes": changes})
-            self.assert_files(expected, reply["items"][0]["retried_as"])
 
     def test_file_that_changes_is_refused(self):
         self.create("data", 9 * MIB)

@@ -4,9 +4,6 @@
  */
 #include "config.h"
 
-#include <ftw.h>
-#include <libgen.h>
-#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -21,17 +18,15 @@
 #include "cli/submit/follow_job.h"
 #include "cli/submit/job_options.h"
 #include "cli/submit/task_options.h"
-#include "cli/task/stale.h"
 #include "cli/task/wait.h"
 #include "cli/yaml/convert.h"
 #include "core/util/alloc.h"
 
-#define WALK_DESCRIPTORS 16  /* directories that nftw() keeps open */
 #define STAGES_TEXT_SIZE 200 /* the list of the stages that run is cut after a few lines */
 
 extern const struct command command_submit;
 
-static bool again, all_runs, as_submitted, dry_run, no_deps, allow_unsigned, wait_for, follow;
+static bool again, all_runs, dry_run, no_deps, allow_unsigned, wait_for, follow;
 static struct option_list from;
 static const char *file;
 
@@ -57,10 +52,6 @@ static const struct option_row options[] = {
 	    .into = &file,
 	    .once = true,
 	    .help = "take the stages of the job and their scripts from this corrected file" },
-	{ .name = "as-submitted",
-	    .kind = OPTION_FLAG,
-	    .into = &as_submitted,
-	    .help = "keep the sent files and successful stages although you have changed them" },
 	{ .name = "dry-run", .kind = OPTION_FLAG, .into = &dry_run, .help = "show what would run, and change nothing" },
 	{ .letter = 'w',
 	    .name = "wait",
@@ -93,104 +84,6 @@ static struct {
 
 /* ---- corrections ---- */
 
-/* The context of on_local_file(), for which nftw() has no argument. */
-static struct {
-	int64_t submitted_ms;
-	const json_t *ignored; /* patterns of the files that are sent again, or that the task returns */
-	size_t prefix_len;     /* of the directory that the names are relative to */
-} walk;
-
-static int
-on_local_file(const char *path, const struct stat *status, int type, struct FTW *position)
-{
-	const int64_t modified_ms = status->st_mtim.tv_sec * INT64_C(1000) + status->st_mtim.tv_nsec / 1000000;
-
-	if (files_match(walk.ignored, path + walk.prefix_len))
-		return FTW_SKIP_SUBTREE;
-	if (type == FTW_F)
-		return modified_ms > walk.submitted_ms ? FTW_STOP : FTW_CONTINUE;
-	/* The names come from the cluster, which must not make the client list directories elsewhere. */
-	if (type != FTW_D || local_is_permitted(path))
-		return FTW_CONTINUE;
-	cli_message_once("warning: %s is not checked for changes, because it is outside the current directory; if you "
-			 "trust the task, add --trust-file",
-	    path);
-	return FTW_SKIP_SUBTREE;
-}
-
-/* Returns the first of the names that is, or contains, a file that was modified after the submission, or NULL. */
-static const char *
-find_modified(const char *directory, const json_t *names)
-{
-	char path[PATH_MAX];
-
-	EACH_ITEM (element, names) {
-		const char *name = json_string_value(element);
-
-		walk.prefix_len = name[0] == '/' ? 0 : strlen(directory) + 1;
-		if (name[0] && !contains_string(walk.ignored, name) &&
-		    snprintf(path, sizeof path, "%s/%s", walk.prefix_len ? directory : "", name + !walk.prefix_len) <
-			PATH_MAX &&
-		    nftw(path, on_local_file, WALK_DESCRIPTORS, FTW_ACTIONRETVAL) == FTW_STOP)
-			return name;
-	}
-	return NULL;
-}
-
-static void
-list_files(const json_t *task, json_t *sent, json_t *returned)
-{
-	json_auto_t *names = files_list_sent(task);
-
-	json_array_extend(sent, names);
-	json_array_extend(returned, json_object_get(task, "return"));
-}
-
-/*
- * A user who has just corrected a script expects the retry to run it. resent has the names of the new files. Thousands
- * of tasks may have sent the same directory, so checked records the "files" and the "time" of the last search.
- */
-static int
-check_local_files(const json_t *item, json_t *resent, json_t *checked)
-{
-	const json_t *job = json_object_get(item, "job");
-	const char *source = get_string(job, "source");
-	json_auto_t *sent = json_array(), *ignored = json_copy(resent);
-
-	walk.submitted_ms = get_time(item, "submitted");
-	walk.ignored = ignored;
-	if (!walk.submitted_ms)
-		return EXIT_OK;
-	list_files(job ? json_object_get(job, "shared") : json_object_get(item, "task"), sent, ignored);
-	EACH_ITEM (stage, json_object_get(job, "stages"))
-		list_files(json_object_get(stage, "task"), sent, ignored);
-	json_auto_t *files = json_pack("[o O s?]", json_copy(sent), ignored, source);
-
-	if (json_equal(files, json_object_get(checked, "files")) && walk.submitted_ms >= get_count(checked, "time"))
-		return EXIT_OK;
-	json_object_set(checked, "files", files);
-	put_int(checked, "time", walk.submitted_ms);
-	const char *modified = find_modified(".", sent), *option = "send", *argument = modified;
-
-	if (!modified && source) {
-		char *copy = xstrdup(source);
-
-		add_string(sent, source);
-		modified = find_modified(dirname(copy), sent);
-		option = "file";
-		argument = source;
-		free(copy);
-	}
-	if (!modified)
-		return EXIT_OK;
-	/* A forged name must not make the user send a file from elsewhere. */
-	const bool permitted = local_is_permitted(argument);
-	return cli_fail(EXIT_NO, "Invalid", get_string(item, "id"), true,
-	    "%s: not retried: %s has changed since the submission; add --%s%s%s to use the new version, or "
-	    "--as-submitted for the old one",
-	    TASK_ID(item), modified, option, permitted ? "=" : "", permitted ? argument : " as for the submission");
-}
-
 /* item is an item of a dry run, or one of its stages. */
 static bool
 returns_files(const json_t *item)
@@ -205,11 +98,10 @@ returns_files(const json_t *item)
 static int
 add_corrections(json_t *request)
 {
-	const bool checks_files = !as_submitted && !file;
 	json_auto_t *items = json_array();
 	json_t *reply;
 
-	if (checks_files || wait_for || file || task_options_used()) {
+	if (wait_for || file || task_options_used()) {
 		json_t *preview = json_copy(request);
 
 		put_bool(preview, "dry_run", true);
@@ -227,16 +119,12 @@ add_corrections(json_t *request)
 	job_options_set_file(file);
 	job_options_add_source(definition);
 	int code = file ? convert_job_options((char *[]){ NULL }, definition) : task_options_make_changes(definition);
-	json_auto_t *resent = files_list_sent(definition), *checked = json_object();
 
-	EACH_ITEM (item, items) {
-		if (code == EXIT_OK && checks_files)
-			code = check_local_files(item, resent, checked);
+	EACH_ITEM (item, items)
 		state.returns |= returns_files(item);
-	}
 	state.new_stages = json_incref(json_object_get(definition, "tasks"));
-	state.new_files = file || json_array_size(resent);
-	return code || as_submitted ? code : stale_check(request, items);
+	state.new_files = file || files_are_sent(definition);
+	return code;
 }
 
 /* Following requires the new definitions, which only a dry run of the complete request returns. */
@@ -274,7 +162,7 @@ print_failure(const json_t *item)
 		cli_message("%s: not retried: %s", id, message);
 }
 
-/* stale_check() cannot know which files a script opens. running has the labels of the stages that run. */
+/* running has the labels of the stages that run. */
 static void
 print_kept_stages(const json_t *running)
 {

@@ -34,9 +34,9 @@ changes_check(struct zkq_call *call, json_t *changes)
 }
 
 static int
-merge_files(struct zkq_call *call, const char *queue, json_t *task, const json_t *changes, json_t *cache)
+merge_files(struct zkq_call *call, const char *queue, json_t *task, const json_t *changes)
 {
-	return attach_merge(call, queue, task, changes, cache, get_bool(call->request, "dry_run"));
+	return attach_merge(call, queue, task, changes, get_bool(call->request, "dry_run"));
 }
 
 /* Returns whether changes has a script without arguments, which takes over those of the old script. */
@@ -109,7 +109,7 @@ drop_replaced(json_t *task, const json_t *changes)
 }
 
 int
-changes_apply_to_task(struct zkq_call *call, const char *queue, json_t *task, json_t *changes, json_t *cache)
+changes_apply_to_task(struct zkq_call *call, const char *queue, json_t *task, json_t *changes)
 {
 	struct submit_task checked;
 	const char *key;
@@ -129,7 +129,7 @@ changes_apply_to_task(struct zkq_call *call, const char *queue, json_t *task, js
 	int error = change_command(call, task, changes);
 
 	if (error == ZKQ_OK)
-		error = merge_files(call, queue, task, changes, cache);
+		error = merge_files(call, queue, task, changes);
 	return error == ZKQ_OK ? submit_prepare(call, task, TASK_NEW, &checked) : error;
 }
 
@@ -164,7 +164,7 @@ check_command(struct zkq_call *call, const json_t *stages, const bool *chosen, j
 int
 changes_apply_to_job(struct zkq_call *call, const char *queue, json_t *job, const bool *chosen, json_t *changes)
 {
-	json_auto_t *specific = xcheck(json_copy(changes)), *files = json_object(), *cache = json_object();
+	json_auto_t *specific = xcheck(json_copy(changes)), *files = json_object();
 	json_auto_t *common = copy_members(json_object(), changes, "env secrets cwd");
 	int error = check_command(call, json_object_get(job, "stages"), chosen, specific);
 
@@ -174,16 +174,16 @@ changes_apply_to_job(struct zkq_call *call, const char *queue, json_t *job, cons
 	copy_members(job, changes, HOOK_FIELDS);
 	delete_members(specific, HOOK_FIELDS);
 	if (error == ZKQ_OK)
-		error = merge_files(call, queue, json_object_get(job, "shared"), files, cache);
+		error = merge_files(call, queue, json_object_get(job, "shared"), files);
 	EACH_ITEM (stage, json_object_get(job, "stages")) {
 		json_t *task = json_object_get(stage, "task");
 
 		if (error == ZKQ_OK && inputs_include(task, INPUT_ARCHIVE))
-			error = merge_files(call, queue, task, files, cache);
+			error = merge_files(call, queue, task, files);
 		else if (chosen[stage_index] && inputs_include(files, INPUT_ARCHIVE))
 			put_bool(task, "job_files", true);
 		if (error == ZKQ_OK)
-			error = changes_apply_to_task(call, queue, task, chosen[stage_index] ? specific : common, NULL);
+			error = changes_apply_to_task(call, queue, task, chosen[stage_index] ? specific : common);
 	}
 	return error;
 }

@@ -10,8 +10,7 @@
 
 /* Refuses the fields that identify a task, or place it in its queue, job or schedule. */
 int changes_check(struct zkq_call *call, json_t *changes);
-/* cache is NULL, or an object that is shared by the tasks that get the same changes; see store/prune.h. */
-int changes_apply_to_task(struct zkq_call *call, const char *queue, json_t *task, json_t *changes, json_t *cache);
+int changes_apply_to_task(struct zkq_call *call, const char *queue, json_t *task, json_t *changes);
 /*
  * For a job in its numbered form. Hooks go to the job itself, files and the environment to all stages, and the other
  * fields to those stages whose element of chosen is true.

@@ -46,7 +46,6 @@ struct retry_set {
 	struct retry_task *tasks; /* hash by name, in the order of their addition */
 	struct signing_key *keys; /* the keys of the queues, as far as they have been read */
 	bool no_deps, dry_run;    /* from the request */
-	json_t *pruned_files;     /* borrowed: the cache of changes_apply_to_task() */
 	const char *why;          /* details of the error that ends the call, or NULL */
 };
 

@@ -148,7 +148,7 @@ prepare_task(struct retry_set *set, struct retry_task *task, json_t *definition,
 	int error = order_follow_retries(set, definition, "receive receive_each");
 
 	if (error == ZKQ_OK)
-		error = changes_apply_to_task(call, task->id.queue, definition, changes, set->pruned_files);
+		error = changes_apply_to_task(call, task->id.queue, definition, changes);
 	if (error == ZKQ_OK)
 		error = submit_prepare(call, definition, TASK_STORED, prepared);
 	/* In a dry run, the sources that would be retried first still have their failed results. */
@@ -289,13 +289,11 @@ record_runs(struct retry *retry)
 static int
 retry_tasks(struct zkq_call *call, const json_t *request)
 {
-	json_auto_t *named = json_array(), *dependents = json_array(), *pruned_files = json_object();
+	json_auto_t *named = json_array(), *dependents = json_array();
 	struct retry retry = { .named = named,
 		.dependents = dependents,
-		.set = { .call = call,
-		    .pruned_files = pruned_files,
-		    .no_deps = get_bool(request, "no_deps"),
-		    .dry_run = get_bool(request, "dry_run") } };
+		.set = {
+		    .call = call, .no_deps = get_bool(request, "no_deps"), .dry_run = get_bool(request, "dry_run") } };
 
 	/* A selector could match a forged result that the caller has not checked. */
 	if (get_bool(request, "unsigned") && !json_object_get(request, "ids"))

@@ -109,7 +109,7 @@ merge_into_new_job(struct zkq_call *call, const char *queue, json_t *common, jso
 		json_object_del(common, "script");
 		put_bool(common, "noop", true); /* so that the defaults are a valid task */
 	}
-	const int error = changes_apply_to_task(call, queue, common, changes, NULL);
+	const int error = changes_apply_to_task(call, queue, common, changes);
 	json_object_del(common, "noop");
 	json_object_set(job, "defaults", common);
 	return error;
@@ -176,7 +176,7 @@ merge_definition(struct zkq_call *call, const char *queue, json_t *stored)
 		return change_job(call, queue, job, changes);
 	move_command(task, changes);
 	json_object_set(call->request, "task", task);
-	return changes_apply_to_task(call, queue, task, changes, NULL);
+	return changes_apply_to_task(call, queue, task, changes);
 }
 
 /* Returns TEXT if the command ends with "SHELL -c TEXT", else NULL. */
@@ -215,5 +215,5 @@ merge_run_options(struct zkq_call *call, const char *queue, json_t *task)
 	if (json_array_size(args) && text)
 		add_string(argv, "sh"); /* $0 */
 	json_array_extend(argv, args);
-	return changes_apply_to_task(call, queue, task, changes, NULL);
+	return changes_apply_to_task(call, queue, task, changes);
 }

@@ -17,9 +17,8 @@
 #include "base/tarball.h"
 #include "core/util/alloc.h"
 #include "lib/handle/method.h"
-#include "lib/methods/store/prune.h"
 
-/* Each path becomes an input, but the last of these takes all further paths. That leaves room for attach_merge(). */
+/* Each path becomes an input, but the last of these takes all further paths. */
 #define PATH_INPUTS_MAX (INPUTS_MAX / 4)
 #define STDIN_NAME "standard input"
 
@@ -242,23 +241,14 @@ merge(struct upload *upload, json_t *task, const json_t *newer)
 }
 
 int
-attach_merge(struct zkq_call *call, const char *queue, json_t *task, const json_t *given, json_t *cache, bool dry_run)
+attach_merge(struct zkq_call *call, const char *queue, json_t *task, const json_t *given, bool dry_run)
 {
-	json_auto_t *newer = xcheck(json_copy((json_t *)given)), *digest = json_object();
+	json_auto_t *newer = xcheck(json_copy((json_t *)given));
 	struct upload upload;
 
 	upload_init(&upload, call, queue, dry_run);
-	int error = spill(&upload, newer);
-	if (error == ZKQ_OK && json_object_get(newer, "files"))
-		return call_fail(call, ZKQ_EINVAL, "files: unknown field; see zkq-task(5)");
-	if (error == ZKQ_OK && inputs_include(task, INPUT_ARCHIVE) && inputs_include(newer, INPUT_ARCHIVE)) {
-		error = prune_replaced(&upload, task, newer, cache);
-		copy_members(digest, task, "files_digest");
-	}
-	if (error == ZKQ_OK)
-		error = merge(&upload, task, newer);
-	json_object_update(task, digest);
-	return error;
+	const int error = spill(&upload, newer);
+	return error == ZKQ_OK ? merge(&upload, task, newer) : error;
 }
 
 /* ---- packing local files ---- */
