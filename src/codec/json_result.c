@@ -278,6 +278,6 @@ const struct field retry_fields[] = { FIELD(rec_retry, "runs", runs, .most = UIN
 	FIELD(rec_retry, "losses", losses, .most = UINT32_MAX - 1, .always = true),
 	FIELD(rec_retry, "crashes", crashes, .most = UINT32_MAX - 1, .always = true),
 	FIELD(rec_retry, "suspect", suspect, .always = true), FIELD(rec_retry, "hold", hold),
-	FIELD(rec_retry, "backoff", backoff), SECONDS(rec_retry, "delay", delay_ms), FIELD(rec_retry, "error", error),
-	LIST(rec_retry, "attempts", attempts, attempt_count, attempt_fields), FIELD(rec_retry, "by", by),
-	TIME(rec_retry, "at", at_wall_ms), FIELD(rec_retry, "name", name), END };
+	FIELD(rec_retry, "backoff", backoff), FIELD(rec_retry, "reruns", reruns), SECONDS(rec_retry, "delay", delay_ms),
+	FIELD(rec_retry, "error", error), LIST(rec_retry, "attempts", attempts, attempt_count, attempt_fields),
+	FIELD(rec_retry, "by", by), TIME(rec_retry, "at", at_wall_ms), FIELD(rec_retry, "name", name), END };

@@ -574,6 +574,25 @@ read_files(struct reader *reader, void *record)
 		reader_fail(reader, "script", "requires files_base64 or inputs");
 }
 
+/* Returns whether a shell would expand braces in a pattern, as in {a,b} and {1..3}. It leaves {} and {/} alone. */
+static bool
+has_brace_expansion(const char *pattern)
+{
+	int depth = 0, list_depth = 0;
+
+	for (const char *at = pattern; *at; at++) {
+		if (*at == '\\' && at[1])
+			at++;
+		else if (*at == '{')
+			depth++;
+		else if (*at == ',' || (*at == '.' && at[1] == '.'))
+			list_depth = depth;
+		else if (*at == '}' && depth > 0 && depth-- == list_depth)
+			return true;
+	}
+	return false;
+}
+
 static void
 read_returns(struct reader *reader, void *record)
 {
@@ -589,6 +608,9 @@ read_returns(struct reader *reader, void *record)
 		else if (strstr(enclosed, "**"))
 			reader_fail(reader, "return",
 			    "** is not supported; name a directory to return all that is below it");
+		else if (has_brace_expansion(patterns[i]))
+			reader_fail(reader, "return",
+			    "braces are not expanded; give one pattern for each name, or write \\{ for a brace in a name");
 	}
 	((struct task_spec *)record)->returns = patterns;
 }

@@ -348,7 +348,7 @@ append_escaped(struct expansion *expansion, struct text *out, const char *value,
 		expansion->why = "argv: this command passes the item to a shell that would interpret it; "
 				 "use a script that takes the item as an argument and quotes it";
 	for (; *value; value++) {
-		if (syntax == SYNTAX_GLOB && strchr("*?[\\", *value))
+		if (syntax == SYNTAX_GLOB && strchr("*?[{\\", *value))
 			text_append(out, "\\");
 		text_raw(out, value, 1);
 		if (syntax == SYNTAX_OUTPUT_PATH && strchr("{%", *value))

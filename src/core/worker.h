@@ -79,8 +79,8 @@ void worker_free(struct worker *worker);
 void worker_step(struct worker *worker, const struct core_event *event, struct plan *plan);
 /* Sets the drain deadline for the next EV_STOP; < 0 = none. A drain that has begun keeps its deadline. */
 void worker_set_drain_deadline(struct worker *worker, int64_t drain_deadline_ms);
-/* Sets whether output is on its way to the store. A drain is not complete meanwhile. Follow this with a step. */
-void worker_set_uploading(struct worker *worker, bool uploading);
+/* Sets the status of the output that has yet to reach the store. Follow this with a step. */
+void worker_set_uploads(struct worker *worker, enum upload_status uploads);
 /* Records the fingerprints of new access keys, which the worker then publishes in its report. */
 void worker_set_keys(struct worker *worker, const char *keys);
 /*

@@ -515,8 +515,16 @@ finish_output(struct attempt *attempt)
 static void
 on_packed(void *context, const struct transfer_report *report)
 {
-	attempt_outcome_add_files(context, report);
-	finish_output(context);
+	struct attempt *attempt = context;
+
+	attempt->transfer = NULL;
+	if (!attempt_outcome_blames_machine(attempt, report) || !attempt_state_postpone_packing(&attempt->state)) {
+		attempt_outcome_add_files(attempt, report);
+		finish_output(attempt);
+	} else if (attempt_outcome_note_delay(attempt, report)) {
+		notify_host(attempt, NEWS_MESSAGE);
+		notify_host(attempt, NEWS_SLOW_DISK);
+	}
 }
 
 /* Continues once all processes are gone, so that the files no longer change, and the watchdog's reports are known. */
@@ -901,6 +909,9 @@ attempt_poll(struct attempt *attempt)
 		log_error("task %s: a process is still running after SIGKILL; the task cannot end until it exits",
 		    attempt->id);
 		notify_host(attempt, NEWS_UNKILLABLE);
+		break;
+	case ACTION_PACK:
+		attempt_start_packing(attempt, on_packed);
 		break;
 	case ACTION_ABANDON_OUTPUT:
 		log_warning("task %s: writing its output has timed out; the output is incomplete", attempt->id);

@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
 
@@ -239,13 +240,39 @@ attempt_outcome_fail_download(struct attempt *attempt, enum end_reason reason, c
 
 /* Marks the attempt as failed because its files or its result file could not be kept, even if its exit code was 0. */
 static void
-fail_return(struct attempt *attempt, const char *reason)
+fail_return(struct attempt *attempt, const char *reason, bool machine_at_fault)
 {
 	attempt->outcome.files_incomplete = true;
 	if (attempt->outcome.reason_code != END_NONE)
 		return;
+	attempt->outcome.machine_at_fault = machine_at_fault && attempt->outcome.state == STATE_DONE;
 	attempt_outcome_set(attempt, STATE_FAILED, END_RETURN_FAILED);
 	attempt->outcome.reason = reason;
+}
+
+/* A command that has failed may have filled the disk itself, and keeping its directory would keep the disk full. */
+bool
+attempt_outcome_blames_machine(const struct attempt *attempt, const struct transfer_report *report)
+{
+	return attempt->outcome.state == STATE_DONE && report->archive.status == TARBALL_FAILED &&
+	    !report->out_of_memory;
+}
+
+bool
+attempt_outcome_note_delay(struct attempt *attempt, const struct transfer_report *report)
+{
+	char text[TARBALL_MESSAGE_SIZE], why[160];
+
+	task_io_mask(attempt->io, strcpy(text, report->archive.message));
+	utf8_copy(text, strlen(text), why, sizeof why);
+	char *message = xasprintf("waiting to return its files: %s", why);
+	const bool changed = !attempt->message || strcmp(attempt->message, message) != 0;
+
+	if (changed)
+		log_warning("task %s: %s", attempt->id, message);
+	free(attempt->message);
+	attempt->message = message;
+	return changed;
 }
 
 void
@@ -268,7 +295,8 @@ attempt_outcome_add_files(struct attempt *attempt, const struct transfer_report 
 		snprintf(message, sizeof message, "%.450s (and %u more)", report->message, report->left_out - 1);
 	/* The message may name a file, and the task may have built that name from a secret. */
 	task_io_mask(attempt->io, message);
-	fail_return(attempt, describe_transfer_error(attempt, "return its files", message));
+	fail_return(attempt, describe_transfer_error(attempt, "return its files", message),
+	    attempt_outcome_blames_machine(attempt, transfer));
 }
 
 /* ---- output ---- */
@@ -280,10 +308,10 @@ add_result_file(struct attempt *attempt)
 	const ssize_t len = task_io_result_file(attempt->io, &data);
 
 	if (len < 0) {
-		fail_return(attempt, "cannot read or store $ZKQ_RESULT_FILE");
+		fail_return(attempt, "cannot read or store $ZKQ_RESULT_FILE", true);
 	} else if (len > RESULT_FILE_BYTES) {
 		fail_return(attempt,
-		    "it wrote more than 4096 bytes to $ZKQ_RESULT_FILE; use --return for larger results");
+		    "it wrote more than 4096 bytes to $ZKQ_RESULT_FILE; use --return for larger results", false);
 	} else if (!data) {
 		attempt->outcome.result_withheld_bytes = (uint32_t)len;
 	} else if (len > 0) {

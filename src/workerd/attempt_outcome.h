@@ -31,6 +31,10 @@ void attempt_outcome_fail_download(struct attempt *attempt, enum end_reason reas
 
 /* Evaluates the exit status, the verdict and any orphaned processes. */
 void attempt_outcome_evaluate(struct attempt *attempt);
+/* Returns whether a fault of this machine has kept the files of a successful command from being packed. */
+bool attempt_outcome_blames_machine(const struct attempt *attempt, const struct transfer_report *report);
+/* Sets attempt->message to the reason why packing will be tried again. Returns whether that has changed it. */
+bool attempt_outcome_note_delay(struct attempt *attempt, const struct transfer_report *report);
 /* Adds the report of the transfer that has packed the returned files. */
 void attempt_outcome_add_files(struct attempt *attempt, const struct transfer_report *report);
 /* Adds the output and the result file. Call this on TASK_IO_FINISHED. */

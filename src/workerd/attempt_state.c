@@ -8,6 +8,7 @@
 
 #include <assert.h>
 #include <signal.h>
+#include <sys/param.h>
 #include <sys/wait.h>
 
 /* Timeouts in seconds. They are counted in polls, so that time during which the runner was stalled does not count. */
@@ -17,6 +18,8 @@
 #define FINISH_POLLS 11     /* after this, the result is reported without the rest of the output */
 #define MARK_POLLS 2        /* the interval between searches for processes that have lost their mark */
 #define UNKILLABLE_POLLS 60 /* a process that survives SIGKILL this long is blocked in the kernel */
+#define REPACK_POLLS 600    /* time for an operator or a cleanup to free disk space */
+#define REPACK_PAUSE_POLLS_MAX 30
 
 bool
 attempt_state_has_main(const struct attempt_state *state)
@@ -123,6 +126,8 @@ attempt_state_stop(struct attempt_state *state, enum task_state end, enum end_re
 		return at_once ? ACTION_KILL : ACTION_TERMINATE;
 	case ATTEMPT_PACKING:
 		/* Other stops let the packing finish, which saves running the task again. */
+		state->repack.is_last = true;
+		state->repack.next_at = MIN(state->repack.next_at, state->polls + 1);
 		if (end != STATE_CANCELLED && !at_once)
 			break;
 		attempt_state_impose(state, verdict);
@@ -135,6 +140,20 @@ attempt_state_stop(struct attempt_state *state, enum task_state end, enum end_re
 		break;
 	}
 	return ACTION_NONE;
+}
+
+bool
+attempt_state_postpone_packing(struct attempt_state *state)
+{
+	assert(state->phase == ATTEMPT_PACKING);
+	if (!state->repack.first_at)
+		state->repack.first_at = state->polls + 1;
+	const int waited = MAX(state->polls - state->repack.first_at, 0);
+
+	if (state->repack.is_last || waited >= REPACK_POLLS)
+		return false;
+	state->repack.next_at = state->polls + MIN(waited / 4 + 1, REPACK_PAUSE_POLLS_MAX);
+	return true;
 }
 
 static enum attempt_action
@@ -154,6 +173,8 @@ attempt_state_poll(struct attempt_state *state)
 		return poll_files(state, PREPARE_POLLS, ACTION_END);
 	if (state->phase == ATTEMPT_FINISHING)
 		return poll_files(state, FINISH_POLLS, ACTION_ABANDON_OUTPUT);
+	if (state->phase == ATTEMPT_PACKING && state->polls == state->repack.next_at)
+		return ACTION_PACK;
 	/* Transfers, uploads and the connection to the watchdog have timeouts of their own. */
 	if (!attempt_state_has_processes(state))
 		return ACTION_NONE;

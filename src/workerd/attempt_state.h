@@ -26,7 +26,7 @@ enum attempt_phase {
 	ATTEMPT_PAUSED,     /* as RUNNING, but the watchdog has frozen all processes */
 	ATTEMPT_CLEARING,   /* the main process has been reaped; other processes may be left */
 	ATTEMPT_CONFIRMING, /* no process is left; waiting for the watchdog's last reports */
-	ATTEMPT_PACKING,    /* a transfer packs the returned files */
+	ATTEMPT_PACKING,    /* a transfer packs the returned files, or will try that again */
 	ATTEMPT_FINISHING,  /* the thread writes the rest of the output */
 	ATTEMPT_UPLOADING,  /* the returned files are on their way to the store (uploads.h) */
 	ATTEMPT_ENDED       /* the outcome is complete */
@@ -62,6 +62,10 @@ struct attempt_state {
 	enum stop_level stop;
 	struct verdict verdict;
 	int polls; /* calls of attempt_state_poll() since the phase began, or since the first SIGTERM or SIGKILL */
+	struct {
+		int first_at, next_at; /* values of polls; 0 = packing has not failed */
+		bool is_last;          /* a stop has been requested */
+	} repack;
 };
 
 /* The step that the caller must take next. */
@@ -76,6 +80,7 @@ enum attempt_action {
 	ACTION_REPORT_UNKILLABLE, /* a process has survived SIGKILL for a minute */
 	ACTION_RESTORE_MARKS,     /* mark stray processes (strays.h), so that they are found even if the runner dies */
 	ACTION_CHECK_DISK,        /* a file operation is slow, so check the state directory */
+	ACTION_PACK,              /* try again to pack the returned files */
 	ACTION_ABANDON_OUTPUT,    /* end the attempt without the rest of its output */
 };
 
@@ -102,6 +107,11 @@ bool attempt_state_impose(struct attempt_state *state, struct verdict verdict);
  */
 enum attempt_action attempt_state_stop(struct attempt_state *state, enum task_state end, enum end_reason reason,
     bool at_once);
+/*
+ * Call this when packing has failed through a fault of the machine. Returns true if ACTION_PACK will follow, and false
+ * after ten minutes or a request to stop.
+ */
+bool attempt_state_postpone_packing(struct attempt_state *state);
 /* Counts one second in a phase before ENDED, and returns the action of a timeout that is due. */
 enum attempt_action attempt_state_poll(struct attempt_state *state);
 /* Returns the verdict if it applies to a main process with this wait(2) status, and otherwise NULL. */

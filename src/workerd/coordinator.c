@@ -1049,7 +1049,7 @@ handle_message(struct coordinator *c, const struct message *message)
 		break;
 	case MSG_UPLOADING:
 		if (c->worker)
-			worker_set_uploading(c->worker, message->number);
+			worker_set_uploads(c->worker, (enum upload_status)message->number);
 		event.kind = EV_TICK;
 		break;
 	case MSG_DISK_FREE:

@@ -249,6 +249,7 @@ walk_outcome(struct walk *walk, struct outcome *out)
 	walk->failed |= !IS_TERMINATED(out->files_sha256);
 	walk_flag(walk, &out->stored);
 	walk_flag(walk, &out->files_incomplete);
+	walk_flag(walk, &out->machine_at_fault);
 }
 
 static void

@@ -66,7 +66,7 @@ enum message_kind {
 	MSG_STORE, /* store: sent in each new session, and after a change */
 	MSG_KEEP,  /* keep: how long a queue keeps its results */
 	/* runner to coordinator */
-	MSG_UPLOADING, /* number: uploads_are_advancing(), which is false for a new coordinator */
+	MSG_UPLOADING, /* number: uploads_status(), which is UPLOADS_NONE for a new coordinator */
 	MSG_SERVER,    /* server: the state of the HTTP process; precedes each MSG_QUEUES */
 	MESSAGES
 };

@@ -213,8 +213,8 @@ send_hello(struct runner *runner, const char *address)
 	send_message(runner, &message);
 	arena_free(&arena);
 	free(held);
-	if (uploads_are_advancing())
-		send_number(runner, MSG_UPLOADING, true);
+	if (uploads_status() != UPLOADS_NONE)
+		send_number(runner, MSG_UPLOADING, uploads_status());
 	runner_send_queues(runner);
 	for (const struct attempt *attempt = runner->attempts.all; attempt; attempt = attempt->hh.next) {
 		if (!attempt_state_is_alive(&attempt->state))

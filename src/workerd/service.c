@@ -117,7 +117,7 @@ on_task_error(void *context)
 static void
 on_uploads_changed(void)
 {
-	runner_send(runner, &(struct message){ .kind = MSG_UPLOADING, .number = uploads_are_advancing() });
+	runner_send(runner, &(struct message){ .kind = MSG_UPLOADING, .number = uploads_status() });
 }
 
 static bool

@@ -155,6 +155,7 @@ pack(char **patterns, struct tarball_report *report)
 	const char *unmatched = NULL;
 	bool empty = true;
 
+	lseek(ARCHIVE_FD, 0, SEEK_SET); /* an earlier try may have failed */
 	for (char **pattern = patterns; *pattern; pattern++)
 		pack_matches(writer, *pattern, tarball_declare);
 	for (; *patterns; patterns++) {

@@ -64,7 +64,7 @@ static struct upload_queue *queues; /* the one whose turn it is comes first */
 static struct timer *poll_timer;    /* set while there are queues */
 static int64_t polls = 1;
 static int running;
-static bool advancing;
+static enum upload_status status;
 static void (*report_change)(void);
 
 /* ---- markers ---- */
@@ -242,14 +242,15 @@ release_stalled(struct upload *list)
 }
 
 static void
-update_advancing(void)
+update_status(void)
 {
-	const bool before = advancing;
+	const enum upload_status before = status;
 
-	advancing = false;
+	status = queues ? UPLOADS_STALLED : UPLOADS_NONE;
 	for (const struct upload_queue *queue = queues; queue; queue = queue->next)
-		advancing |= !has_stalled(queue);
-	if (advancing != before)
+		if (!has_stalled(queue))
+			status = UPLOADS_ADVANCING;
+	if (status != before)
 		report_change();
 }
 
@@ -270,7 +271,7 @@ on_poll(void *context)
 	}
 	if (queues)
 		timer_set(poll_timer, POLL_MS);
-	update_advancing();
+	update_status();
 	start_calls();
 }
 
@@ -306,15 +307,15 @@ upload_start(const struct upload_marker *marker, void (*on_over)(void *context),
 	format_marker(marker, upload->name);
 	DL_APPEND(upload->queue->lists[upload->state], upload);
 	upload->queue->count++;
-	update_advancing();
+	update_status();
 	start_calls();
 	return upload;
 }
 
-bool
-uploads_are_advancing(void)
+enum upload_status
+uploads_status(void)
 {
-	return advancing;
+	return status;
 }
 
 void

@@ -9,6 +9,7 @@
 #pragma once
 
 #include "codec/path.h"
+#include "core/model/record.h"
 
 #define UPLOAD_METHOD "output.upload"
 
@@ -37,10 +38,9 @@ bool upload_marker_parse(const char *name, struct upload_marker *marker);
 
 /* The remaining functions and their callbacks run in the runner's loop. */
 
-/* Resumes the uploads of earlier runs, which blocks on the disk. on_change follows uploads_are_advancing(). */
+/* Resumes the uploads of earlier runs, which blocks on the disk. on_change follows uploads_status(). */
 void uploads_begin(struct event_base *base, int logs_fd, void (*on_change)(void));
-/* Returns whether uploads are pending and have not stalled, so that a drain should wait. */
-bool uploads_are_advancing(void);
+enum upload_status uploads_status(void);
 /* Appends the size and the age of the backlog to metrics. */
 void uploads_collect(struct metrics *metrics);
 /* Call this before the loop is freed. Logs how many uploads are left. */

@@ -212,6 +212,7 @@ class Files(unittest.TestCase):
                 (["--send", client.path("a/same"), "--send", client.path("b/same")], 66, "would have the name same"),
                 (["--script", "missing"], 66, "No such file"), (["--return", "../x"], 64, "below the task's working"),
                 (["--return", "/x"], 64, "below the task's working"), (["--return", "**/x"], 64, "not supported"),
+                (["--return", "o.{png,csv}"], 64, "braces"), (["--array=1", "--return", "{}/{1..3}"], 64, "braces"),
                 (["--stdout", "{job}"], 64, "{id}"), (["--stdout", "-"], 64, "other than -")):
             self.assertIn(message, client.zkq("submit", *options, "true", code=code).stderr)
 

@@ -107,6 +107,7 @@ EXTRA_DIST += \
 	%D%/restore.py \
 	%D%/resubmit.py \
 	%D%/retries.py \
+	%D%/returning.py \
 	%D%/rolling.py \
 	%D%/run \
 	%D%/samples.py \

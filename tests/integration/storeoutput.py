@@ -196,7 +196,7 @@ class StoredOutput(unittest.TestCase):
         self.store.terminate()
         job = self.client.submit("--array=1-%d" % count, "--", "seq", "2200")
         self.start_worker("--idle-exit=2s")
-        self.cluster.wait(lambda: "exiting (idle-exit)" in self.worker.log() or len(self.pending()) > 1000, 120, "a backlog")
+        self.cluster.wait(lambda: len(self.pending()) >= min(count, 1000), 120, "a backlog")
         self.cluster.store("s2")
         self.assertEqual(self.worker.process.wait(600), 0)
         self.assertTrue(self.zkq("logs", "--no-header", job).stdout == numbers(2200) * count)

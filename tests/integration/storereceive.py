@@ -151,7 +151,7 @@ class Receive(unittest.TestCase):
         client.zkq("cron", "set", "nightly", "--at", "@yearly", "--file", "pipeline")
         job = client.zkq("cron", "run", "nightly").stdout.strip()
         client.zkq("wait", job, code=1)
-        self.assertEqual(client.zkq("logs", job + "[4]").stdout, "p1 p3\n")
+        self.assertEqual(client.zkq("logs", job + "[4]").stdout, "p1 p2 p3\n")
 
     def test_retries(self):
         client = self.client
@@ -188,7 +188,7 @@ class Receive(unittest.TestCase):
 
     def test_partial_merge_is_repeated(self):
         client = self.client
-        client.write("pipeline", stage("parts", "touch p{}; test {}$RUN != 2", "p{}", array="1-3") +
+        client.write("pipeline", stage("parts", "test {}$RUN != 2; touch p{}", "p{}", array="1-3") +
                      stage("merge", "echo p*", receive=["parts"], after_any=["parts"]))
         self.assertEqual(client.zkq("run", "--file", "pipeline", code=1).stdout, "p1 p3\n")
         job = client.zkq("retry", "--wait", "-e", "RUN=b", "last").stdout.strip()

@@ -231,7 +231,7 @@ START_TEST(only_optional_sources_may_have_failed)
 	end_members(&job, "2", STATE_DONE, 0);
 	end_members(&job, "3", STATE_TIMEOUT, 0);
 	check_contains(find(job.name, FROM_PARTS), "has not succeeded");
-	ck_assert_str_eq(find(job.name, "'receive_stages':[{'numbers':'1-3','optional':true}]"), "1 with 2 bytes");
+	ck_assert_str_eq(find(job.name, "'receive_stages':[{'numbers':'1-3','optional':true}]"), "3 with 6 bytes");
 	check_contains(find("other.0.aaaaaaaaaaaa", FROM_PARTS), "not a task of queue default");
 }
 END_TEST

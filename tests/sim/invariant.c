@@ -491,6 +491,9 @@ retry_written(struct invariant *invariant, struct itask *task, const struct chan
 	if (now.runs != was->runs + !held || failures < 0 || losses < 0 || failures + losses > !held)
 		invariant_break(invariant, "the retry record of %s goes from %d runs (%d failures, %d losses) to %s",
 		    task->key, was->runs, was->failures, was->losses, text);
+	if (number_of(text, "reruns") > 2)
+		invariant_break(invariant, "task %s is repeated more than twice to save its files: %s", task->key,
+		    text);
 	if (now.failures > task->retries)
 		invariant_break(invariant, "task %s asks for %d retries and gets more: %s", task->key, task->retries,
 		    text);

@@ -441,6 +441,7 @@ kill_attempt(struct runner *runner, struct attempt *attempt, enum task_state sta
 	attempt->outcome.state = state;
 	attempt->outcome.reason_code = reason;
 	attempt->outcome.has_exit = false;
+	attempt->outcome.machine_at_fault = false;
 	attempt->outcome.signal = 9;
 	plan_end(runner, attempt, now_us(runner) + agenda_between(&runner->cluster->agenda, 1000, grace_us));
 }
@@ -584,6 +585,16 @@ enforce_deadlines(struct runner *runner)
 
 /* ---- starts ---- */
 
+/* The command has succeeded, but the machine cannot save its files. */
+static void
+fail_saving(struct outcome *outcome)
+{
+	outcome->state = STATE_FAILED;
+	outcome->exit_code = 0;
+	outcome->reason_code = END_RETURN_FAILED;
+	outcome->machine_at_fault = true;
+}
+
 /* As the task's own field says, if it has one. */
 static void
 plan_outcome(struct outcome *outcome, const char *ends, uint32_t run)
@@ -600,6 +611,8 @@ plan_outcome(struct outcome *outcome, const char *ends, uint32_t run)
 	outcome->state = *ends == 't'                  ? STATE_TIMEOUT
 	    : outcome->has_exit && !outcome->exit_code ? STATE_DONE
 						       : STATE_FAILED;
+	if (*ends == 'u')
+		fail_saving(outcome);
 }
 
 static void
@@ -617,6 +630,8 @@ fail(struct runner *runner, struct attempt *attempt)
 		attempt->outcome.has_exit = false;
 		attempt->outcome.exit_code = 0;
 		attempt->outcome.signal = 11;
+	} else if (attempt->outcome.exit_code == 1 && attempt->claim.n % 2 == 0) {
+		fail_saving(&attempt->outcome);
 	}
 }
 

@@ -436,6 +436,27 @@ START_TEST(at_most_once_ends_with_its_worker)
 }
 END_TEST
 
+START_TEST(unsaved_files_use_no_retry)
+{
+	static const struct {
+		const char *fields, *state, *attempt;
+	} cases[] = {
+		{ "\"ends\":\"u,u,0\"", "\"state\":\"done\"", "\"attempt\":3,\"fence" },
+		{ "\"ends\":\"u\"", "\"state\":\"failed\"", "\"attempt\":3,\"fence" },
+		{ "\"retries\":1,\"ends\":\"u,2,u\"", "\"state\":\"failed\"", "\"attempt\":4,\"fence" },
+		{ "\"mode\":\"at-most-once\",\"ends\":\"u,0\"", "\"state\":\"failed\"", "\"attempt\":1,\"fence" },
+	};
+	struct story *story = begin(2, 4);
+
+	submit(story, cases[_i].fields);
+	story_drain(story);
+	says(story, "done", 1, cases[_i].state);
+	says(story, "done", 1, cases[_i].attempt);
+	says(story, "done", 1, "ReturnFailed");
+	story_end(story);
+}
+END_TEST
+
 START_TEST(cancelled_while_delayed)
 {
 	struct story *story = begin(1, 4);
@@ -554,6 +575,7 @@ story_retry(void)
 	tcase_add_test(tests, lost_before_it_started);
 	tcase_add_loop_test(tests, lease_expires_without_a_leader, 0, 2);
 	tcase_add_test(tests, at_most_once_ends_with_its_worker);
+	tcase_add_loop_test(tests, unsaved_files_use_no_retry, 0, 4);
 	tcase_add_test(tests, cancelled_while_delayed);
 	tcase_add_test(tests, updated_while_delayed);
 	tcase_add_test(tests, held_while_delayed);

@@ -121,6 +121,25 @@ START_TEST(a_task_stuck_behind_another_wants_a_slot)
 }
 END_TEST
 
+START_TEST(pending_uploads_are_not_idle_time)
+{
+	struct story *story = begin();
+	struct actor *worker = story_actor(story, "w1");
+
+	story_cluster(story)->conf.idle_exit_ms = IDLE_MS;
+	actor_start(worker);
+	story_run_ms(story, IDLE_MS - 1000);
+	worker_set_uploads(actor_worker(worker), UPLOADS_STALLED);
+	story_run_ms(story, 3 * IDLE_MS);
+	ck_assert(actor_up(worker));
+	worker_set_uploads(actor_worker(worker), UPLOADS_NONE);
+	actor_event(worker, &(struct core_event){ .kind = EV_TICK });
+	story_run_ms(story, IDLE_MS + 1000);
+	ck_assert(!actor_up(worker));
+	story_end(story);
+}
+END_TEST
+
 START_TEST(idle_time_counts_from_the_last_task)
 {
 	struct story *story = begin();
@@ -208,6 +227,7 @@ story_scale(void)
 	tcase_add_test(tests, queue_worker_waits_for_a_leader);
 	tcase_add_test(tests, held_and_pinned_tasks_want_no_slots);
 	tcase_add_test(tests, a_task_stuck_behind_another_wants_a_slot);
+	tcase_add_test(tests, pending_uploads_are_not_idle_time);
 	tcase_add_test(tests, idle_time_counts_from_the_last_task);
 	tcase_add_test(tests, idle_exit_loses_no_task);
 	suite_add_tcase(suite, tests);

@@ -135,6 +135,24 @@ START_TEST(marks_are_restored_within_seconds)
 }
 END_TEST
 
+/* In the second case, a drain stops the attempt after 100 seconds. */
+START_TEST(packing_is_repeated_for_ten_minutes)
+{
+	struct attempt_state state = { .phase = ATTEMPT_PACKING };
+	int tries = 1;
+
+	for (; attempt_state_postpone_packing(&state); tries++) {
+		do {
+			if (_i && state.polls == 100)
+				ck_assert(attempt_state_stop(&state, STATE_LOST, END_DRAINED, false) == ACTION_NONE);
+			ck_assert_int_lt(state.polls, 700);
+		} while (attempt_state_poll(&state) != ACTION_PACK);
+	}
+	ck_assert(_i ? state.polls == 101 : state.polls >= 600);
+	ck_assert(tries > 10 && tries < 50);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -147,6 +165,7 @@ main(void)
 	tcase_add_test(tcase, first_stop_gives_the_reason);
 	tcase_add_test(tcase, unkillable_process_is_reported_once);
 	tcase_add_test(tcase, marks_are_restored_within_seconds);
+	tcase_add_loop_test(tcase, packing_is_repeated_for_ten_minutes, 0, 2);
 	suite_add_tcase(suite, tcase);
 	srunner_run_all(runner, CK_NORMAL);
 	const int failed = srunner_ntests_failed(runner);

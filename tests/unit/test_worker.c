@@ -2263,14 +2263,14 @@ START_TEST(drain_waits_for_uploads)
 	answer(REQ_GET, NODE_WORKER, RC_NONODE);
 	answer(REQ_MULTI, NODE_WORKER, RC_OK);
 	answer_list(NODE_ASSIGNMENT, children, 1);
-	worker_set_uploading(worker, true);
+	worker_set_uploads(worker, UPLOADS_ADVANCING);
 	answer_drain(&(struct rec_drain){ .mode = DRAIN_FINISH, .then_exit = true, .deadline_ms = 10000 }, now);
 	answer_list(NODE_ASSIGN, NULL, 0);
 	const int64_t begin_ms = now, end_ms = _i ? 12000 : 5000;
 	while (open_request(REQ_MULTI, NODE_WORKER) < 0 && now < begin_ms + 20000) {
 		if (open_request(REQ_MULTI, NODE_ASSIGNMENT) >= 0)
 			answer(REQ_MULTI, NODE_ASSIGNMENT, RC_OK);
-		worker_set_uploading(worker, _i || now < begin_ms + end_ms);
+		worker_set_uploads(worker, _i || now < begin_ms + end_ms ? UPLOADS_ADVANCING : UPLOADS_STALLED);
 		tick(100);
 	}
 	ck_assert_int_ge(now, begin_ms + end_ms);

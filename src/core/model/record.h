@@ -189,7 +189,15 @@ struct outcome {
 	uint64_t files_bytes;           /* size of the archive of returned files; 0 = none */
 	char files_sha256[SHA256_HEX_SIZE];
 	bool files_incomplete; /* some files could not be stored */
+	bool machine_at_fault; /* with END_RETURN_FAILED: the command has succeeded, and another attempt may not fail */
 	bool stored;           /* the output and the files are in the store, or the worker is still uploading them */
+};
+
+/* The output and returned files that a worker has yet to upload to the store. It is not idle while there are any. */
+enum upload_status {
+	UPLOADS_NONE,
+	UPLOADS_STALLED,
+	UPLOADS_ADVANCING, /* a drain waits for them */
 };
 
 /* How an attempt ended after which the task was queued again. Stored as "failed", "timeout" and so on. */
@@ -485,6 +493,7 @@ struct rec_retry {
 	uint32_t runs;     /* attempts that ended without a result, whatever the reason */
 	uint32_t failures; /* runs that used up a retry */
 	uint32_t losses;   /* runs whose worker was lost */
+	uint32_t reruns;   /* runs that succeeded, but whose files the worker's machine could not save */
 	uint32_t crashes;  /* lost workers on which the task had started while it was a suspect */
 	bool suspect; /* the task may have crashed a worker, so it runs alone, and its start is recorded in the claim */
 	bool hold;    /* the leader must put the task on hold instead of assigning it again */

@@ -105,7 +105,8 @@ drain_idle_drive(struct worker *worker)
 
 	if (!stop->idle_exit_ms || stop->wanted)
 		return;
-	if (worker->reg.state != REG_DONE || worker->claims.count > worker->claims.in_state[CLAIM_QUARANTINED]) {
+	if (worker->reg.state != REG_DONE || worker->claims.count > worker->claims.in_state[CLAIM_QUARANTINED] ||
+	    stop->uploads != UPLOADS_NONE) {
 		stop->idle_until_ms = 0;
 		return;
 	}
@@ -253,9 +254,9 @@ drain_note_files(struct worker *worker, uint64_t bytes)
 }
 
 void
-worker_set_uploading(struct worker *worker, bool uploading)
+worker_set_uploads(struct worker *worker, enum upload_status uploads)
 {
-	worker->stop.uploading = uploading;
+	worker->stop.uploads = uploads;
 }
 
 static bool
@@ -265,8 +266,10 @@ waits_for_uploads(struct worker *worker)
 	const bool stop_is_due =
 	    stop->now || (stop->wanted && !stop->idle && stop->deadline_ms >= 0 && stop->by_ms == NEVER);
 
-	if (!stop->uploading || !(stop_is_due || (worker->drain.exists && worker->drain.deadline_passed)))
-		return stop->uploading;
+	if (stop->uploads != UPLOADS_ADVANCING)
+		return false;
+	if (!stop_is_due && !(worker->drain.exists && worker->drain.deadline_passed))
+		return true;
 	if (!stop->upload_until_ms)
 		stop->upload_until_ms = worker->now_ms + LATE_UPLOAD_MS;
 	return !step_due(worker, stop->upload_until_ms);

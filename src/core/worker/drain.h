@@ -10,15 +10,15 @@ struct worker;
 
 /* The state of a local stop request (EV_STOP, or idle-exit). */
 struct stop {
-	bool wanted, now;        /* wanted: a stop was requested; now: it was requested twice */
-	bool idle;               /* the stop was caused by idle-exit */
-	int64_t deadline_ms;     /* the configured time from the request until attempts are stopped; < 0 = never */
-	int64_t by_ms;           /* when the running attempts are stopped; NEVER = not scheduled */
-	int64_t give_up_ms;      /* when to exit if ZooKeeper is still unreachable; 0 = not set */
-	int64_t idle_exit_ms;    /* as in worker_conf */
-	int64_t idle_until_ms;   /* when idle-exit takes effect; 0 = the worker is not idle */
-	int64_t serve_until_ms;  /* do not exit before this time, so that clients can download tasks' output files */
-	bool uploading;          /* see worker_set_uploading() */
+	bool wanted, now;       /* wanted: a stop was requested; now: it was requested twice */
+	bool idle;              /* the stop was caused by idle-exit */
+	int64_t deadline_ms;    /* the configured time from the request until attempts are stopped; < 0 = never */
+	int64_t by_ms;          /* when the running attempts are stopped; NEVER = not scheduled */
+	int64_t give_up_ms;     /* when to exit if ZooKeeper is still unreachable; 0 = not set */
+	int64_t idle_exit_ms;   /* as in worker_conf */
+	int64_t idle_until_ms;  /* when idle-exit takes effect; 0 = the worker is not idle */
+	int64_t serve_until_ms; /* do not exit before this time, so that clients can download tasks' output files */
+	enum upload_status uploads;
 	int64_t upload_until_ms; /* after a deadline: when to exit without the uploads; 0 = not set */
 };
 

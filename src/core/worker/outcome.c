@@ -10,6 +10,7 @@
 #include "core/worker/state.h"
 
 #define SPAWN_PAUSE_MS 1000 /* retry delay after a failed start, so that the task does not bounce in a tight loop */
+#define RERUNS_MAX 2        /* a result that this many further attempts cannot save probably fits on no disk */
 
 /* The delay grows, so that many tasks that wait for the store cause few writes, and start soon after it is back. */
 static const struct retry_policy input_backoff = { .delay_ms = SPAWN_PAUSE_MS, .max_delay_ms = 60000 };
@@ -95,6 +96,9 @@ decide_finish_action(struct worker *worker, struct claim *claim)
 	/* A service that this machine cannot start gets the same backoff as one that crashes. */
 	if (claim->leave == LEAVE_RETURN && service && machine_failed(&claim->outcome))
 		claim->leave = LEAVE_DONE;
+	if (claim->leave == LEAVE_DONE && claim->outcome.machine_at_fault && !service && !runs_once(claim) &&
+	    history_of(claim->retry_record)->reruns < RERUNS_MAX)
+		claim->leave = LEAVE_RETURN;
 	if (claim->leave == LEAVE_RETURN)
 		return_task(claim);
 	if (claim->leave != LEAVE_DONE || (runs_once(claim) && !service))
@@ -158,9 +162,10 @@ outcome_record(struct worker *worker, const struct claim *claim, struct rec_retr
 		return false;
 	case RETURN_STOPPED:
 		end = ATTEMPT_RETURNED;
+		retry->reruns += outcome->machine_at_fault;
 		if (machine_failed(outcome))
 			error = "the worker could not start it";
-		else if (outcome->reason_code == END_INPUT_UNAVAILABLE)
+		else if (outcome->reason_code == END_INPUT_UNAVAILABLE || outcome->machine_at_fault)
 			error = arena_string(arena, reason_text(outcome));
 		else
 			error = arena_printf(arena, "stopped and requeued: %s",

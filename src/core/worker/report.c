@@ -91,7 +91,8 @@ current_values(const struct worker *worker)
 	const bool idle = worker->draining || worker->health.disk_full || health_is_unhealthy(worker);
 	const double extra_ms = report_is_streaming(worker) ? STREAM_EXTRA_MS : 0;
 	struct reported_values now = { .draining = worker->draining,
-		.uploading = worker->drain.exists && !worker->drain.deadline_passed && worker->stop.uploading,
+		.uploading =
+		    worker->drain.exists && !worker->drain.deadline_passed && worker->stop.uploads == UPLOADS_ADVANCING,
 		.disk_full = worker->health.disk_full,
 		.load = worker->load,
 		.returned_total = worker->resolved.returned_total,

@@ -148,7 +148,7 @@ on_result(void *context, const struct zk_reply *reply)
 		source->state = SOURCE_UNSUCCESSFUL;
 	else
 		source->state = SOURCE_DONE;
-	if (source->state != SOURCE_DONE)
+	if (!has_record(reply))
 		return;
 	source->attempt = result->attempt;
 	source->started_wall_ms = result->outcome.started_wall_ms;

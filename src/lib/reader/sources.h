@@ -29,7 +29,7 @@ struct source {
 		SOURCE_UNSUCCESSFUL,
 		SOURCE_DONE,
 	} state;
-	/* With SOURCE_DONE: */
+	/* From the result, if it could be read: */
 	uint32_t attempt;
 	int64_t started_wall_ms;
 	bool stored;
