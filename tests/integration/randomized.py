@@ -84,9 +84,14 @@ class Search:
         self.cluster, self.run_case, self.keep_going = cluster, run_case, keep_going
         self.outcomes, self.refusals, self.errors, self.notes = (collections.Counter() for _ in range(4))
         self.reports = {}       # repr() of each case that has run: the report of its wrong outcome, or None
+        self.families = set()   # random bytes of each case, which its variations share
         self.shrink_until = None
 
-    def try_case(self, case):
+    def try_case(self, family, case):
+        # Hypothesis follows each new case with slight variations of it, which are not worth their time here.
+        if self.shrink_until is None and family in self.families:
+            hypothesis.reject()
+        self.families.add(family)
         key = repr(case)
         is_out_of_time = self.shrink_until is not None and time.monotonic() > self.shrink_until
         if key not in self.reports and not is_out_of_time:
@@ -141,9 +146,9 @@ def check(cluster, strategy, run_case, cases, all_cases):
     @hypothesis.settings(max_examples=count, database=None, deadline=None, report_multiple_bugs=False,
                          suppress_health_check=list(hypothesis.HealthCheck), verbosity=hypothesis.Verbosity.quiet,
                          phases=[hypothesis.Phase.generate, hypothesis.Phase.shrink])
-    @hypothesis.given(strategy)
-    def try_cases(case):
-        search.try_case(case)
+    @hypothesis.given(strategies.binary(min_size=8, max_size=8), strategy)
+    def try_cases(family, case):
+        search.try_case(family, case)
 
     try:
         try_cases()
