@@ -44,7 +44,12 @@ nodist_man_MANS = %D%/zkq-api.7
 	$(AM_V_GEN)$(MKDIR_P) $(@D) && $(PYTHON3) '$(srcdir)/%D%/api-reference' '$(srcdir)/src/lib/api/openapi.json' \
 	    '$(srcdir)/%D%/zkq-api.7.in' > $@.tmp && mv $@.tmp $@
 CLEANFILES += %D%/zkq-api.7 %D%/zkq-api.7.tmp
-EXTRA_DIST += %D%/api-reference %D%/zkq-api.7.in
+EXTRA_DIST += %D%/api-reference %D%/field-reference %D%/zkq-api.7.in
+
+# Updates the source tree after a change of src/codec/task_fields.h. tests/lint/run fails until then.
+.PHONY: field-reference
+field-reference:
+	$(PYTHON3) '$(srcdir)/%D%/field-reference' '$(srcdir)'
 
 # A page that describes several commands lists them in its section NAME, and is installed under each of these names.
 MAN_OTHER_NAMES = sed -n '/^\.Sh NAME/,/^\.Nd/s/^\.Nm \([^ ]*\).*/\1/p' '$(srcdir)'/$$page | sed 1d

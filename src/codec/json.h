@@ -46,7 +46,7 @@ int record_tree_format(struct arena *arena, const char *data, size_t len);
 #define TASK_TYPE_INTEGER int
 #define TASK_TYPE_DURATION int64_t
 #define TASK_TYPE_TEXT const char *
-#define TASK_MEMBER(key, type, member, ...) TASK_TYPE_##type member;
+#define TASK_MEMBER(key, rules, type, member, ...) TASK_TYPE_##type member;
 
 /* The longest item that the task and the result of a member record. It bounds the size of results. */
 #define ITEM_BYTES 1024

@@ -122,6 +122,7 @@ write_problem(struct text *text, const struct rec_hook *hook)
 		text_string(text, "detail", event->detail);
 	}
 	text_string(text, "id", event->id);
+	text_string(text, "description", event->description);
 	text_string(text, "worker", event->worker);
 	text_string(text, "error_line", event->error_line);
 	if (event->exit_code)

@@ -54,6 +54,7 @@ write_template(struct text *text, const void *record)
 		text_append(text, schedule->job_text);
 	else
 		text_raw(text, schedule->task.text, schedule->task.len);
+	text_json(text, "given", schedule->given);
 }
 
 static bool
@@ -98,6 +99,7 @@ read_template(struct reader *reader, void *record)
 	const json_t *task = read_field(reader, "task");
 	size_t len;
 
+	schedule->given = read_json(reader, "given", JSON_OBJECT);
 	if (read_field(reader, "job")) {
 		read_job(reader, schedule, read_field(reader, "job"));
 		return;

@@ -20,9 +20,10 @@
 #include "core/util/json_scan.h"
 #include "core/util/utf8.h"
 
-#define NAME_MAX_BYTES 128 /* a task name is only a label for lists */
-#define CWD_MAX_BYTES 4095 /* PATH_MAX - 1 */
-#define KEY_MAX_BYTES 1024 /* idempotency keys stay in ZooKeeper for days */
+#define NAME_MAX_BYTES 128        /* a task name is only a label for lists */
+#define DESCRIPTION_MAX_BYTES 512 /* results and alerts repeat it */
+#define CWD_MAX_BYTES 4095        /* PATH_MAX - 1 */
+#define KEY_MAX_BYTES 1024        /* idempotency keys stay in ZooKeeper for days */
 #define AFFINITY_MAX_BYTES 256
 #define NEEDS_PHRASE "must be ascending ranges of member numbers, such as 1,5-9"
 #define IMAGE_MAX_BYTES 1024 /* a registry reference with a digest, or a path */
@@ -34,6 +35,19 @@ bool
 task_name_ok(const char *text)
 {
 	return strlen(text) <= NAME_MAX_BYTES && utf8_printable(text);
+}
+
+static bool
+description_ok(const char *text)
+{
+	char line[DESCRIPTION_MAX_BYTES + 1];
+
+	if (strlen(text) > DESCRIPTION_MAX_BYTES)
+		return false;
+	/* A block of YAML has several lines. */
+	for (char *at = strcpy(line, text); (at = strchr(at, '\n'));)
+		*at = ' ';
+	return utf8_printable(line);
 }
 
 static bool
@@ -757,9 +771,10 @@ read_signature(struct reader *reader, void *record)
 #define AS_DURATION(member, min, max) MEMBER(FIELD_DURATION, member), .write_zero = (min) == 0
 #define AS_TEXT(member, min, max) MEMBER(FIELD_STRING, member)
 #define UNWRAP(...) __VA_ARGS__
-#define TYPED_ROW(name, type, member, min, max, codec, ...) { .key = name, AS_##type(member, min, max), UNWRAP codec },
-#define INTERNAL_ROW(name, codec) { .key = name, UNWRAP codec },
-#define CUSTOM_ROW(name, type, convert, codec, ...) INTERNAL_ROW(name, codec)
+#define TYPED_ROW(name, rules, type, member, min, max, codec, ...) \
+	{ .key = #name, AS_##type(member, min, max), UNWRAP codec },
+#define INTERNAL_ROW(name, rules, codec) { .key = #name, UNWRAP codec },
+#define CUSTOM_ROW(name, rules, type, convert, codec, ...) INTERNAL_ROW(name, rules, codec)
 
 _Static_assert(TASK_RETRIES_MAX == RETRIES_MAX, "the table cannot include core/limits.h");
 static const struct field task_fields[] = { TASK_FIELDS(TYPED_ROW, TYPED_ROW, CUSTOM_ROW, INTERNAL_ROW) END };
@@ -1126,6 +1141,7 @@ decode_parsed_task(struct arena *arena, const char *data, size_t len, json_t *pa
 		spec.hooks = (struct hooks){ 0 };
 	/* Keep hook_of even for an invalid hook task; otherwise its failure would fire the queue's hooks in a loop. */
 	spec.hooks.hook_of = spec.hook_of;
+	spec.hooks.description = ok ? spec.description : NULL;
 	spec.hooks.notification = spec.hook_of && (!ok || is_notification(arena, &spec));
 	spec.hooks.schedule = spec.schedule && worker_name_ok(spec.schedule) ? spec.schedule : NULL;
 	task->hooks = hooks_copy(arena, &spec.hooks);

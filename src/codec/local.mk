@@ -3,6 +3,7 @@ noinst_LIBRARIES += libcodec.a
 libcodec_a_SOURCES = \
 	%D%/connect.c %D%/connect.h \
 	%D%/dump.h \
+	%D%/field_rules.h \
 	%D%/grammar.c %D%/grammar.h \
 	%D%/hash.c %D%/hash.h \
 	%D%/input.c %D%/input.h \

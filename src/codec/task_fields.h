@@ -1,22 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * task_fields.h: the fields of a task (zkq-task(5)), one row each. The rows define how the codec reads and writes a
- * field, and the option and help text of the zkq command. Their order is that of the JSON and of --help. This header
- * contains only macros, so that the command can include it. There are four kinds of rows:
+ * field, how libzkq merges and compares it, and the option and help text of the zkq command. Their order is that of the
+ * JSON and of --help. This header contains only macros, so that the command can include it. There are four kinds of
+ * rows:
  *
- * PLAIN(key, TYPE, member, min, max, (codec), option...)
+ * PLAIN(key, (rules), TYPE, member, min, max, (codec), option...)
  *     Also declares the member of struct task_spec and passes it to the runner. Use this for a new field.
- * BOUND(key, TYPE, member, min, max, (codec), option...)
+ * BOUND(key, (rules), TYPE, member, min, max, (codec), option...)
  *     The same for a member that is declared in json.h, or in one of its structs.
- * CUSTOM(key, TYPE, convert, (codec), option...)
+ * CUSTOM(key, (rules), TYPE, convert, (codec), option...)
  *     A field whose TYPE, which may also be SIZE or LIST, applies only to the option. convert is NULL, or the function
  *     in cli/submit/task_options.c that adds one argument of the option to the JSON.
- * INTERNAL(key, (codec))
+ * INTERNAL(key, (rules), (codec))
  *     A field without an option of its own.
  *
+ * (rules) holds members of struct field_rules (field_rules.h). If it is empty, the strongest layer gives
+ * the value, the field belongs to each task of a job, and a change of the field counts as a change of the result.
  * TYPE is FLAG, INTEGER, DURATION (in milliseconds) or TEXT; min and max apply to INTEGER and DURATION. (codec) holds
- * members of struct field (json_fields.h); it is empty in a CUSTOM row if the functions of an earlier row cover the
- * field. option holds members of struct option_row (base/options.h); a preset only appears in the help.
+ * members of struct field (json_fields.h); it is empty if the functions of an earlier row cover the field, or if no
+ * stored task has it. option holds members of struct option_row (base/options.h); a preset only appears in the help.
+ * The comment above a row has the JSON type of the field and its description, from which "make field-reference"
+ * writes zkq-task(5) and openapi.json; see man/field-reference. A PLAIN or BOUND row without one uses its help text.
  * A script's #ZKQ lines can give the option only if it has the member "directive".
  */
 #pragma once
@@ -31,203 +36,353 @@
 
 /* clang-format off */
 #define TASK_FIELDS(PLAIN, BOUND, CUSTOM, INTERNAL) \
-	INTERNAL("argv", (.write = write_argv, .read = read_argv)) \
-	INTERNAL("noop", (MEMBER(FIELD_BOOL, noop))) \
-	PLAIN("name", TEXT, name, 0, 0, \
+	/* strings: The command and its arguments, which are passed unchanged and without a shell. */ \
+	INTERNAL(argv, (.group = GROUP_COMMAND, .expands = true), (.write = write_argv, .read = read_argv)) \
+	/* strings: Replaces argv if an argument is not UTF-8. Each element is in Base64. */ \
+	INTERNAL(argv_base64, (.group = GROUP_COMMAND), ()) \
+	/* string: Shell text to run in place of argv. */ \
+	INTERNAL(shell, (.group = GROUP_COMMAND), ()) \
+	/* base64: Replaces shell if that is not UTF-8. */ \
+	INTERNAL(shell_base64, (.group = GROUP_COMMAND), ()) \
+	/* strings: The arguments of the shell text. */ \
+	INTERNAL(shell_args, (.group = GROUP_COMMAND, .auxiliary = true, .expands = true), ()) \
+	/* boolean: The task is dispatched to a worker as usual, but runs no command. */ \
+	INTERNAL(noop, (.group = GROUP_COMMAND, .fixed = true), (MEMBER(FIELD_BOOL, noop))) \
+	/* The name in lists, at most 128 bytes. Default: the base name of the program. */ \
+	PLAIN(name, (.job = true, .neutral = true, .fixed = true), TEXT, name, 0, 0, \
 	    (.ok = task_name_ok, .phrase = "must be at most 128 bytes without control characters"), \
 	    .letter = 'n', .name = "name", .directive = DIRECTIVE_ALLOWED, .argument = "TEXT", \
 	    .help = "name in lists (default: base name of COMMAND)") \
-	INTERNAL("by", (MEMBER(FIELD_STRING, by))) \
-	INTERNAL("at", (.write = write_submitted, .read = read_submitted)) \
-	CUSTOM("cwd", TEXT, add_directory, \
+	PLAIN(description, (.job = true, .neutral = true), TEXT, description, 0, 0, \
+	    (.ok = description_ok, .phrase = "must be at most 512 bytes of printable text"), \
+	    .name = "description", .directive = DIRECTIVE_ALLOWED, .argument = "TEXT", \
+	    .help = "what the task or job is for; zkq show, alerts and the console display it") \
+	/* string: The submitter. Set by zkq. */ \
+	INTERNAL(by, (BOOKKEEPING, .also_job = true), (MEMBER(FIELD_STRING, by))) \
+	/* string: The time of submission. Set by zkq. */ \
+	INTERNAL(at, (BOOKKEEPING, .also_job = true), (.write = write_submitted, .read = read_submitted)) \
+	/* string or null: The absolute path of the working directory. */ \
+	CUSTOM(cwd, (), TEXT, add_directory, \
 	    (MEMBER(FIELD_STRING, cwd), .ok = cwd_ok, .phrase = "must be an absolute path of at most 4095 bytes"), \
 	    .letter = 'C', .name = "chdir", .directive = DIRECTIVE_ALLOWED, .argument = "DIR", \
 	    .help = "working directory on the worker: an absolute path, or . " \
 		    "(default: the home of the task's user)") \
-	CUSTOM("env", LIST, add_variable, (.write = write_env, .read = read_env), \
+	/* object of strings: Environment variables. */ \
+	CUSTOM(env, (.merge = MERGE_BY_NAME, .expands = true), LIST, add_variable, \
+	    (.write = write_env, .read = read_env), \
 	    .letter = 'e', .name = "env", .directive = DIRECTIVE_ASSIGNS, .argument = "VARIABLE[=VALUE]", \
 	    .help = "set an environment variable; without VALUE, copy it from your environment") \
-	CUSTOM("secrets", LIST, add_words, (.write = write_secrets, .read = read_secrets), \
+	/* object of strings: Variables that are weaker than env in any layer. */ \
+	INTERNAL(inherited_env, (.merge = MERGE_BY_NAME), ()) \
+	/* object of strings: Variables that are stronger than env in any layer. */ \
+	INTERNAL(override_env, (.merge = MERGE_BY_NAME), ()) \
+	/* strings: The names of variables whose values the worker reads from files that its configuration names \
+	   for the queue. */ \
+	CUSTOM(secrets, (.merge = MERGE_UNION), LIST, add_words, (.write = write_secrets, .read = read_secrets), \
 	    .name = "secret", .directive = DIRECTIVE_ALLOWED, .argument = "NAME", \
 	    .help = "set the variable NAME to the secret of that name on the worker") \
-	PLAIN("image", TEXT, image, 0, 0, (.ok = image_ok, .phrase = IMAGE_PHRASE), \
+	/* The container image in which to run the command. */ \
+	PLAIN(image, (), TEXT, image, 0, 0, (.ok = image_ok, .phrase = IMAGE_PHRASE), \
 	    .name = "image", .directive = DIRECTIVE_ALLOWED, .argument = "NAME", \
 	    .help = "run the command in a container of this image") \
-	CUSTOM("stdin", TEXT, add_input_file, (.write = write_input, .read = read_input), \
+	/* string or null: Standard input. More than 64 KiB is moved to the file store. */ \
+	CUSTOM(stdin, (.group = GROUP_STDIN), TEXT, add_input_file, (.write = write_input, .read = read_input), \
 	    .letter = 'i', .name = "stdin", .directive = DIRECTIVE_READS, .argument = "FILE", \
 	    .help = "send FILE as standard input; '-' reads your standard input") \
-	INTERNAL("inputs", (.write = write_inputs, .read = read_inputs)) \
-	INTERNAL("files_digest", (MEMBER(FIELD_STRING, files_digest), .ok = sha256_ok, .phrase = SHA256_PHRASE)) \
-	INTERNAL("files_base64", (.write = write_files, .read = read_files)) \
-	INTERNAL("script", (MEMBER(FIELD_BOOL, script))) \
-	CUSTOM("return", LIST, add_word, (.write = write_returns, .read = read_returns), \
+	/* base64: Replaces stdin if that is not UTF-8. */ \
+	INTERNAL(stdin_base64, (.group = GROUP_STDIN), ()) \
+	/* objects: Files and standard input that are kept in the file store. */ \
+	INTERNAL(inputs, (.merge = MERGE_UNION), (.write = write_inputs, .read = read_inputs)) \
+	/* string: Identifies the sent files without their modification times. Set by the client that packs them. */ \
+	INTERNAL(files_digest, (.group = GROUP_FILES, .auxiliary = true), \
+	    (MEMBER(FIELD_STRING, files_digest), .ok = sha256_ok, .phrase = SHA256_PHRASE)) \
+	/* base64: A tar archive with gzip that is unpacked into the scratch directory. More than 64 KiB is moved \
+	   to the file store. */ \
+	INTERNAL(files_base64, (.group = GROUP_FILES), (.write = write_files, .read = read_files)) \
+	/* boolean or string: True if the first element of argv is relative to the scratch directory, even with \
+	   cwd. Over HTTP, also the text of a script to run instead of argv. */ \
+	INTERNAL(script, (.group = GROUP_COMMAND, .auxiliary = true), (MEMBER(FIELD_BOOL, script))) \
+	/* strings: Patterns of the files to return. */ \
+	CUSTOM(return, (.group = GROUP_RETURN, .expands = true), \
+	    LIST, add_word, (.write = write_returns, .read = read_returns), \
 	    .name = "return", .directive = DIRECTIVE_WRITES, .argument = "GLOB", \
 	    .help = "return the output files that match GLOB") \
-	INTERNAL("script_returns", (MEMBER(FIELD_INT, script_returns), .most = RETURN_PATTERNS_MAX)) \
-	CUSTOM("receive", LIST, add_dependencies, (.write = encode_receive, .read = decode_receive), \
+	/* integer: How many of the first patterns of return come from a script. Clients write no hidden files for \
+	   them. */ \
+	INTERNAL(script_returns, (.group = GROUP_RETURN, .auxiliary = true), \
+	    (MEMBER(FIELD_INT, script_returns), .most = RETURN_PATTERNS_MAX)) \
+	/* strings: Start when these tasks or jobs of the same queue are done, with the files that they have \
+	   returned. In a job, also labels. */ \
+	CUSTOM(receive, (.merge = MERGE_ADD, .fixed = true), \
+	    LIST, add_dependencies, (.write = encode_receive, .read = decode_receive), \
 	    .name = "receive", .directive = DIRECTIVE_ALLOWED, .argument = "ID,...", \
 	    .help = "start after these tasks have succeeded, with the files that they have returned") \
-	CUSTOM("receive_each", LIST, add_dependencies, (), \
+	/* strings: Like receive, but each member of an array gets only the files of the member with the same \
+	   index. */ \
+	CUSTOM(receive_each, (.merge = MERGE_ADD, .fixed = true), LIST, add_dependencies, (), \
 	    .name = "receive-each", .directive = DIRECTIVE_ALLOWED, .argument = "ID,...", \
 	    .help = "like --receive, but each member of an array gets the files of the member with its index") \
-	INTERNAL("receive_stages", ()) \
-	PLAIN("stdout", TEXT, stdout_path, 0, 0, (.ok = output_path_ok, .phrase = OUTPUT_PATH_PHRASE), \
+	/* objects: For a member: the stages that the labels in receive and receive_each stand for. Set by zkq. */ \
+	INTERNAL(receive_stages, (.fixed = true), ()) \
+	/* The file for standard output; may contain {id}, {name} and {attempt}. */ \
+	PLAIN(stdout, (.expands = true), TEXT, stdout_path, 0, 0, \
+	    (.ok = output_path_ok, .phrase = OUTPUT_PATH_PHRASE), \
 	    .name = "stdout", .directive = DIRECTIVE_ALLOWED, .argument = "FILE", \
 	    .help = "write standard output to FILE on a shared file system: 'logs/{name}-{id}.out'") \
-	PLAIN("stderr", TEXT, stderr_path, 0, 0, (.ok = output_path_ok, .phrase = OUTPUT_PATH_PHRASE), \
+	/* The file for standard error, with the same placeholders as stdout. */ \
+	PLAIN(stderr, (.expands = true), TEXT, stderr_path, 0, 0, \
+	    (.ok = output_path_ok, .phrase = OUTPUT_PATH_PHRASE), \
 	    .name = "stderr", .directive = DIRECTIVE_ALLOWED, .argument = "FILE", \
 	    .help = "write standard error to FILE, like --stdout") \
-	PLAIN("time_limit", DURATION, time_limit_ms, 1, TASK_DURATION_MAX, (), \
+	/* duration or null: The run time after which the task receives SIGTERM. Default: no limit. */ \
+	PLAIN(time_limit, (.neutral = true), DURATION, time_limit_ms, 1, TASK_DURATION_MAX, (), \
 	    .letter = 't', .name = "time-limit", .directive = DIRECTIVE_ALLOWED, .argument = "TIME", \
 	    .check = note_bare_number, \
 	    .help = "stop the task with SIGTERM after TIME") \
-	PLAIN("kill_grace", DURATION, kill_grace_ms, 0, TASK_DURATION_MAX, (.absent = KILL_GRACE_MS), \
+	/* The time from SIGTERM to SIGKILL, for all processes of the task. */ \
+	PLAIN(kill_grace, (.neutral = true), DURATION, kill_grace_ms, 0, TASK_DURATION_MAX, (.absent = KILL_GRACE_MS), \
 	    .name = "kill-grace", .directive = DIRECTIVE_ALLOWED, .argument = "TIME", .preset = "30s", \
 	    .help = "time from SIGTERM to SIGKILL") \
-	PLAIN("pause_limit", DURATION, pause_limit_ms, 0, TASK_DURATION_MAX, (.absent = PAUSE_LIMIT_MS), \
+	/* How long the task may stay paused while its worker cannot reach ZooKeeper. */ \
+	PLAIN(pause_limit, (.neutral = true), DURATION, pause_limit_ms, 0, TASK_DURATION_MAX, \
+	    (.absent = PAUSE_LIMIT_MS), \
 	    .name = "pause-limit", .directive = DIRECTIVE_ALLOWED, .argument = "TIME", .preset = "15m", \
 	    .help = "how long the task may stay paused while its worker cannot reach ZooKeeper; 0 kills it instead") \
-	PLAIN("nice", INTEGER, nice, -20, 19, (), \
+	PLAIN(nice, (.neutral = true), INTEGER, nice, -20, 19, (), \
 	    .name = "nice", .directive = DIRECTIVE_ALLOWED, .argument = "N", .preset = "0", \
 	    .help = "nice value; 19 is the lowest CPU priority") \
-	PLAIN("umask", TEXT, umask, 0, 0, (.ok = umask_ok, .phrase = "must be octal, from 000 to 777"), \
+	/* The file mode creation mask, in octal. Default: 022. */ \
+	PLAIN(umask, (), TEXT, umask, 0, 0, (.ok = umask_ok, .phrase = "must be octal, from 000 to 777"), \
 	    .name = "umask", .directive = DIRECTIVE_ALLOWED, .argument = "MODE", \
 	    .help = "file mode creation mask (default: 022)") \
-	CUSTOM("warn_signal", TEXT, add_warning, (.write = write_warning, .read = read_warning), \
+	/* string: A signal that is sent before the time limit. */ \
+	CUSTOM(warn_signal, (.group = GROUP_WARNING, .neutral = true), \
+	    TEXT, add_warning, (.write = write_warning, .read = read_warning), \
 	    .name = "warn-signal", .directive = DIRECTIVE_ALLOWED, .argument = "SIGNAL[@TIME]", \
 	    .help = "send SIGNAL this long before the time limit (default: 60s)") \
-	PLAIN("restart", TEXT, restart, 0, 0, \
+	/* duration: The time from warn_signal to the time limit. Default: 60s. */ \
+	INTERNAL(warn_before, (.type = TYPE_DURATION, .group = GROUP_WARNING, .auxiliary = true, .neutral = true), ()) \
+	/* Makes the task a service, which starts again after every end until it is cancelled. */ \
+	PLAIN(restart, (EXCLUDES(KEY_retries, KEY_on_lost)), TEXT, restart, 0, 0, \
 	    (.ok = restart_ok, .phrase = "must be always; to run a task again only after a failure, use retries"), \
 	    .name = "restart", .directive = DIRECTIVE_ALLOWED, .argument = "always", .words = "always", \
 	    .help = "run as a service: restart the command whenever it exits, until the task is cancelled") \
-	BOUND("retries", INTEGER, policy.retries, 0, TASK_RETRIES_MAX, (), \
+	BOUND(retries, (.neutral = true), INTEGER, policy.retries, 0, TASK_RETRIES_MAX, (), \
 	    .letter = 'r', .name = "retries", .directive = DIRECTIVE_ALLOWED, .argument = "N", .preset = "0", \
 	    .help = "number of retries after a failure") \
-	CUSTOM("retry_on", LIST, add_words, (.write = write_retry_rules, .read = read_retry_rules), \
+	/* strings or integers: Retry only after these exit codes, ranges, signals or "timeout". */ \
+	CUSTOM(retry_on, (.neutral = true, .needs = KEY_retries), \
+	    LIST, add_words, (.write = write_retry_rules, .read = read_retry_rules), \
 	    .name = "retry-on", .directive = DIRECTIVE_ALLOWED, .argument = "LIST", \
 	    .help = "retry only after these failures: 1-3,75,SIGKILL,timeout") \
-	CUSTOM("no_retry_on", LIST, add_words, (), \
+	/* strings or integers: Never retry after these exit codes, ranges, signals or "timeout". */ \
+	CUSTOM(no_retry_on, (.neutral = true, .needs = KEY_retries), LIST, add_words, (), \
 	    .name = "no-retry-on", .directive = DIRECTIVE_ALLOWED, .argument = "LIST", \
 	    .help = "do not retry after these failures") \
-	CUSTOM("retry_delay", DURATION, NULL, (), .max = TASK_DURATION_MAX, \
+	/* duration: The delay before the first retry or restart. Default: 10s, or 1s for a service. */ \
+	CUSTOM(retry_delay, (.neutral = true, .needs = KEY_retries), DURATION, NULL, (), .max = TASK_DURATION_MAX, \
 	    .name = "retry-delay", .directive = DIRECTIVE_ALLOWED, .argument = "TIME", \
 	    .help = "delay before the first retry, doubled for each further one (default: 10s)") \
-	CUSTOM("retry_max_delay", DURATION, NULL, (), .max = TASK_DURATION_MAX, \
+	/* duration: The longest delay between retries. Default: 1h, or 60s for a service, or retry_delay if that \
+	   is longer. */ \
+	CUSTOM(retry_max_delay, (.neutral = true, .needs = KEY_retries), DURATION, NULL, (), .max = TASK_DURATION_MAX, \
 	    .name = "retry-max-delay", .directive = DIRECTIVE_ALLOWED, .argument = "TIME", \
 	    .help = "longest delay between retries (default: 1h)") \
-	CUSTOM("on_fail", TEXT, NULL, (.write = write_hooks, .read = read_hooks), \
+	/* string: A shell command that runs as a new task if this one fails; see zkq-hooks(7). */ \
+	CUSTOM(on_fail, (.job = true, .neutral = true), TEXT, NULL, (.write = write_hooks, .read = read_hooks), \
 	    .name = "on-fail", .directive = DIRECTIVE_ALLOWED, .argument = "CMD", .once = true, \
 	    .help = "if the task fails, run this shell command as a new task, with the result on standard input") \
-	CUSTOM("on_done", TEXT, NULL, (), \
+	/* string: A shell command that runs as a new task if this one is done. */ \
+	CUSTOM(on_done, (.job = true, .neutral = true), TEXT, NULL, (), \
 	    .name = "on-done", .directive = DIRECTIVE_ALLOWED, .argument = "CMD", .once = true, \
 	    .help = "like --on-fail, if the task succeeds") \
-	CUSTOM("on_end", TEXT, NULL, (), \
+	/* string: A shell command that runs as a new task if this one fails or is done. */ \
+	CUSTOM(on_end, (.job = true, .neutral = true), TEXT, NULL, (), \
 	    .name = "on-end", .directive = DIRECTIVE_ALLOWED, .argument = "CMD", .once = true, \
 	    .help = "like --on-fail, after success or failure") \
-	CUSTOM("notify", LIST, add_word, (), \
+	/* strings: At most 8 targets to which failures and problems are reported: mailto:ADDRESS or a URL. */ \
+	CUSTOM(notify, (.merge = MERGE_ADD, .job = true, .neutral = true), LIST, add_word, (), \
 	    .name = "notify", .directive = DIRECTIVE_ALLOWED, .argument = "TARGET", \
 	    .help = "report failures and problems to mailto:ADDRESS or https://URL") \
-	INTERNAL("mode", (MEMBER(FIELD_WORD, mode), .word = mode_name, .most = MODE_AT_MOST_ONCE, \
+	/* string: Whether the task may run twice, or in two copies at once. Default: exclusive. */ \
+	INTERNAL(mode, (.neutral = true, EXCLUDES(KEY_retries, KEY_preemptible, KEY_on_lost, KEY_restart)), \
+	    (MEMBER(FIELD_WORD, mode), .word = mode_name, .most = MODE_AT_MOST_ONCE, \
 	    .omit_default = true, .phrase = "must be exclusive, non-exclusive or at-most-once")) \
-	CUSTOM("on_lost", TEXT, NULL, (MEMBER(FIELD_WORD, on_lost), .word = on_lost_name, .most = ON_LOST_HOLD, \
+	/* string: What happens if its worker is lost. Default: requeue. */ \
+	CUSTOM(on_lost, (.neutral = true), \
+	    TEXT, NULL, (MEMBER(FIELD_WORD, on_lost), .word = on_lost_name, .most = ON_LOST_HOLD, \
 	    .omit_default = true, .phrase = "must be requeue, fail or hold"), \
 	    .name = "on-lost", .directive = DIRECTIVE_ALLOWED, .argument = "WHAT", \
 	    .words = ON_LOST_KEYWORDS(KEYWORD_TEXT), \
 	    .help = "what to do if the worker is lost: requeue, fail or hold (default: requeue)") \
-	CUSTOM("cpus", TEXT, add_cpus, (.write = write_placement, .read = read_placement), \
+	/* number: The number of slots, with at most three decimal places. Default: 1. */ \
+	CUSTOM(cpus, (.neutral = true), TEXT, add_cpus, (.write = write_placement, .read = read_placement), \
 	    .name = "cpus", .directive = DIRECTIVE_ALLOWED, .argument = "N", \
 	    .help = "slots to reserve, such as 4 or 0.5 (default: 1)") \
-	CUSTOM("mem", SIZE, NULL, (), .min = 1, .max = 1LL << 50, \
+	/* number: Bytes of memory; the same as mem in resources. */ \
+	CUSTOM(mem, (.neutral = true), SIZE, NULL, (), .min = 1, .max = 1LL << 50, \
 	    .name = "mem", .directive = DIRECTIVE_ALLOWED, .argument = "SIZE", \
 	    .help = "memory to reserve, such as 512M or 16G") \
-	CUSTOM("resources", LIST, add_resource, (), \
+	/* object of numbers: Other resources that the task needs. */ \
+	CUSTOM(resources, (.merge = MERGE_BY_NAME, .neutral = true), LIST, add_resource, (), \
 	    .name = "res", .directive = DIRECTIVE_ALLOWED, .argument = "NAME[=N]", \
 	    .help = "reserve N units of a resource (default: 1)") \
-	CUSTOM("resources", TEXT, add_gpus, (), \
+	/* number: The same as gpu in resources; 0 removes it. */ \
+	CUSTOM(gpus, (.neutral = true), TEXT, add_gpus, (), \
 	    .name = "gpus", .directive = DIRECTIVE_ALLOWED, .argument = "N", \
 	    .help = "number of GPUs: 2, 0.5; the same as --res=gpu=N") \
-	CUSTOM("where", LIST, add_expression, (), \
+	/* string or strings: An expression over the labels of a worker, or several that must all be true; see zkq- \
+	   submit(1). */ \
+	CUSTOM(where, (.merge = MERGE_ADD, .neutral = true), LIST, add_expression, (), \
 	    .name = "where", .directive = DIRECTIVE_ALLOWED, .argument = "EXPR", \
 	    .help = "required worker labels: 'zone==eu && ssd'") \
-	CUSTOM("not_on", LIST, add_words, (), \
+	/* strings: At most 8 workers that must not run the task. */ \
+	CUSTOM(not_on, (.merge = MERGE_ADD, .neutral = true), LIST, add_words, (), \
 	    .name = "not-on", .directive = DIRECTIVE_ALLOWED, .argument = "WORKER,...", \
 	    .help = "do not run on this worker") \
-	INTERNAL("on", (MEMBER(FIELD_STRING, when.on), .ok = worker_name_ok, \
+	/* string: The only worker that runs the task. */ \
+	INTERNAL(on, (.fixed = true), (MEMBER(FIELD_STRING, when.on), .ok = worker_name_ok, \
 	    .phrase = "must be the name of a worker")) \
-	INTERNAL("drain", (MEMBER(FIELD_STRING, when.drain), .ok = worker_name_ok, \
+	/* string: That worker is drained for the task, under this tag. */ \
+	INTERNAL(drain, (BOOKKEEPING), (MEMBER(FIELD_STRING, when.drain), .ok = worker_name_ok, \
 	    .phrase = "must be at most 64 letters, digits, - and _")) \
-	CUSTOM("spread", TEXT, add_count, (), \
+	/* object of numbers: One label, and the maximum number of tasks that run at once for each of its values. */ \
+	CUSTOM(spread, (.neutral = true), TEXT, add_count, (), \
 	    .name = "spread", .directive = DIRECTIVE_ALLOWED, .argument = "LABEL:N", .once = true, \
 	    .help = "run at most N such tasks at once on workers with the same value of LABEL") \
-	CUSTOM("group", TEXT, NULL, (), \
+	/* string: The fair-share group, 1 to 64 bytes. The groups of a queue take turns in starting tasks. */ \
+	CUSTOM(group, (.neutral = true), TEXT, NULL, (), \
 	    .name = "group", .directive = DIRECTIVE_ALLOWED, .argument = "NAME", \
 	    .help = "share the queue fairly between groups") \
-	CUSTOM("limits", LIST, add_count, (), \
+	/* object of numbers: Named limits, each with the maximum number of tasks that run at once. */ \
+	CUSTOM(limits, (.merge = MERGE_LOWEST, .neutral = true), LIST, add_count, (), \
 	    .name = "limit", .directive = DIRECTIVE_ALLOWED, .argument = "LIMIT:N", \
 	    .help = "run at most N tasks of the queue with this named limit at once") \
-	CUSTOM("mutex", LIST, add_words, (), \
+	/* string or strings: The same as limits with the number 1. */ \
+	CUSTOM(mutex, (.merge = MERGE_ADD, .neutral = true), LIST, add_words, (), \
 	    .name = "mutex", .directive = DIRECTIVE_ALLOWED, .argument = "LIMIT,...", \
 	    .help = "the same as --limit=LIMIT:1") \
-	CUSTOM("policy", TEXT, NULL, (), \
+	/* string: How the worker is chosen; see zkq-queue(1). Default: the policy of the queue. */ \
+	CUSTOM(policy, (.neutral = true, EXCLUDES(KEY_near, KEY_affinity)), TEXT, NULL, (), \
 	    .name = "policy", .directive = DIRECTIVE_ALLOWED, .argument = "WORD", \
 	    .words = POLICY_KEYWORDS(KEYWORD_TEXT), \
 	    .help = "placement policy (default: that of the queue)") \
-	CUSTOM("near", TEXT, NULL, (), \
+	/* string: Run on the worker nearest to this place. */ \
+	CUSTOM(near, (.neutral = true, EXCLUDES(KEY_affinity)), TEXT, NULL, (), \
 	    .name = "near", .directive = DIRECTIVE_ALLOWED, .argument = "PLACE", \
 	    .help = "run on the nearest worker: /eu/fr or 48.85,2.35") \
-	BOUND("preemptible", FLAG, placing.preemptible, 0, 0, (), \
+	BOUND(preemptible, (.neutral = true), FLAG, placing.preemptible, 0, 0, (), \
 	    .name = "preemptible", .directive = DIRECTIVE_ALLOWED, \
 	    .help = "allow stopping and requeuing the task for one with a higher priority") \
-	BOUND("affinity", TEXT, affinity, 0, 0, (.ok = affinity_ok, .phrase = "must be 1 to 256 bytes"), \
+	/* Tasks with the same value run on the same worker. */ \
+	BOUND(affinity, (.neutral = true), TEXT, affinity, 0, 0, \
+	    (.ok = affinity_ok, .phrase = "must be 1 to 256 bytes"), \
 	    .name = "affinity", .directive = DIRECTIVE_ALLOWED, .argument = "TEXT", \
 	    .help = "run tasks with the same TEXT on the same worker") \
-	BOUND("priority", INTEGER, priority, 0, 9, (.absent = PRIORITY_DEFAULT, .write_zero = true), \
+	/* Tasks with a higher priority start first. */ \
+	BOUND(priority, (.neutral = true), INTEGER, priority, 0, 9, (.absent = PRIORITY_DEFAULT, .write_zero = true), \
 	    .letter = 'p', .name = "priority", .directive = DIRECTIVE_ALLOWED, .argument = "N", .preset = "5", \
 	    .help = "0 to 9; 9 starts first") \
-	CUSTOM("idempotency_key", TEXT, NULL, (.read = read_idempotency_key), \
+	/* string: A second submission with the same key adds nothing. */ \
+	CUSTOM(idempotency_key, (.job = true, .neutral = true, .fixed = true), TEXT, NULL, \
+	    (.read = read_idempotency_key), \
 	    .name = "idempotency-key", .directive = DIRECTIVE_ALLOWED, .argument = "TEXT", \
 	    .help = "submit nothing if a task with this key exists") \
-	INTERNAL("hold", (.read = read_hold)) \
-	INTERNAL("index", (.write = write_index, .read = read_index)) \
-	INTERNAL("item", (.write = write_task_item, .read = read_task_item)) \
-	INTERNAL("label", (MEMBER(FIELD_STRING, label), .ok = task_name_ok, \
+	/* boolean: Hold the task until it is released. */ \
+	INTERNAL(hold, (.job = true, .neutral = true, .fixed = true), (.read = read_hold)) \
+	/* integer: Only for a job: the most members that run at once; 0 means no limit. */ \
+	INTERNAL(max_running, (.job = true, .neutral = true, .fixed = true), ()) \
+	/* integer or string: Only for a job: when more members than this, or than a share such as 10%, have \
+	   failed, the rest is skipped. */ \
+	INTERNAL(max_fails, (.job = true, .neutral = true, .fixed = true), ()) \
+	/* boolean: Only for a job: run its one task on every worker; see zkq-jobs(7). */ \
+	INTERNAL(all_workers, (.job = true, .fixed = true), ()) \
+	/* boolean: With all_workers: drain each worker for its task. */ \
+	INTERNAL(drained, (.job = true, .fixed = true), ()) \
+	/* string: In a layer: names the file that it comes from. */ \
+	INTERNAL(origin, (.neutral = true, .fixed = true), ()) \
+	/* object: The layer with the #ZKQ lines of the script. */ \
+	INTERNAL(directives, (.fixed = true), ()) \
+	/* integer: For a member: its index in an array. Set by zkq. */ \
+	INTERNAL(index, (.fixed = true), (.write = write_index, .read = read_index)) \
+	/* string: For a member: its input item, truncated to 1024 bytes. Set by zkq. */ \
+	INTERNAL(item, (.fixed = true), (.write = write_task_item, .read = read_task_item)) \
+	/* base64: Replaces item if that is not UTF-8. */ \
+	INTERNAL(item_base64, (.fixed = true), ()) \
+	/* string: In a job: the indexes of an array, such as 1,5-9; see zkq-jobs(7). */ \
+	INTERNAL(array, (.fixed = true), ()) \
+	/* array: In a job: one input item for each member. */ \
+	INTERNAL(items, (.fixed = true), ()) \
+	/* string: In a job: the name by which after and after_any refer to the task. */ \
+	INTERNAL(label, (.fixed = true), (MEMBER(FIELD_STRING, label), .ok = task_name_ok, \
 	    .phrase = "must be at most 128 bytes without control characters")) \
-	INTERNAL("needs", (MEMBER(FIELD_STRING, needs), .ok = needs_ok, .phrase = NEEDS_PHRASE)) \
-	INTERNAL("needs_any", (MEMBER(FIELD_STRING, needs_any), .ok = needs_ok, .phrase = NEEDS_PHRASE)) \
-	INTERNAL("final", (MEMBER(FIELD_BOOL, final))) \
-	INTERNAL("job_files", (MEMBER(FIELD_BOOL, job_files))) \
-	INTERNAL("job_id", (MEMBER(FIELD_STRING, job_id))) \
-	INTERNAL("job_size", (MEMBER(FIELD_INT, job_size), .most = INT32_MAX)) \
-	INTERNAL("source", (MEMBER(FIELD_STRING, source))) \
-	INTERNAL("retry_of", (MEMBER(FIELD_STRING, retry_of))) \
-	INTERNAL("removed_workers", (MEMBER(FIELD_STRING, removed_workers))) \
-	INTERNAL("hook_of", (MEMBER(FIELD_STRING, hook_of), .ok = task_name_ok, \
+	/* string: For a member: the numbers of the members that must be done first. Set by zkq. */ \
+	INTERNAL(needs, (.fixed = true), (MEMBER(FIELD_STRING, needs), .ok = needs_ok, .phrase = NEEDS_PHRASE)) \
+	/* string: For a member: the numbers of the members that must have ended first. Set by zkq. */ \
+	INTERNAL(needs_any, (.fixed = true), \
+	    (MEMBER(FIELD_STRING, needs_any), .ok = needs_ok, .phrase = NEEDS_PHRASE)) \
+	/* boolean: In a job: run when all other members have ended, in any case. */ \
+	INTERNAL(final, (.fixed = true), (MEMBER(FIELD_BOOL, final))) \
+	/* boolean: For a member: the script and sent files are stored with its job. Set by zkq. */ \
+	INTERNAL(job_files, (BOOKKEEPING), (MEMBER(FIELD_BOOL, job_files))) \
+	/* string: For a member: the id of its job. Set by the worker, and not stored. */ \
+	INTERNAL(job_id, (BOOKKEEPING), (MEMBER(FIELD_STRING, job_id))) \
+	/* integer: For a member: the number of members when its job was first submitted. Set by zkq. */ \
+	INTERNAL(job_size, (BOOKKEEPING), (MEMBER(FIELD_INT, job_size), .most = INT32_MAX)) \
+	/* string: For a job, the path of the file that it was submitted from. */ \
+	INTERNAL(source, (BOOKKEEPING, .also_job = true), (MEMBER(FIELD_STRING, source))) \
+	/* string: The task that this one retries. */ \
+	INTERNAL(retry_of, (BOOKKEEPING, .also_job = true), (MEMBER(FIELD_STRING, retry_of))) \
+	/* string: For the retry of a job: the workers that it leaves out because they were removed, separated by \
+	   spaces. */ \
+	INTERNAL(removed_workers, (BOOKKEEPING, .also_job = true), (MEMBER(FIELD_STRING, removed_workers))) \
+	/* string: Marks a hook task: the id of the task that has ended, or a summary of the events. */ \
+	INTERNAL(hook_of, (BOOKKEEPING), (MEMBER(FIELD_STRING, hook_of), .ok = task_name_ok, \
 	    .phrase = "must be at most 128 bytes without control characters")) \
-	INTERNAL("hook_name", (MEMBER(FIELD_STRING, hook_name))) \
-	INTERNAL("hook_state", (MEMBER(FIELD_STRING, hook_state))) \
-	INTERNAL("schedule", (MEMBER(FIELD_STRING, schedule))) \
-	INTERNAL("scheduled_time", (MEMBER(FIELD_STRING, scheduled_time))) \
-	INTERNAL("missed", (MEMBER(FIELD_INT64, missed))) \
-	INTERNAL("turn", (MEMBER(FIELD_STRING, when.turn), .ok = worker_name_ok, \
+	/* string: The name of the task whose end has fired this hook command. */ \
+	INTERNAL(hook_name, (BOOKKEEPING), (MEMBER(FIELD_STRING, hook_name))) \
+	/* string: The state of that task. */ \
+	INTERNAL(hook_state, (BOOKKEEPING), (MEMBER(FIELD_STRING, hook_state))) \
+	/* string: The schedule that created the task. */ \
+	INTERNAL(schedule, (BOOKKEEPING, .also_job = true), (MEMBER(FIELD_STRING, schedule))) \
+	/* string: The scheduled time of the run. */ \
+	INTERNAL(scheduled_time, (.fixed = true, .also_job = true), (MEMBER(FIELD_STRING, scheduled_time))) \
+	/* integer: The runs that the schedule has missed since it last created a task. */ \
+	INTERNAL(missed, (BOOKKEEPING, .also_job = true), (MEMBER(FIELD_INT64, missed))) \
+	/* string: In the retry of a run, the schedule whose overlap policy it obeys. */ \
+	INTERNAL(turn, (BOOKKEEPING), (MEMBER(FIELD_STRING, when.turn), .ok = worker_name_ok, \
 	    .phrase = "must be the name of a schedule")) \
-	INTERNAL("sig", (.read = read_signature))
+	/* string: The signature that zkq adds to the stored task. A submitted value is ignored. */ \
+	INTERNAL(sig, (BOOKKEEPING), (.read = read_signature))
 
 /* The fields that determine when a task may start. A schedule's task has none of them, and a retry replaces them. */
 #define TASK_START_FIELDS(CUSTOM, INTERNAL) \
-	CUSTOM("start_at", TEXT, add_time, (MEMBER(FIELD_TIME, when.at_ms)), \
+	/* time: The earliest start, in UTC. */ \
+	CUSTOM(start_at, (.group = GROUP_START, .job = true, .neutral = true, .fixed = true), \
+	    TEXT, add_time, (MEMBER(FIELD_TIME, when.at_ms)), \
 	    .name = "start-at", .directive = DIRECTIVE_ALLOWED, .argument = "WHEN", \
 	    .help = "start time, such as 2h, 18:00 or 'tomorrow 03:00'") \
-	INTERNAL("start_in", (AS_DURATION(when.in_ms, 1, TASK_DURATION_MAX))) \
-	CUSTOM("start_by", TEXT, add_time, (MEMBER(FIELD_TIME, when.by_ms)), \
+	/* duration: The earliest start, from the submission or the creation of a znode in an inbox. */ \
+	INTERNAL(start_in, (.group = GROUP_START, .type = TYPE_DURATION, .job = true, .neutral = true, .fixed = true), \
+	    (AS_DURATION(when.in_ms, 1, TASK_DURATION_MAX))) \
+	/* time: The task expires unless it has started by this time, in UTC. */ \
+	CUSTOM(start_by, (.also_job = true, .neutral = true, .fixed = true), \
+	    TEXT, add_time, (MEMBER(FIELD_TIME, when.by_ms)), \
 	    .name = "start-by", .directive = DIRECTIVE_ALLOWED, .argument = "WHEN", \
 	    .help = "expire the task if it has not started by WHEN, such as 20:00 or 2h") \
-	CUSTOM("after", LIST, add_dependencies, (.write = write_after, .read = read_after), \
+	/* strings: Start when these tasks or jobs are done. */ \
+	CUSTOM(after, (.merge = MERGE_ADD, .job = true, .neutral = true, .fixed = true), \
+	    LIST, add_dependencies, (.write = write_after, .read = read_after), \
 	    .name = "after", .directive = DIRECTIVE_ALLOWED, .argument = "ID,...", \
 	    .help = "start after these tasks have succeeded") \
-	CUSTOM("after_any", LIST, add_dependencies, (), \
+	/* strings: Start when these have ended. */ \
+	CUSTOM(after_any, (.merge = MERGE_ADD, .job = true, .neutral = true, .fixed = true), LIST, add_dependencies, \
+	    (), \
 	    .name = "after-any", .directive = DIRECTIVE_ALLOWED, .argument = "ID,...", \
 	    .help = "start after these tasks have ended") \
-	CUSTOM("after_fail", LIST, add_dependencies, (), \
+	/* strings: Start when these have ended and at least one has failed. */ \
+	CUSTOM(after_fail, (.merge = MERGE_ADD, .job = true, .neutral = true, .fixed = true), LIST, add_dependencies, \
+	    (), \
 	    .name = "after-fail", .directive = DIRECTIVE_ALLOWED, .argument = "ID,...", \
 	    .help = "start after these tasks have ended, if at least one failed")
 /* clang-format on */

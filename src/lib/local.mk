@@ -7,6 +7,8 @@ libclient_a_SOURCES = \
 	%D%/api/methods.c \
 	%D%/api/typed.c \
 	%D%/api/watch.c \
+	%D%/definition/definition.c %D%/definition/definition.h \
+	%D%/definition/digest.c \
 	%D%/diagnosis/check_access.c \
 	%D%/diagnosis/check_output.c \
 	%D%/diagnosis/check_quotas.c \

@@ -277,7 +277,7 @@ walk_inputs(struct walk *walk, struct task_spec *task)
 #define WALK_INTEGER(walk, value) FIELD(walk, *value)
 #define WALK_DURATION WALK_INTEGER
 #define WALK_TEXT walk_string
-#define TASK_WALK(key, type, member, ...) WALK_##type(walk, &task->member);
+#define TASK_WALK(key, rules, type, member, ...) WALK_##type(walk, &task->member);
 
 static void
 walk_spec(struct walk *walk, struct task_spec *task)

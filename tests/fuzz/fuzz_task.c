@@ -43,7 +43,7 @@ limits(const struct task_spec *spec)
 	MUST(!spec->key || (*spec->key && strlen(spec->key) <= 1024));
 }
 
-#define BEGINS(key, ...) key ": ",
+#define BEGINS(key, ...) #key ": ",
 
 /* Says which field is wrong, or that the whole is. */
 static bool
@@ -51,8 +51,8 @@ names_what(const char *why)
 {
 	static const char *const begins[] = { TASK_FIELDS(BEGINS, BEGINS, BEGINS, BEGINS)
 						  TASK_START_FIELDS(BEGINS, BEGINS) "v: ",
-		"argv_base64: ", "shell: ", "stdin_base64: ", "warn_before: ", "key: ", "not JSON: ",
-		"a string contains \\u0000 ", "not a JSON object", "empty", "larger than ", "nested more than " };
+		"key: ", "not JSON: ", "a string contains \\u0000 ", "not a JSON object", "empty", "larger than ",
+		"nested more than " };
 
 	for (size_t i = 0; i < sizeof begins / sizeof *begins; i++)
 		if (strncmp(why, begins[i], strlen(begins[i])) == 0)

@@ -7,6 +7,7 @@ LIBRARY_TESTS = \
 	%D%/test_admin \
 	%D%/test_call \
 	%D%/test_cluster \
+	%D%/test_definition \
 	%D%/test_doctor \
 	%D%/test_failures \
 	%D%/test_get \
@@ -30,6 +31,7 @@ TESTS += $(LIBRARY_TESTS)
 %C%_test_admin_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_call_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_cluster_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_definition_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_doctor_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_failures_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_get_LDADD = %D%/libfixture.a $(LDADD)

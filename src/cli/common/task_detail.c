@@ -97,6 +97,7 @@ static const struct definition_row {
 	const char *label, *key;
 	const char *unit; /* follows a number */
 } definition_rows[] = {
+	{ "About", "description", "" },
 	{ "Command", "argv", "" },
 	{ "Directory", "cwd", "" },
 	{ "Variables", "env", "" },

@@ -219,10 +219,11 @@ static void
 print_event(FILE *out, const json_t *event)
 {
 	static const char *const rows[][2] = { { "Problem", "detail" }, { "Error", "error_line" }, { "Task", "id" },
-		{ "Stage", "stage" }, { "Item", "item" }, { "Hook of", "hook_of" }, { "Queue", "queue" },
-		{ "Schedule", "schedule" }, { "Scheduled", "scheduled_time" }, { "Command", "command" },
-		{ "Submitter", "submitter" }, { "Worker", "worker" }, { "Started", "started" }, { "Ended", "ended" },
-		{ "Message", "message" }, { "Stdout", "stdout_file" }, { "Stderr", "stderr_file" } };
+		{ "About", "description" }, { "Stage", "stage" }, { "Item", "item" }, { "Hook of", "hook_of" },
+		{ "Queue", "queue" }, { "Schedule", "schedule" }, { "Scheduled", "scheduled_time" },
+		{ "Command", "command" }, { "Submitter", "submitter" }, { "Worker", "worker" },
+		{ "Started", "started" }, { "Ended", "ended" }, { "Message", "message" }, { "Stdout", "stdout_file" },
+		{ "Stderr", "stderr_file" } };
 	char *what = format_title(event);
 
 	print_line(out, "%s", what);

@@ -541,7 +541,7 @@ add_gpus(json_t *task, const char *key, const char *text)
 
 	if (!parse_number(text, &gpus))
 		return reject(text, "must be a number, such as 2 or 0.5");
-	return gpus > 0 ? add_named_number(task, key, "gpu", strlen("gpu"), gpus) : 0;
+	return gpus > 0 ? add_named_number(task, "resources", "gpu", strlen("gpu"), gpus) : 0;
 }
 
 /* Converts a name with a number, such as "db:3". */
@@ -677,8 +677,9 @@ add_dependencies(json_t *task, const char *key, const char *text)
 	{ \
 		0 \
 	}
-#define TYPED_OPTION(key, type, member, low, high, codec, ...) { AS_##type, .min = (low), .max = (high), __VA_ARGS__ },
-#define CUSTOM_OPTION(key, type, convert, codec, ...) { AS_##type, __VA_ARGS__ },
+#define TYPED_OPTION(key, rules, type, member, low, high, codec, ...) \
+	{ AS_##type, .min = (low), .max = (high), __VA_ARGS__ },
+#define CUSTOM_OPTION(key, rules, type, convert, codec, ...) { AS_##type, __VA_ARGS__ },
 
 /* clang-format off */
 const struct option_row task_options[] = {
@@ -713,8 +714,8 @@ struct field_option {
 	convert_fn *convert;
 };
 
-#define TYPED_FIELD(key, ...) { key, NULL },
-#define CUSTOM_FIELD(key, type, convert, ...) { key, convert },
+#define TYPED_FIELD(key, ...) { #key, NULL },
+#define CUSTOM_FIELD(key, rules, type, convert, ...) { #key, convert },
 
 static const struct table_pair {
 	const struct option_row *options;

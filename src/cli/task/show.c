@@ -214,6 +214,7 @@ print_stage(const char *label, const json_t *stages, const json_t *stage)
 			    get_string(json_array_get(stages, (size_t)json_integer_value(index)), "name"));
 			separator = ", ";
 		}
+	print_optional("; ", get_string(stage, "description"));
 	putchar('\n');
 }
 
@@ -261,6 +262,7 @@ print_task(const json_t *task, bool first)
 	print_text("Command", "(first member) ", json_object_get(task, "job"), "first_command");
 	task_print_definition(json_object_get(task, "task"));
 	if (!json_object_get(task, "task")) {
+		print_text("About", "", task, "description");
 		print_text("Command", "", task, "command");
 		print_text("By", "", task, "submitter");
 		print_text("Hook of", "", task, "hook_of");

@@ -222,6 +222,7 @@ describe_problem(struct scan *scan, const struct alert *alert, const struct prob
 	event->title = problem_title(arena, problem);
 	event->detail = arena_string(arena, problem_detail(arena, problem));
 	event->id = task ? task_id_text(scan->d->tree, task) : NULL;
+	event->description = alert->hooks ? arena_string(arena, alert->hooks->description) : NULL;
 	if (attempt) {
 		event->worker = arena_string(arena, attempt->worker);
 		event->error_line = arena_string(arena, attempt_error_line(attempt));

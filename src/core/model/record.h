@@ -273,12 +273,12 @@ struct rec_result {
 		}; /* the members of id, for direct access */
 	};
 	struct outcome outcome;
-	uint32_t attempt;       /* 0 = never assigned */
-	struct fence fence;     /* zero = never assigned */
-	const char *worker;     /* NULL = none */
-	const char *name;       /* display name of the task; may be NULL */
-	const char *hook_of;    /* as in struct hooks */
-	const char *schedule;   /* the schedule that created the task or its job, or NULL */
+	uint32_t attempt;                  /* 0 = never assigned */
+	struct fence fence;                /* zero = never assigned */
+	const char *worker;                /* NULL = none */
+	const char *name;                  /* display name of the task; may be NULL */
+	const char *hook_of, *description; /* as in struct hooks */
+	const char *schedule;              /* the schedule that created the task or its job, or NULL */
 	const char *error_line; /* of a failure other than that of a job (core/model/error_line.h), else NULL */
 	const char *submitter, *command; /* as in struct rec_task */
 	const char *item;                /* as in struct rec_task; NULL if "task" is set, which contains it */
@@ -794,8 +794,10 @@ struct rec_schedule {
 	/* the job's JSON in its numbered form (zkq-api(7)); NULL = the schedule creates a single task */
 	const char *job_text;
 	const struct job_plan *job; /* decoded only: job_text, compiled */
-	bool removed;               /* a user has removed the schedule, and the leader will delete it */
-	int64_t created_ms;         /* if its znode has been replaced: the ctime of the first one; otherwise 0 */
+	/* JSON of the task or job and of the options as they were given, which only clients read; NULL = none */
+	const char *given;
+	bool removed;       /* a user has removed the schedule, and the leader will delete it */
+	int64_t created_ms; /* if its znode has been replaced: the ctime of the first one; otherwise 0 */
 	const char *by;
 	int64_t at_wall_ms;
 };
@@ -848,8 +850,8 @@ struct rec_cursor {
 /* The event for the beginning or the end of a problem (core/model/problem.h). */
 struct problem_event {
 	const char *queue, *name, *title, *detail;
-	const char *id, *worker, *error_line; /* of the task that shows the problem; may be NULL */
-	int exit_code;                        /* 0 = none */
+	const char *id, *description, *worker, *error_line; /* of the task that shows the problem; may be NULL */
+	int exit_code;                                      /* 0 = none */
 };
 
 /* The two classes of hook tasks. */

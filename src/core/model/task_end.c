@@ -133,6 +133,7 @@ add_task_end(struct plan *plan, struct zk_request *multi, const struct task_endi
 	record.result.error_line = result_error_line(&plan->arena, &record.result);
 	if (end->task_hooks) {
 		record.result.hook_of = arena_string(&plan->arena, end->task_hooks->hook_of);
+		record.result.description = arena_string(&plan->arena, end->task_hooks->description);
 		record.result.schedule = arena_string(&plan->arena, end->task_hooks->schedule);
 	}
 	add_create(plan, multi, node_of_token(NODE_RESULT, id->queue, id->seg, id->token), 0, &record);

@@ -83,6 +83,9 @@ estimate_size(const struct claim *claim, size_t *data)
 		*data += encoded_size(payload_of(claim)->command, strlen(payload_of(claim)->command));
 	if (payload_of(claim)->submitter)
 		*data += encoded_size(payload_of(claim)->submitter, strlen(payload_of(claim)->submitter));
+	const char *description = payload_of(claim)->hooks ? payload_of(claim)->hooks->description : NULL;
+	if (description)
+		*data += encoded_size(description, strlen(description));
 	return size + 2 * PATH_BYTES + RESULT_BYTES + *data;
 }
 

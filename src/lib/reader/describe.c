@@ -222,6 +222,7 @@ describe_result(const struct task_id *id, const struct rec_result *result)
 	put_time(task, "submitted", result->submitted_wall_ms);
 	put_time(task, "started", outcome->started_wall_ms);
 	put_time(task, "ended", outcome->ended_wall_ms ? outcome->ended_wall_ms : result->at_wall_ms);
+	put_string(task, "description", result->description);
 	put_string(task, "command", result->command);
 	put_string(task, "message", result->message);
 	put_string(task, "cancelled_by", result->cancelled_by);
@@ -361,6 +362,7 @@ describe_definition(json_t *task, const char *json, size_t len, int64_t created_
 	if (!name)
 		name = slash && slash[1] ? slash + 1 : program;
 	put_string(task, "name", name);
+	put_string(task, "description", get_string(definition, "description"));
 	put_string(task, "command", task_command(&arena, argv));
 	describe_item(task);
 	put_string(task, "submitter", get_string(definition, "by"));

@@ -17,6 +17,7 @@ const ALERTS = ['notify', 'on_fail', 'on_done', 'on_end'];
 /** Fields that have a row of their own, or that only zkq uses. */
 const NOT_OPTIONS = [
 	...ALERTS,
+	'description',
 	...'argv env name label script files_base64 files_digest inputs job_files job_size schedule by at sig v'.split(
 		' ',
 	),
@@ -137,7 +138,10 @@ function commandText(argv) {
 	return words.length === 3 && /^(\/bin\/)?sh$/.test(words[0]) && words[1] === '-c' ? words[2] : shellLine(words);
 }
 
+export const descriptionRow = fields => [S.description, typeof fields?.description === 'string' && fields.description];
+
 export const definitionRows = (definition, queue) => [
+	descriptionRow(definition),
 	[T.task.command, Array.isArray(definition.argv) && block(commandText(definition.argv))],
 	...inputRows(definition, queue),
 	[S.alerts, alerts(definition)],
@@ -155,6 +159,7 @@ const taskLink = id => typeof id === 'string' && link(taskAddress(id), id);
 
 /** What a task or job has returned, and what users have done to it. */
 export const resultRows = (task, retryOf = task.task?.retry_of) => [
+	descriptionRow(task),
 	[S.returned, task.files_bytes > 0 && filesLink(task)],
 	[S.result, block(task.result)],
 	[T.task.heldBy, task.held && T.remark(task.held.by, task.held.reason)],

@@ -177,11 +177,14 @@ function graph(job, details) {
 	);
 }
 
+const stageLabel = ({ name, description }) =>
+	description ? [name, ' ', h('span.second', description)] : name;
+
 const stageTable = job =>
 	table(
 		'stages',
 		[
-			[C.stage, 0, '', stage => stage.name],
+			[C.stage, 0, '', stageLabel],
 			[
 				C.after,
 				0,

@@ -2,7 +2,7 @@
 // The heading and the definition on the page of one schedule. schedules.js adds its runs.
 
 import { controls, scheduleStep } from './actions.js';
-import { alerts, definitionRows, options } from './definition.js';
+import { alerts, definitionRows, descriptionRow, options } from './definition.js';
 import { h } from './dom.js';
 import { when } from './format.js';
 import { address } from './page.js';
@@ -50,11 +50,12 @@ function stageSection({ task, numbers }, { shared, stages }, queue) {
 
 /** schedule is a full item of schedule.list, and queue one of queue.list, if it has arrived. */
 export function scheduleDefinition(schedule, queue) {
-	const { task, job, ...settings } = schedule.invalid_reason ? {} : (schedule.schedule ?? {});
+	const { task, job, given, ...settings } = schedule.invalid_reason ? {} : (schedule.schedule ?? {});
 	const stages = job?.stages ?? [];
 	return h(
 		'div.panels',
 		factSection(T.column.schedule, [
+			descriptionRow(job),
 			[S.times, schedule.times && [h('code', schedule.times), ' ', schedule.zone]],
 			[T.column.queue, queueLink(schedule.queue)],
 			[S.overlap, schedule.overlap],

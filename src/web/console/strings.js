@@ -155,6 +155,7 @@ export const T = {
 	},
 
 	definition: {
+		description: 'Description',
 		script: 'Script',
 		scriptNotShown: 'binary, or too large to show',
 		scriptFailed: message => `cannot be read (${message}); reload the page to try again`,

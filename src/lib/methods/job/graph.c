@@ -15,6 +15,7 @@
 #include "base/conf.h"
 #include "core/model/numbers.h"
 #include "core/util/alloc.h"
+#include "lib/definition/definition.h"
 #include "lib/methods/store/input.h"
 #include "lib/methods/task/submit.h"
 #include "lib/reader/sources.h"
@@ -29,7 +30,7 @@ static const char *const edge_keys[] = { "receive", "receive_each", "after", "af
 static const char *const receive_keys[] = { "receive", "receive_each", NULL };
 
 struct vertex {
-	json_t *given;
+	json_t *given; /* the task, to which complete_task() applies the layers */
 	enum {
 		VERTEX_NEW,
 		VERTEX_OPEN, /* the vertex is on the current path of the search */
@@ -43,7 +44,9 @@ struct vertex {
 
 struct graph {
 	struct zkq_call *call;
-	json_t *defaults, *stages, *shared;
+	json_t *defaults; /* the merged layers */
+	json_t *tasks;    /* owns the completed tasks */
+	json_t *stages, *shared;
 	json_t *labels; /* the position of each labeled task */
 	struct vertex *vertices;
 	size_t count;
@@ -151,74 +154,24 @@ check_task(const struct graph *graph, const struct vertex *vertex)
 
 /* ---- stages ---- */
 
-/* Removes the defaults that would contradict a field of the task. */
-static void
-drop_replaced_defaults(json_t *task, const json_t *given)
+/* Applies the layers of the job to a task. The files of the defaults are stored once, in shared. */
+static int
+complete_task(struct graph *graph, struct vertex *vertex, const json_t *layers)
 {
-	static const char *const groups[][5] = {
-		{ "argv", "argv_base64", "noop", "script" },
-		{ "start_at", "start_in" },
-	};
+	json_auto_t *own = definition_complete(NULL, vertex->given);
+	json_t *task = add_value(graph->tasks, definition_complete(layers, vertex->given));
 
-	for (size_t i = 0; i < sizeof groups / sizeof *groups; i++) {
-		bool replaced = false;
-
-		for (const char *const *key = groups[i]; *key; key++)
-			replaced |= json_object_get(given, *key) != NULL;
-		for (const char *const *key = groups[i]; replaced && *key; key++)
-			json_object_del(task, *key);
-	}
-}
-
-/* Returns a new array with the elements of both values. Any other value than an array counts as one element. */
-static json_t *
-join_names(json_t *first, json_t *second)
-{
-	json_t *names = json_is_array(first) ? json_copy(first) : json_pack("[O]", first);
-
-	(json_is_array(second) ? json_array_extend : json_array_append)(names, second);
-	return names;
-}
-
-/*
- * Returns a new task. Objects such as env and limits are merged by name, and so are secrets and mutex, which add to
- * those two, and the tasks to receive from. The files of the defaults are stored once, in shared.
- */
-static json_t *
-apply_defaults(const struct graph *graph, json_t *given)
-{
-	json_t *task = xcheck(graph->defaults ? json_copy(graph->defaults) : json_object());
-	const char *key;
-	json_t *value;
-
-	if (inputs_include(given, INPUT_ARCHIVE)) {
-		inputs_move(task, INPUT_ARCHIVE, NULL);
-	} else if (inputs_include(task, INPUT_ARCHIVE)) {
+	if (inputs_include(task, INPUT_ARCHIVE) && !inputs_include(own, INPUT_ARCHIVE)) {
 		inputs_move(task, INPUT_ARCHIVE, graph->shared);
 		put_bool(task, "job_files", true);
 	}
-	if (inputs_include(given, INPUT_STDIN))
-		inputs_move(task, INPUT_STDIN, NULL);
-	drop_replaced_defaults(task, given);
-	if (get_bool(given, "final"))
+	if (get_bool(task, "final") && !json_object_get(own, "start_by"))
 		json_object_del(task, "start_by");
-	put_string(task, "name", get_string(given, "label"));
-	json_object_foreach (given, key, value) {
-		json_t *base = json_object_get(task, key);
-
-		if (json_is_object(base) && json_is_object(value))
-			json_object_update(put_value(task, key, json_copy(base)), value);
-		else if (json_is_array(value) && strcmp(key, "inputs") == 0)
-			inputs_append(task, value);
-		else if (base && !json_is_null(base) && !json_is_null(value) &&
-		    has_word("secrets mutex receive receive_each", key))
-			put_value(task, key, join_names(base, value));
-		else
-			put_value(task, key, json_incref(value));
-	}
-	json_object_del(task, "array");
-	json_object_del(task, "items");
-	return task;
+	if (!json_object_get(own, "name"))
+		put_string(task, "name", get_string(own, "label"));
+	vertex->given = task;
+	graph->call->json_bytes += estimate_memory(task);
+	return call_check_memory(graph->call);
 }
 
 static int
@@ -265,8 +218,8 @@ add_dependency(json_t *object, const char *key, json_t *name)
 
 	if (!names || json_is_null(names))
 		put_value(object, key, json_pack("[O]", name));
-	else if (json_is_string(name) && !contains_string(names, json_string_value(name)))
-		put_value(object, key, join_names(names, name));
+	else if (json_is_array(names) && json_is_string(name) && !contains_string(names, json_string_value(name)))
+		json_array_append(put_value(object, key, json_copy(names)), name);
 }
 
 static bool
@@ -389,20 +342,21 @@ add_stage(struct graph *graph, struct vertex *vertex)
 	vertex->state = VERTEX_NUMBERED;
 	graph->last = vertex->last;
 	put_int(stage, "index", vertex - graph->vertices);
-	json_t *task = put_value(stage, "task", apply_defaults(graph, vertex->given));
+	graph->call->json_bytes += estimate_memory(stage);
+	json_t *task = put_value(stage, "task", json_incref(vertex->given));
 	if (array || items) {
 		put_bool(stage, "expand", true);
 		put_int(stage, "offset", offset);
 	}
 	if (items)
 		put_value(stage, "items", json_incref(items));
+	delete_members(task, "array items");
 	vertex->stage = stage;
 	const int error = add_sources(graph, vertex, task);
 	if (error != ZKQ_OK)
 		return error;
 	replace_labels(graph, task, "after", "needs");
 	replace_labels(graph, task, "after_any", "needs_any");
-	graph->call->json_bytes += estimate_memory(stage);
 	return call_check_memory(graph->call);
 }
 
@@ -461,12 +415,14 @@ add_with_dependencies(struct graph *graph, struct vertex *vertex)
 }
 
 static int
-add_stages(struct graph *graph)
+add_stages(struct graph *graph, const json_t *layers)
 {
 	int error = ZKQ_OK;
 
 	for (size_t i = 0; error == ZKQ_OK && i < graph->count; i++)
 		error = add_label(graph, &graph->vertices[i]);
+	for (size_t i = 0; error == ZKQ_OK && i < graph->count; i++)
+		error = complete_task(graph, &graph->vertices[i], layers);
 	for (size_t i = 0; error == ZKQ_OK && i < graph->count; i++)
 		error = check_task(graph, &graph->vertices[i]);
 	for (int final = 0; final <= 1; final++)
@@ -494,13 +450,16 @@ add_job_size(json_t *stages)
 int
 graph_number(struct zkq_call *call, json_t *job)
 {
-	const json_t *tasks = json_object_get(job, "tasks");
+	const char *why = definition_collect_layers(job, true);
+
+	if (why)
+		return submit_reject(call, why);
+	const json_t *tasks = json_object_get(job, "tasks"), *layers = json_object_get(job, "defaults");
+	json_auto_t *defaults = zkq_merge(layers, 0), *completed = json_array();
 	struct graph graph = {
-		.call = call, .defaults = json_object_get(job, "defaults"), .count = json_array_size(tasks), .last = -1
+		.call = call, .defaults = defaults, .tasks = completed, .count = json_array_size(tasks), .last = -1
 	};
 
-	if (graph.defaults && !json_is_object(graph.defaults))
-		return submit_reject(call, "defaults: must be an object");
 	for (const char *const *key = receive_keys; *key; key++)
 		EACH_ITEM (id, json_object_get(graph.defaults, *key)) {
 			if (!json_is_string(id) || !looks_like_id(json_string_value(id)) || id_index == AFTER_MAX)
@@ -514,7 +473,7 @@ graph_number(struct zkq_call *call, json_t *job)
 	graph.vertices = xcalloc(graph.count, sizeof *graph.vertices);
 	for (size_t i = 0; i < graph.count; i++)
 		graph.vertices[i].given = json_array_get(tasks, i);
-	const int error = add_stages(&graph);
+	const int error = add_stages(&graph, layers);
 	if (error == ZKQ_OK)
 		add_job_size(graph.stages);
 	free(graph.vertices);

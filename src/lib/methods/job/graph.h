@@ -8,8 +8,8 @@
 #include "lib/handle/call.h"
 
 /*
- * Replaces the members "defaults" and "tasks" of job by "stages" and "shared" (zkq-api(7)). Each stage has the position
- * of its task as "index". The values in job are not changed, so it may be a shallow copy. Does not block.
+ * Replaces the members "defaults", "options" and "tasks" of job by "stages" and "shared" (zkq-api(7)). Each stage has
+ * the position of its task as "index". The values in job are not changed, so it may be a shallow copy. Does not block.
  * Returns ZKQ_OK, or ZKQ_EINVAL after setting the "message" and the "index" of call->error.
  */
 int graph_number(struct zkq_call *call, json_t *job);

@@ -12,6 +12,7 @@
 
 #include "base/foreign.h"
 #include "core/util/alloc.h"
+#include "lib/definition/definition.h"
 #include "lib/handle/connect.h"
 #include "lib/handle/method.h"
 #include "lib/methods/job/graph.h"
@@ -30,20 +31,18 @@
 
 /* ---- validating ---- */
 
-#define JOB_MEMBERS \
-	"name max_running max_fails after after_any after_fail start_at start_in start_by hold idempotency_key " \
-	"on_fail on_done on_end notify retry_of removed_workers by at schedule scheduled_time missed " \
-	"source stages shared"
-
 static int
 check_members(struct zkq_call *call, json_t *job)
 {
 	const json_t *value;
 	const char *key;
 
-	json_object_foreach (job, key, value)
-		if (!has_word(JOB_MEMBERS, key))
+	json_object_foreach (job, key, value) {
+		const struct field_rules *rules = definition_find_field(key);
+
+		if (rules ? !rules->job && !rules->also_job : !has_word("stages shared", key))
 			return call_fail(call, ZKQ_EINVAL, "%s: not a member of a job; see zkq-api(7)", key);
+	}
 	return ZKQ_OK;
 }
 
@@ -366,8 +365,7 @@ warn_about_templates(struct zkq_call *call, const json_t *job)
 			continue;
 		if (call_yield(call) != ZKQ_OK)
 			break;
-		json_auto_t *template = xcheck(json_copy(task));
-		json_object_update_missing(template, json_object_get(job, "defaults"));
+		json_auto_t *template = definition_complete(json_object_get(job, "defaults"), task);
 		foreign_check_template(warnings, template);
 	}
 	if (json_array_size(warnings))
@@ -381,7 +379,10 @@ run_submit(struct zkq_call *call, const json_t *request)
 	const char *queue = get_string_or(request, "queue", "default");
 	json_auto_t *job = xcheck(json_copy(json_object_get(request, "job"))), *numbered = NULL;
 	struct job_plan plan;
+	const char *why = json_object_get(job, "stages") ? NULL : definition_collect_layers(job, true);
 
+	if (why)
+		return submit_reject(call, why);
 	if (get_bool(request, "hold"))
 		put_bool(job, "hold", true);
 	int error = job_expand_workers(call, queue, job);
@@ -392,7 +393,7 @@ run_submit(struct zkq_call *call, const json_t *request)
 	if (error == ZKQ_OK)
 		error = receive_prepare_job(call, queue, numbered, &plan);
 	if (error == ZKQ_OK)
-		warn_about_templates(call, json_object_get(request, "job"));
+		warn_about_templates(call, job);
 	if (error == ZKQ_OK && get_bool(request, "members"))
 		error = emit_members(call, numbered);
 	if (error == ZKQ_OK && get_bool(request, "dry_run")) {

@@ -12,6 +12,7 @@
 #include "codec/hash.h"
 #include "core/tree/match.h"
 #include "core/util/alloc.h"
+#include "lib/definition/definition.h"
 #include "lib/handle/connect.h"
 #include "lib/methods/cluster/worker.h"
 #include "lib/methods/task/submit.h"
@@ -220,16 +221,19 @@ expand_job(struct zkq_call *call, const char *queue, json_t *job)
 	if (json_array_size(tasks) != 1 || !json_is_object(json_array_get(tasks, 0)))
 		return submit_reject(call, "all_workers: the job must have exactly one task");
 	struct selection selection = { .call = call, .snapshot.conf.no_queues = true, .found = json_array() };
-	json_t *task = json_object();
+	json_t *task = definition_complete(json_object_get(job, "defaults"), json_array_get(tasks, 0));
+	json_auto_t *own = json_object();
 
-	json_object_update(task, json_object_get(job, "defaults"));
-	json_object_update(task, json_array_get(tasks, 0));
 	put_value(job, "defaults", task);
 	int error = prepare_task(&selection, queue, job, task);
 	if (error == ZKQ_OK)
 		error = find_workers(&selection);
 	if (error == ZKQ_OK)
 		error = add_tasks(&selection, job);
+	/* In the defaults, fields such as on_fail would apply to the job. */
+	definition_move_job_fields(task, own);
+	EACH_ITEM (each, error == ZKQ_OK ? json_object_get(job, "tasks") : NULL)
+		json_object_update(each, own);
 	tree_snapshot_free(&selection.snapshot);
 	json_decref(selection.found);
 	return error;

@@ -15,7 +15,7 @@
 #define FILE_FIELDS "files files_base64 files_digest inputs"
 #define HOOK_FIELDS "on_fail on_done on_end notify"
 #define COMMAND_FIELDS "argv argv_base64 script"
-#define OPTION_KEY(key, ...) key " "
+#define OPTION_KEY(key, ...) #key " "
 
 int
 changes_check(struct zkq_call *call, json_t *changes)

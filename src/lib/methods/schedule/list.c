@@ -211,6 +211,7 @@ describe_schedule_settings(json_t *item, const struct rec_schedule *record)
 		put_ms(item, "start_within_seconds", record->start_within_ms);
 	if (record->job)
 		put_int(item, "size", record->job->size);
+	put_string(item, "description", record->task.hooks ? record->task.hooks->description : NULL);
 	put_string(item, "by", record->by);
 	if (record->removed)
 		put_bool(item, "removed", true);

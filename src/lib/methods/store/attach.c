@@ -74,7 +74,8 @@ spill_field(struct upload *upload, json_t *task, enum input_kind kind)
 }
 
 /* The members that contain tasks. */
-static const char *const nested_keys[] = { "defaults", "job", "shared", "stages", "task", "tasks", NULL };
+static const char *const nested_keys[] = { "defaults", "directives", "job", "options", "shared", "stages", "task",
+	"tasks", NULL };
 
 static bool
 needs_spill(const json_t *value)

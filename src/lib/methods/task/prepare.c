@@ -16,6 +16,7 @@
 #include "codec/hash.h"
 #include "core/util/alloc.h"
 #include "core/util/json_scan.h"
+#include "lib/definition/definition.h"
 #include "lib/methods/task/submit.h"
 
 /* No program starts with less memory, so a smaller amount was meant in another unit. */
@@ -139,6 +140,12 @@ size_without_input(struct arena *arena, struct task_spec spec, size_t len)
 	return len;
 }
 
+#define KEEP_GIVEN(key, rules, type, member, ...) KEEP_GIVEN_##type(#key, member)
+#define KEEP_GIVEN_DURATION(key, member) spec.member = get_ms(task, key, -1);
+#define KEEP_GIVEN_FLAG TASK_SKIP
+#define KEEP_GIVEN_INTEGER TASK_SKIP
+#define KEEP_GIVEN_TEXT TASK_SKIP
+
 /* Formats a task in its canonical form, without the defaults that decoding has filled in. */
 static void
 normalize(struct zkq_call *call, const json_t *task, enum task_source source, struct task_spec spec,
@@ -148,13 +155,12 @@ normalize(struct zkq_call *call, const json_t *task, enum task_source source, st
 		const char *key;
 		int64_t *ms;
 	} durations[] = {
-		{ "kill_grace", &spec.kill_grace_ms },
-		{ "pause_limit", &spec.pause_limit_ms },
 		{ "retry_delay", &spec.policy.delay_ms },
 		{ "retry_max_delay", &spec.policy.max_delay_ms },
 		{ "warn_before", &spec.warn_before_ms },
 	};
 
+	TASK_FIELDS(KEEP_GIVEN, TASK_SKIP, TASK_SKIP, TASK_SKIP)
 	for (size_t i = 0; i < sizeof durations / sizeof *durations; i++)
 		*durations[i].ms = get_ms(task, durations[i].key, -1);
 	if (!get_string(task, "policy"))
@@ -212,13 +218,17 @@ submit_prepare(struct zkq_call *call, const json_t *task, enum task_source sourc
 	const int error = call_check_memory(call);
 	if (error != ZKQ_OK)
 		return error;
+	json_auto_t *normal = source != TASK_STORED && json_is_object(task) ? definition_complete(NULL, task) : NULL;
+	if (json_object_get(normal, "gpus"))
+		return submit_reject(call, "gpus: must be a number, and resources must not have another one for gpu");
+	task = normal ? normal : task;
 	copy_text(arena, task, prepared);
 	if (prepared->len > PAYLOAD_HARD_MAX)
 		return call_fail(call, ZKQ_ESIZE, "larger than 512 KiB");
 	if (!(source == TASK_STORED ? task_decode : task_decode_strict)(arena, prepared->text, prepared->len, &spec,
 		&why))
 		return submit_reject(call, why);
-	if (source != TASK_STORED && json_is_object(task))
+	if (normal)
 		normalize(call, task, source, spec, prepared);
 	const size_t size = size_without_input(arena, spec, prepared->len);
 	if (size > PAYLOAD_DEFAULT_MAX && source != TASK_STORED)

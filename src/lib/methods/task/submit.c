@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/duration.h"
+#include "lib/definition/definition.h"
 #include "lib/handle/connect.h"
 #include "lib/handle/method.h"
 #include "lib/methods/store/attach.h"
@@ -151,12 +152,42 @@ add_hold(struct arena *arena, struct submit_task *task)
 	task->conditions = conditions;
 }
 
+/* Replaces each element of tasks by the task with the defaults, the options and its directives applied. */
+static int
+apply_layers(struct zkq_call *call, json_t *tasks)
+{
+	json_auto_t *holder = copy_members(json_object(), call->request, "defaults options");
+	const char *why = definition_collect_layers(holder, false);
+	const json_t *layers = json_object_get(holder, "defaults");
+	int error = why ? submit_reject(call, why) : ZKQ_OK;
+
+	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(tasks); i++) {
+		json_t *task = json_array_get(tasks, i);
+
+		if (json_array_size(layers) == 0 && !json_object_get(task, "directives"))
+			continue;
+		json_auto_t *object = json_is_string(task)
+		    ? parse_json_bytes(json_string_value(task), json_string_length(task), JSON_REJECT_DUPLICATES, NULL)
+		    : json_incref(task);
+		if (!json_is_object(object)) {
+			put_int(call->error, "index", (int64_t)i);
+			return submit_reject(call, "not a JSON object with distinct members");
+		}
+		json_array_set_new(tasks, i, task = definition_complete(layers, object));
+		call->json_bytes += estimate_memory(task);
+		error = call_check_memory(call);
+	}
+	return error;
+}
+
 static int
 prepare_all(struct zkq_call *call, struct submit_task *prepared)
 {
 	json_auto_t *tasks = json_copy(json_object_get(call->request, "tasks")), *found = json_object();
-	int error = dependencies_find(call, tasks, found);
+	int error = apply_layers(call, tasks);
 
+	if (error == ZKQ_OK)
+		error = dependencies_find(call, tasks, found);
 	if (error == ZKQ_OK)
 		error = attach_spill(call, get_string_or(call->request, "queue", "default"), tasks,
 		    get_bool(call->request, "dry_run"));
@@ -254,6 +285,8 @@ const struct method method_task_submit = {
 	    (const struct param[]){
 		{ "queue", PARAM_STRING, .check = check_queue_name },
 		{ "tasks", PARAM_ARRAY, .required = true },
+		{ "defaults", .type = PARAM_ARRAY },
+		{ "options", .type = PARAM_OBJECT },
 		{ "hold", .type = PARAM_BOOLEAN },
 		{ "dry_run", .type = PARAM_BOOLEAN },
 		{ 0 },

@@ -100,7 +100,8 @@ add_stage(struct job_view *view, const json_t *given, const char *job_name)
 {
 	const json_t *task = json_object_get(given, "task");
 	const char *name = get_string(task, get_string(task, "label") ? "label" : "name");
-	json_t *stage = add_value(view->stages, copy_members(json_object(), task, "final retries priority"));
+	json_t *stage =
+	    add_value(view->stages, copy_members(json_object(), task, "description final retries priority"));
 
 	put_string(stage, "name", name ? name : job_name);
 	put_int(stage, "first", atoi(get_string(given, "numbers")));

@@ -1,0 +1,110 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * digest.c: identifies what determines the result of a task.
+ */
+#include "config.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "core/util/alloc.h"
+#include "lib/definition/definition.h"
+
+/* Gives inline standard input the checksum that it would have in the store, which is that of its piece list. */
+static void
+put_stdin_checksum(json_t *fields, const char *data, size_t len)
+{
+	char hex[SHA256_HEX_SIZE], *list;
+	size_t list_len;
+	FILE *out = xcheck(open_memstream(&list, &list_len));
+
+	for (size_t at = 0; at < len; at += PIECE_MAX) {
+		sha256_hex(data + at, MIN(len - at, PIECE_MAX), hex);
+		fprintf(out, "%s %zu\n", hex, MIN(len - at, PIECE_MAX));
+	}
+	if (fclose(out) != 0)
+		out_of_memory();
+	sha256_hex(list, list_len, hex);
+	put_string(fields, "stdin", hex);
+	free(list);
+}
+
+/* Adds "files" and "stdin" for the task, or the shared data of a job. Returns whether it has files of its own. */
+static bool
+add_checksums(json_t *fields, const json_t *holder)
+{
+	json_t *digest = json_object_get(holder, "files_digest"), *archive = json_object_get(holder, "files_base64");
+	bool has_archive = archive != NULL;
+	size_t len;
+	char *input = get_bytes(holder, "stdin", &len);
+
+	if (input && len)
+		put_stdin_checksum(fields, input, len);
+	free(input);
+	EACH_ITEM (stored, json_object_get(holder, "inputs")) {
+		const bool is_stdin = has_string(stored, "as", input_kind_name(INPUT_STDIN));
+		const bool is_file = has_string(stored, "as", input_kind_name(INPUT_FILE));
+
+		has_archive |= !is_stdin && !is_file;
+		if (is_stdin && get_count(stored, "size"))
+			put_string(fields, "stdin", get_string(stored, "sha256"));
+		else if (is_file || (!is_stdin && !digest))
+			add_value(ensure_array(fields, "files"),
+			    copy_members(json_object(), stored, is_file ? "name sha256" : "sha256"));
+	}
+	/* Without a digest, only the same archive is known to have the same files. */
+	if (digest || archive)
+		json_array_append(ensure_array(fields, "files"), digest ? digest : archive);
+	return has_archive || digest;
+}
+
+/* Returns a new object with what the digest covers. */
+static json_t *
+select_fields(const json_t *task, const json_t *shared)
+{
+	json_auto_t *normal = definition_merge(NULL, task, 0);
+	json_t *fields = json_object(), *value;
+	const char *name;
+
+	json_object_foreach (normal, name, value) {
+		const struct field_rules *rules = definition_find_field(name);
+		const bool is_data = rules &&
+		    (rules->group == GROUP_FILES || rules->group == GROUP_STDIN ||
+			rules == &definition_fields[KEY_inputs]);
+
+		if (!is_data && !(rules && rules->neutral) && !json_is_false(value))
+			json_object_set(fields, name, value);
+	}
+	json_object_del(fields, "v");
+	if (!add_checksums(fields, normal) && get_bool(normal, "job_files"))
+		add_checksums(fields, shared);
+	return fields;
+}
+
+void
+definition_digest(const json_t *task, const json_t *shared, char hex[SHA256_HEX_SIZE])
+{
+	json_auto_t *fields = select_fields(task, shared);
+	char *text = xcheck(json_dumps(fields, JSON_COMPACT | JSON_SORT_KEYS));
+
+	sha256_hex(text, strlen(text), hex);
+	free(text);
+}
+
+json_t *
+definition_differences(const json_t *task, const json_t *shared, const json_t *other, const json_t *other_shared)
+{
+	json_auto_t *ours = select_fields(task, shared), *theirs = select_fields(other, other_shared);
+	json_t *names = json_array(), *value;
+	const char *name;
+
+	json_object_foreach (ours, name, value)
+		if (!json_equal(value, json_object_get(theirs, name)))
+			add_string(names, name);
+	json_object_foreach (theirs, name, value)
+		if (!json_object_get(ours, name))
+			add_string(names, name);
+	return names;
+}
