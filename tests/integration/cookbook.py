@@ -128,7 +128,7 @@ class Tasks(unittest.TestCase):
         site.run(db1, db2)
         site.save()
         db1.stop("zkq-worker")
-        site.run_text(site.take() + "zkq run: warning: skipping workers that are down: db1\n")
+        site.run_text(site.take().replace("--all-workers", "--all-workers --not-on db1"))
         self.assertEqual([read(path) for path in glob.glob(backups + "/*")], ["dump\n"])
         self.assertEqual(len(site.mails("To: ops@example.org")), 2)
 

@@ -245,9 +245,14 @@ class Rolling(unittest.TestCase):
             self.assertEqual(states(cluster), {"up": "up", "drained": "draining", "elsewhere": "up", "stopped": "down", "web": "down"})
 
             command = ["run", "--all-workers", "--where=role==db", "--", "echo", "hello"]
-            done = cluster.zkq(*command)
+            # The job cannot succeed without the worker that is down, which comes last.
+            job, = cluster.submit("--rolling=1", *command[1:])
+            cluster.wait(lambda: "hello" in cluster.zkq("logs", job + "[0]").stdout, 10, "the first member has run")
+            self.assertIn("stopped", cluster.zkq("show", job + "[1]").stdout)
+            cluster.zkq("cancel", job)
+            done = cluster.zkq("run", "--not-on=stopped", *command[1:])
             self.assertEqual((done.returncode, done.stdout), (0, "up\thello\n"), done.stderr)
-            for line in "down: stopped", "draining: drained", "not serving queue default: elsewhere":
+            for line in "draining: drained", "not serving queue default: elsewhere":
                 self.assertIn(line, done.stderr)
             self.assertNotRegex(done.stderr, "web|idle")
             self.assertIn("is running", cluster.zkq("worker", "remove", "up").stderr)
@@ -269,6 +274,7 @@ class Rolling(unittest.TestCase):
             workers[1].kill()
             self.assertEqual(cluster.result(job, 90)["job"]["members"], {"lost": "2", "skipped": "3"})
             self.assertEqual(ledger.lines(), in_turn("w1") + [["start", "w2"]])
+            self.assertNotEqual(cluster.zkq("run", "--all-workers", "true", seconds=90).returncode, 0)
             advice = "zkq worker remove w2 && zkq retry " + job
             self.assertIn(advice, cluster.zkq("wait", job).stderr)
             self.assertEqual(cluster.zkq("worker", "remove", "w2").returncode, 0)

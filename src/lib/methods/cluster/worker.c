@@ -251,7 +251,8 @@ worker_read_roster(struct zkq_call *call, const json_t *skipped, reply_fn *each,
 	return call_read(call, each, context);
 }
 
-int64_t
+/* Returns when a leader found the worker of a roster entry gone; 0 = none has yet. */
+static int64_t
 worker_down_ms(const struct zk_reply *entry)
 {
 	assert(entry->node.kind == NODE_ROSTER_WORKER);

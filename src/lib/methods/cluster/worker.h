@@ -26,8 +26,6 @@ int worker_add_down(struct zkq_call *call, json_t *array);
  * which may be NULL. Returns an error of call_await_optional().
  */
 int worker_read_roster(struct zkq_call *call, const json_t *skipped, reply_fn *each, void *context);
-/* Returns when a leader found the worker of such a reply gone; 0 = none has yet. */
-int64_t worker_down_ms(const struct zk_reply *entry);
 /*
  * Reads the dispatchers, the leader first. *array is always a new array, and is empty after an error. Returns an error
  * of call_read(), ZKQ_ENOTREE or ZKQ_ENOAUTH.

@@ -22,7 +22,8 @@ struct selection {
 	struct tree_snapshot snapshot;
 	struct place_class class;
 	const char *tag; /* the tag for this job's drains; NULL = it drains no workers */
-	json_t *found;   /* {"name"} for each selected worker; with "reason_code" and "reason" if it is left out */
+	/* {"name"} for each selected worker; with "down", or with "reason_code" and "reason" if it cannot get a task */
+	json_t *found;
 };
 
 /* ---- the task ---- */
@@ -138,6 +139,15 @@ add_running(struct selection *selection, const struct worker *worker, const stru
 		leave_out(item, "Unhealthy", arena_printf(arena, "unhealthy (%s)", unhealthy));
 }
 
+static bool
+serves_queue(const struct rec_worker *worker, const char *queue)
+{
+	for (int i = 0; i < worker->queue_count; i++)
+		if (strcmp(worker->queues[i], queue) == 0)
+			return true;
+	return false;
+}
+
 static void
 add_remembered(void *context, const struct zk_reply *entry)
 {
@@ -149,10 +159,12 @@ add_remembered(void *context, const struct zk_reply *entry)
 		return;
 	labels_of(name, &entry->record.worker, &labels);
 	json_t *item = select_worker(selection, name, &labels);
-	if (!item)
-		return;
-	leave_out(item, "Down", "down");
-	put_time(item, "since", worker_down_ms(entry));
+	/* Its member fails unless the worker returns, so the job cannot succeed without it. */
+	if (item && serves_queue(&entry->record.worker, selection->class.queue))
+		put_bool(item, "down", true);
+	else if (item)
+		leave_out(item, "NoMatch",
+		    arena_printf(&selection->call->arena, "not serving queue %s", selection->class.queue));
 }
 
 static int
@@ -174,11 +186,14 @@ find_workers(struct selection *selection)
 	return worker_read_roster(selection->call, NULL, add_remembered, selection);
 }
 
-/* node9 comes before node10. */
+/* node9 comes before node10. Workers that are down come last, so that they do not stop a rolling run early. */
 static int
 compare_names(const void *a, const void *b)
 {
-	return strverscmp(get_string(*(json_t *const *)a, "name"), get_string(*(json_t *const *)b, "name"));
+	const json_t *one = *(json_t *const *)a, *other = *(json_t *const *)b;
+	const int order = get_bool(one, "down") - get_bool(other, "down");
+
+	return order ? order : strverscmp(get_string(one, "name"), get_string(other, "name"));
 }
 
 static int
@@ -195,12 +210,19 @@ add_tasks(struct selection *selection, json_t *job)
 		sorted[i] = json_array_get(selection->found, i);
 	qsort(sorted, count, sizeof *sorted, compare_names);
 	for (size_t i = 0; i < count; i++) {
+		const char *name = get_string(sorted[i], "name");
+
+		/* Its member would wait without a limit. */
+		if (has_string(sorted[i], "reason_code", "Unhealthy"))
+			return call_fail(call, ZKQ_ENOENT,
+			    "worker %s is %s; repair it, or leave it out with --not-on=%s", name,
+			    get_string(sorted[i], "reason"), name);
 		if (get_string(sorted[i], "reason")) {
 			add_value(left_out, json_incref(sorted[i]));
 			continue;
 		}
-		add_string(names, get_string(sorted[i], "name"));
-		add_value(tasks, json_pack("{ss}", "on", get_string(sorted[i], "name")));
+		add_string(names, name);
+		add_value(tasks, json_pack("{ss}", "on", name));
 	}
 	if (json_array_size(tasks))
 		return ZKQ_OK;
