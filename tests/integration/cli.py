@@ -1399,9 +1399,11 @@ def with_worker():
         file.write(b"echo ran; exit 7\n")
         file.seek(0)
         expect("run: a file as input", live(["run", "-q", "sh"], stdin=file), 7, out="ran\n", err="")
-    with start(["run", "cat"], tree, subprocess.PIPE) as process:
-        expect("run: a silent pipe", subprocess.CompletedProcess([], process.wait(60), process.stdout.read(),
-               process.stderr.read()), 0, out="", err_has=["empty input", "'-i -'", "--no-stdin"])
+    with start(["run", "-q", "cat"], tree, subprocess.PIPE) as process:
+        notice = process.stderr.readline()
+        out, _ = process.communicate("late", timeout=60)
+        expect("run: a slow pipe", subprocess.CompletedProcess([], process.returncode, out, notice), 0, out="late",
+               err_has=["waiting for", "--no-stdin"])
     reader, writer = os.pipe()
     os.write(writer, b"first ")
     with start(["run", "cat"], tree, reader) as process:

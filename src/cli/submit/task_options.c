@@ -33,10 +33,10 @@
 #define DIGITS "0123456789"
 #define FUNCTION_PREFIX "BASH_FUNC_" /* of the variables in which bash exports functions */
 #define INPUT_MAX (64 * 1024)        /* the maximum size of the standard input stored with a task */
-#define SILENT_MS 1000 /* a pipe that is silent for this long was probably inherited, and not meant as input */
-#define VARIABLE_MAX (128 * 1024) /* no program can be started with a longer variable */
-#define NUMBER_MAX 1e18           /* beyond every limit of a task, but finite as JSON requires */
-#define TOKEN_LENGTH 12           /* the length of the last part of a complete id */
+#define SILENT_MS 1000               /* after this time without data, the user is told that zkq waits for it */
+#define VARIABLE_MAX (128 * 1024)    /* no program can be started with a longer variable */
+#define NUMBER_MAX 1e18              /* beyond every limit of a task, but finite as JSON requires */
+#define TOKEN_LENGTH 12              /* the length of the last part of a complete id */
 
 /* Adds one argument of an option to the member "key" of the task. Returns 0, or the exit code after an error. */
 typedef int convert_fn(json_t *task, const char *key, const char *text);
@@ -387,13 +387,6 @@ read_input(int fd, const char *name, bool implicit, json_t *task)
 	while (size <= INPUT_MAX) {
 		const bool silent = !wait_for_input(fd);
 
-		if (silent && implicit && size == 0) {
-			cli_message(
-			    "warning: standard input is open but has been silent for 1s, so the task gets empty "
-			    "input; use '-i -' to wait for the input, or --no-stdin to ignore it");
-			break;
-		}
-		/* Once data has arrived, giving up would truncate the input. */
 		if (silent && !announced) {
 			cli_message("waiting for the end of standard input; use --no-stdin to ignore it");
 			announced = true;
