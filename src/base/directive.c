@@ -86,6 +86,9 @@ directive_find_script(const json_t *task, directive_lookup_fn *lookup, void *con
 	const char *word;
 	bool is_code = false; /* the word follows an option such as -c or -ec */
 
+	if ((word = get_string(task, "shell")))
+		return directive_in_text(word) ? xstrdup("the shell command")
+					       : search_shell_command(word, lookup, context);
 	for (size_t i = 0; (word = json_string_value(json_array_get(argv, i))); i++) {
 		if (is_code && word[0] != '-')
 			return directive_in_text(word) ? xstrdup("the shell command")

@@ -93,7 +93,7 @@ foreign_check_template(json_t *warnings, const json_t *task)
 	/* {%}, {##}, {0#}, {-1}, {+/}, {..}, {/..}, {:-default}, {%suffix}, {#prefix}, {/from/to} and {= code =} */
 	static const char others[] = "^[{](0?%|[0#]#|-[0-9]+[./]*|[0-9]*([+][./]+|/?[.]{2,3}|(:-|[%#])[^}]+|:[0-9:]+|"
 				     "/[^}]+/[^}]*|=.*=))[}]";
-	static const char *const keys[] = { "argv", "return", "cwd", "name" };
+	static const char *const keys[] = { "argv", "shell", "return", "cwd", "name" };
 	int braces = 0;
 	regex_t pattern;
 

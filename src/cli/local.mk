@@ -29,6 +29,7 @@ libcli_a_SOURCES = \
 	%D%/common/selector.c %D%/common/selector.h \
 	%D%/common/spill.c %D%/common/spill.h \
 	%D%/common/task_detail.c %D%/common/task_detail.h \
+	%D%/common/task_text.c %D%/common/task_text.h \
 	%D%/common/task_view.c %D%/common/task_view.h \
 	%D%/cron/apply.c %D%/cron/apply.h \
 	%D%/cron/cron.c %D%/cron/cron.h \

@@ -55,6 +55,8 @@ int record_tree_format(struct arena *arena, const char *data, size_t len);
 struct task_spec {
 	const char *const *argv; /* NULL-terminated, argv[0] not empty; any bytes but NUL. NULL only with noop */
 	bool noop;
+	bool shell;                 /* argv holds the task's shell text and its arguments; see shell_text.h */
+	bool expand_variables;      /* some fields contain references to variables; see template_expand_variables() */
 	const char *cwd;            /* absolute path; NULL = the worker's default */
 	const char *const *env;     /* NULL-terminated "NAME=VALUE"; NULL = none */
 	const char *const *secrets; /* NULL-terminated names, sorted and unique after decoding; NULL = none */
@@ -130,9 +132,11 @@ bool remark_ok(const char *text);
 const char *task_label(const struct task_spec *spec);
 /*
  * Returns a command line for display, in arena: valid UTF-8 of at most COMMAND_BYTES, which ends with "..." if it was
- * truncated. Words are quoted as for a shell. Returns NULL if argv is NULL.
+ * truncated. Words are quoted as for a shell; a shell text is shown as it is. Returns NULL if there is no command.
  */
-const char *task_command(struct arena *arena, const char *const *argv);
+const char *task_command(struct arena *arena, const struct task_spec *spec);
+/* Returns NULL, or a static message if the text is not a valid pattern of the field "return". */
+const char *task_return_error(struct arena *arena, const char *pattern);
 /*
  * Sets files to the paths, in arena, to which an attempt of a valid task writes its standard output and standard error;
  * NULL = the stream is not redirected. A path is relative only if the task has no cwd and directory is NULL.

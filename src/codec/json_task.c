@@ -13,8 +13,10 @@
 #include "codec/json.h"
 #include "codec/json_fields.h"
 #include "codec/path.h"
+#include "codec/shell_text.h"
 #include "codec/signal.h"
 #include "codec/signature.h"
+#include "codec/template.h"
 #include "codec/time.h"
 #include "core/util/alloc.h"
 #include "core/util/json_scan.h"
@@ -83,7 +85,7 @@ task_output_path(struct arena *arena, const char *pattern, const char *id, const
 	const char *const values[][2] = { { "{id}", id }, { "{name}", safe_name },
 		{ "{attempt}", arena_printf(arena, "%u", attempt) }, { "%j", id }, { "%A", job_id },
 		{ "%x", safe_name }, { "%%", "%" }, /* as in Slurm */
-		{ "{{}", "{" } };
+		{ "{{}", "{" }, { TASK_REFERENCE, TASK_REFERENCE } };
 	const size_t count = sizeof values / sizeof *values;
 	struct text path = { .arena = arena };
 
@@ -162,26 +164,50 @@ all_utf8(const char *const *strings)
 	return true;
 }
 
+/* Writes a NULL-terminated list, unless it is absent or empty. */
+static void
+write_strings(struct text *text, const char *key, const char *const *strings)
+{
+	int count = 0;
+
+	while (strings && strings[count])
+		count++;
+	if (count > 0)
+		text_strings(text, key, strings, count);
+}
+
+static void
+write_shell(struct text *text, const char *const *argv)
+{
+	const char *shell = argv[SHELL_TEXT_WORD];
+
+	if (utf8_ok(shell, strlen(shell))) {
+		text_string(text, "shell", shell);
+	} else {
+		text_key(text, "shell_base64");
+		text_base64(text, shell, strlen(shell));
+	}
+	if (argv[SHELL_TEXT_WORD + 1])
+		write_strings(text, "shell_args", argv + SHELL_ARGS_WORD);
+}
+
 static void
 write_argv(struct text *text, const void *record)
 {
-	const char *const *argv = ((const struct task_spec *)record)->argv;
-	int count = 0;
+	const struct task_spec *spec = record;
 
-	if (!argv)
-		return;
-	while (argv[count])
-		count++;
-	if (all_utf8(argv)) {
-		text_strings(text, "argv", argv, count);
-		return;
+	if (spec->shell) {
+		write_shell(text, spec->argv);
+	} else if (all_utf8(spec->argv)) {
+		write_strings(text, "argv", spec->argv);
+	} else {
+		text_key(text, "argv_base64");
+		for (int i = 0; spec->argv[i]; i++) {
+			text_append(text, i ? "," : "[");
+			text_base64(text, spec->argv[i], strlen(spec->argv[i]));
+		}
+		text_append(text, "]");
 	}
-	text_key(text, "argv_base64");
-	for (int i = 0; i < count; i++) {
-		text_append(text, i ? "," : "[");
-		text_base64(text, argv[i], strlen(argv[i]));
-	}
-	text_append(text, "]");
 }
 
 /* Encodes the environment as an object. If a name occurs twice, the later value wins, as in env(1). */
@@ -217,13 +243,7 @@ write_env(struct text *text, const void *record)
 static void
 write_secrets(struct text *text, const void *record)
 {
-	const char *const *secrets = ((const struct task_spec *)record)->secrets;
-	int count = 0;
-
-	while (secrets && secrets[count])
-		count++;
-	if (count > 0)
-		text_strings(text, "secrets", secrets, count);
+	write_strings(text, "secrets", ((const struct task_spec *)record)->secrets);
 }
 
 static void
@@ -278,13 +298,7 @@ write_files(struct text *text, const void *record)
 static void
 write_returns(struct text *text, const void *record)
 {
-	const char *const *patterns = ((const struct task_spec *)record)->returns;
-	int count = 0;
-
-	while (patterns && patterns[count])
-		count++;
-	if (count > 0)
-		text_strings(text, "return", patterns, count);
+	write_strings(text, "return", ((const struct task_spec *)record)->returns);
 }
 
 /* Returns the value of rec_task.return_spec. */
@@ -294,7 +308,9 @@ format_return_spec(struct arena *arena, const struct task_spec *spec)
 	struct text text = { .arena = arena };
 
 	text_append(&text, "{");
-	write_returns(&text, spec);
+	struct task_spec expanded = *spec;
+	template_predict_variables(arena, &expanded, (const char *[]){ NULL });
+	write_returns(&text, &expanded);
 	if (spec->script_returns)
 		text_int(&text, "script_returns", spec->script_returns);
 	text_append(&text, "}");
@@ -441,13 +457,47 @@ read_strings(struct reader *reader, const char *key, bool base64)
 }
 
 static void
+read_shell(struct reader *reader, struct task_spec *spec)
+{
+	const size_t count = json_array_size(read_field(reader, "shell_args"));
+	const char *const *args = read_field(reader, "shell_args") ? read_strings(reader, "shell_args", false) : NULL;
+	const char **argv = arena_alloc(reader->arena, (SHELL_ARGS_WORD + count + 1) * sizeof *argv);
+	size_t len;
+	const char *plain = read_string(reader, "shell"), *binary = read_base64(reader, "shell_base64", &len);
+	const char *text = plain ? plain : binary;
+
+	if (binary && (plain || strlen(binary) != len))
+		reader_fail(reader, "shell_base64", "must be base64 of bytes without NUL, in place of shell");
+	if (!text || !text[strspn(text, " \t\n")])
+		reader_fail(reader, "shell", "the text is empty");
+	if (read_bool(reader, "script", false))
+		reader_fail(reader, "script", "requires argv, and cannot be combined with shell");
+	if (reader->why)
+		return;
+	argv[0] = "/bin/sh";
+	argv[1] = "-c";
+	argv[SHELL_TEXT_WORD] = text;
+	if (args) {
+		argv[SHELL_TEXT_WORD + 1] = "sh";
+		memcpy(argv + SHELL_ARGS_WORD, args, count * sizeof *args);
+	}
+	spec->argv = argv;
+	spec->shell = true;
+}
+
+static void
 read_argv(struct reader *reader, void *record)
 {
 	struct task_spec *spec = record;
-	bool plain = read_field(reader, "argv"), base64 = read_field(reader, "argv_base64");
+	const bool plain = read_field(reader, "argv"), base64 = read_field(reader, "argv_base64");
+	const bool shell = read_field(reader, "shell") || read_field(reader, "shell_base64");
 
-	if (read_field(reader, "shell"))
-		reader_fail(reader, "shell", "write \"argv\":[\"/bin/sh\",\"-c\",...] instead");
+	if (shell && (plain || base64))
+		reader_fail(reader, "shell", "cannot be combined with argv; its arguments are shell_args");
+	else if (shell)
+		read_shell(reader, spec);
+	else if (read_field(reader, "shell_args"))
+		reader_fail(reader, "shell_args", "requires shell");
 	else if (plain && base64)
 		reader_fail(reader, "argv", "given twice, plain and in base64");
 	else if (plain || base64)
@@ -461,9 +511,7 @@ read_argv(struct reader *reader, void *record)
 static bool
 env_name_ok(const char *name)
 {
-	static const char letters[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz_0123456789";
-
-	return name[0] && !(name[0] >= '0' && name[0] <= '9') && strspn(name, letters) == strlen(name) &&
+	return name[0] && !(name[0] >= '0' && name[0] <= '9') && !name[strspn(name, TASK_VARIABLE_LETTERS)] &&
 	    strncmp(name, "ZKQ_", 4) != 0;
 }
 
@@ -607,24 +655,29 @@ has_brace_expansion(const char *pattern)
 	return false;
 }
 
+const char *
+task_return_error(struct arena *arena, const char *pattern)
+{
+	const char *enclosed = arena_printf(arena, "/%s/", pattern);
+
+	if (enclosed[1] == '/' || strstr(enclosed, "/../") || strlen(pattern) > CWD_MAX_BYTES)
+		return "must be a path below the task's working directory, without ..";
+	if (has_brace_expansion(pattern))
+		return "braces are not expanded; give one pattern for each name, or write \\{ for a brace in a name";
+	return strstr(enclosed, "**") ? "** is not supported; name a directory to return all that is below it" : NULL;
+}
+
 static void
 read_returns(struct reader *reader, void *record)
 {
 	const char *const *patterns = read_field(reader, "return") ? read_strings(reader, "return", false) : NULL;
 
 	for (int i = 0; patterns && patterns[i]; i++) {
-		const char *enclosed = arena_printf(reader->arena, "/%s/", patterns[i]);
+		const char *why = i == RETURN_PATTERNS_MAX ? "at most 64 patterns are allowed"
+							   : task_return_error(reader->arena, patterns[i]);
 
-		if (i == RETURN_PATTERNS_MAX)
-			reader_fail(reader, "return", "at most 64 patterns are allowed");
-		else if (enclosed[1] == '/' || strstr(enclosed, "/../") || strlen(patterns[i]) > CWD_MAX_BYTES)
-			reader_fail(reader, "return", "must be a path below the task's working directory, without ..");
-		else if (strstr(enclosed, "**"))
-			reader_fail(reader, "return",
-			    "** is not supported; name a directory to return all that is below it");
-		else if (has_brace_expansion(patterns[i]))
-			reader_fail(reader, "return",
-			    "braces are not expanded; give one pattern for each name, or write \\{ for a brace in a name");
+		if (why)
+			reader_fail(reader, "return", why);
 	}
 	((struct task_spec *)record)->returns = patterns;
 }
@@ -854,6 +907,7 @@ read_task(struct reader *reader, struct task_spec *spec)
 	/* A member has explicit dependencies, which may be those of its job. */
 	if (spec->receive && !spec->job_size)
 		imply_dependencies(reader, &spec->when);
+	spec->expand_variables = spec->expand_variables && template_has_references(spec);
 	if (spec->name && !spec->name[0])
 		spec->name = NULL; /* treat an empty name as absent */
 	if (when->at_ms && when->in_ms)
@@ -958,7 +1012,6 @@ void
 task_output_files(struct arena *arena, const struct task_spec *spec, const struct task_id *id, uint32_t attempt,
     const char *directory, const char *files[2])
 {
-	const char *const patterns[2] = { spec->stdout_path, spec->stderr_path };
 	const char *base = spec->cwd ? spec->cwd : directory;
 	char id_text[ID_MAX + 1];
 
@@ -967,6 +1020,12 @@ task_output_files(struct arena *arena, const struct task_spec *spec, const struc
 	const char *job_id = token_is_member(id->token, NULL, NULL) ? "%A" : id_text;
 	if (spec->job_id)
 		job_id = spec->job_id;
+	struct task_spec expanded = *spec;
+	if (spec->expand_variables)
+		template_predict_variables(arena, &expanded,
+		    (const char *[]){ arena_printf(arena, "ZKQ_ID=%s", id_text),
+			arena_printf(arena, "ZKQ_ATTEMPT=%u", attempt), NULL });
+	const char *const patterns[2] = { expanded.stdout_path, expanded.stderr_path };
 	for (int i = 0; i < 2; i++) {
 		files[i] = patterns[i]
 		    ? task_output_path(arena, patterns[i], id_text, job_id, task_label(spec), attempt)
@@ -995,10 +1054,15 @@ task_output_names(struct arena *arena, const char *json, const struct task_id *i
 }
 
 const char *
-task_command(struct arena *arena, const char *const *argv)
+task_command(struct arena *arena, const struct task_spec *spec)
 {
+	const char *const *argv = spec->argv;
 	struct text line = { .arena = arena };
 
+	if (spec->shell && !argv[SHELL_TEXT_WORD + 1]) {
+		text_raw(&line, argv[SHELL_TEXT_WORD], strnlen(argv[SHELL_TEXT_WORD], COMMAND_BYTES + 1));
+		argv = NULL;
+	}
 	for (; argv && *argv && line.len <= COMMAND_BYTES; argv++) {
 		const char *quote = !**argv || strpbrk(*argv, " \t\n\"'`\\$&|;<>()[]{}*?#~!") ? "'" : "";
 
@@ -1150,7 +1214,7 @@ decode_parsed_task(struct arena *arena, const char *data, size_t len, json_t *pa
 	task->priority = spec.priority;
 	task->name = task_label(&spec);
 	task->submitter = spec.by && remark_ok(spec.by) ? spec.by : NULL;
-	task->command = task_command(arena, spec.argv);
+	task->command = task_command(arena, &spec);
 	task->workload = hash_command(&spec);
 	task->item = !spec.item && spec.has_index ? arena_printf(arena, "%d", spec.index) : spec.item;
 	task->return_spec = spec.returns ? format_return_spec(arena, &spec) : NULL;

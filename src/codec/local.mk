@@ -28,6 +28,7 @@ libcodec_a_SOURCES = \
 	%D%/path.c %D%/path.h \
 	%D%/placing.c %D%/placing.h \
 	%D%/raw.h \
+	%D%/shell_text.c %D%/shell_text.h \
 	%D%/signal.c %D%/signal.h \
 	%D%/signature.c %D%/signature.h \
 	%D%/signature_field.c \

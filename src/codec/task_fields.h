@@ -31,6 +31,11 @@
 /* In an output path, this ends a directory that applies only if the item after it is a relative path. */
 #define TEMPLATE_BASE_END "/./"
 
+/* In a task with the field "expand_variables", this, a name and } refer to a variable. Without a name, they are a $. */
+#define TASK_REFERENCE "${zkq:"
+#define TASK_DOLLAR TASK_REFERENCE "}"
+#define TASK_VARIABLE_LETTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz_0123456789"
+
 #define TASK_DURATION_MAX 1000000000000
 #define TASK_RETRIES_MAX 1000
 
@@ -40,12 +45,14 @@
 	INTERNAL(argv, (.group = GROUP_COMMAND, .expands = true), (.write = write_argv, .read = read_argv)) \
 	/* strings: Replaces argv if an argument is not UTF-8. Each element is in Base64. */ \
 	INTERNAL(argv_base64, (.group = GROUP_COMMAND), ()) \
-	/* string: Shell text to run in place of argv. */ \
+	/* string: Text for /bin/sh in place of argv. It stops at its first failure, also within a pipe. */ \
 	INTERNAL(shell, (.group = GROUP_COMMAND), ()) \
 	/* base64: Replaces shell if that is not UTF-8. */ \
 	INTERNAL(shell_base64, (.group = GROUP_COMMAND), ()) \
-	/* strings: The arguments of the shell text. */ \
+	/* strings: The arguments of the shell text, which it gets as $1 and so on. */ \
 	INTERNAL(shell_args, (.group = GROUP_COMMAND, .auxiliary = true, .expands = true), ()) \
+	/* boolean: The worker replaces ${zkq:NAME} in argv, shell_args, env, return, stdout and stderr. */ \
+	INTERNAL(expand_variables, (), (MEMBER(FIELD_BOOL, expand_variables))) \
 	/* boolean: The task is dispatched to a worker as usual, but runs no command. */ \
 	INTERNAL(noop, (.group = GROUP_COMMAND, .fixed = true), (MEMBER(FIELD_BOOL, noop))) \
 	/* The name in lists, at most 128 bytes. Default: the base name of the program. */ \

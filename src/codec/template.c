@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * template.c: expands the replacement strings in the task of an array; see zkq-jobs(7).
+ * template.c: expands the replacement strings in the task of an array (zkq-jobs(7)), and the references to
+ * variables in any task (zkq-task(5)).
  *
  * Items are untrusted data. Each text is scanned once, so an item is never searched for replacement strings, and an
  * item is escaped for whatever interprets the field later: a shell, glob(3), or task_output_path().
@@ -12,11 +13,12 @@
 #include <string.h>
 
 #include "codec/json_fields.h"
+#include "codec/shell_text.h"
 #include "core/util/array.h"
 #include "core/util/utf8.h"
 
 #define OTHER_SHELLS "csh tcsh fish" /* shells with non-POSIX quoting rules */
-#define SHELLS "sh ash bash rbash dash ksh mksh yash zsh " OTHER_SHELLS
+#define SHELLS POSIX_SHELLS " " OTHER_SHELLS
 #define SHELL_WRAPPERS "su runuser sg flock" /* programs that take a user, a group or a lock file before -c */
 #define LITERAL_BRACE "{{}"
 #define NAME_MAX_BYTES 128 /* limit of the task field "name" */
@@ -26,13 +28,16 @@
 #define SHELLS_MAX 32         /* shells per command whose script is searched for; later words count as unguarded */
 #define VARIABLE_NAME_MAX 256 /* a longer word is assumed to be a variable, which is always safe */
 #define COLUMN_DIGITS_MAX 3
-#define REFERENCE_BYTES 32 /* overhead per substituted value, for its shell variable reference */
+#define REFERENCE_BYTES 32           /* overhead per substituted value, for its shell variable reference */
+#define VARIABLE_DEPTH_MAX 32        /* length of a chain of variables that refer to each other */
+#define VARIABLE_BYTES_MAX (1 << 20) /* total size of the values that replace references */
 
 /* How the expanded text will be interpreted. */
 enum syntax {
 	SYNTAX_PLAIN,
 	SYNTAX_SCRIPT,    /* by a POSIX shell */
 	SYNTAX_UNGUARDED, /* by a shell with unknown quoting, so only items without special characters are allowed */
+	SYNTAX_PROGRAM,   /* by an interpreter in whose language {} may mean anything, so nothing is replaced */
 	SYNTAX_GLOB,
 	SYNTAX_OUTPUT_PATH,
 };
@@ -51,6 +56,8 @@ struct expansion {
 	int column_count;
 	bool has_item;
 	bool has_columns;        /* the item is an array */
+	bool escapes_dollars;    /* references to variables will be expanded in the current text later */
+	const char *prefix;      /* of the shell variables that hold the values */
 	int replaced;            /* number of replacement strings expanded so far */
 	size_t bytes;            /* total size of the substituted values */
 	struct text assignments; /* shell variable assignments to prepend to the current script */
@@ -240,6 +247,16 @@ track_quoting(struct quoting *quoting, const char *script, const char *at)
 		quoting->open[++quoting->depth] = *at == '\'' && before == '$' ? '$' : *at;
 }
 
+/* Appends one character of a value. A $ must not begin a reference, whatever follows the value. */
+static void
+append_character(const struct expansion *expansion, struct text *out, const char *at)
+{
+	if (expansion->escapes_dollars && *at == '$' && (at[1] == '{' || !at[1]))
+		text_append(out, TASK_DOLLAR);
+	else
+		text_raw(out, at, 1);
+}
+
 /*
  * Inserts value into a script safely. It is assigned to a variable before the script, where the quoting is known, and
  * referenced in a form that yields one unchanged word both inside and outside double quotes.
@@ -247,29 +264,19 @@ track_quoting(struct quoting *quoting, const char *script, const char *at)
 static void
 append_reference(struct expansion *expansion, struct text *out, const char *value, const struct quoting *quoting)
 {
-	const char *name = arena_printf(expansion->arena, "zkq_%d", expansion->replaced);
+	const char *name = arena_printf(expansion->arena, "%s%d", expansion->prefix, expansion->replaced);
 	const char *quote = quoting->open[quoting->depth] == '\'' ? "'" : "";
 
 	if (is_unexpanded(quoting))
 		expansion->why = "argv: the shell cannot insert the item into $'...' or a here-document with a quoted "
 				 "delimiter; remove these quotes, or pass the item as an argument";
 	text_append(&expansion->assignments, arena_printf(expansion->arena, "%s='", name));
-	for (; *value; value++)
-		text_raw(&expansion->assignments, *value == '\'' ? "'\\''" : value, *value == '\'' ? 4 : 1);
+	for (; *value; value++) {
+		append_character(expansion, &expansion->assignments, value);
+		text_append(&expansion->assignments, *value == '\'' ? "\\''" : "");
+	}
 	text_append(&expansion->assignments, "'; ");
 	text_append(out, arena_printf(expansion->arena, "%s${%s+\"$%s\"}%s", quote, name, name, quote));
-}
-
-static bool
-is_one_of(const char *program, const char *names)
-{
-	const char *base = strrchr(program, '/') ? strrchr(program, '/') + 1 : program;
-	const size_t len = strlen(base);
-
-	for (const char *at = names; *at; at += strcspn(at, " "), at += *at == ' ')
-		if (strcspn(at, " ") == len && strncmp(at, base, len) == 0)
-			return true;
-	return false;
 }
 
 static bool
@@ -282,7 +289,7 @@ is_command_option(const char *word)
 static int
 find_script(const char *const *argv)
 {
-	int operands = is_one_of(argv[0], SHELL_WRAPPERS) ? 1 : 0;
+	int operands = program_is_one_of(argv[0], SHELL_WRAPPERS) ? 1 : 0;
 	bool has_c = false;
 
 	for (int i = 1; argv[i]; i++) {
@@ -307,13 +314,14 @@ static enum syntax *
 classify_words(struct arena *arena, const char *const *argv, int count)
 {
 	enum syntax *syntax = arena_alloc(arena, (size_t)count * sizeof *syntax);
-	const bool may_be_remote = is_one_of(argv[0], "ssh env nice nohup sshpass sudo time timeout");
+	const bool may_be_remote = program_is_one_of(argv[0], "ssh env nice nohup sshpass sudo time timeout");
 	bool remote = false, unknown_options = false;
 	int shells = 0;
 
 	for (int i = 0; i < count; i++) {
 		/* "./script" is the user's own file; only a bare "script" as the command means script(1). */
-		const bool is_shell = (!strchr("-+", argv[i][0]) && is_one_of(argv[i], SHELLS " " SHELL_WRAPPERS)) ||
+		const bool is_shell =
+		    (!strchr("-+", argv[i][0]) && program_is_one_of(argv[i], SHELLS " " SHELL_WRAPPERS)) ||
 		    (i == 0 && strcmp(argv[i], "script") == 0);
 		shells += is_shell;
 		const int script = is_shell && shells <= SHELLS_MAX ? find_script(argv + i) : 0;
@@ -324,9 +332,10 @@ classify_words(struct arena *arena, const char *const *argv, int count)
 			(is_command_option(argv[i - 1]) || strncmp(argv[i], "--command=", strlen("--command=")) == 0)))
 			syntax[i] = SYNTAX_UNGUARDED;
 		if (script)
-			syntax[i + script] = is_one_of(argv[i], OTHER_SHELLS) ? SYNTAX_UNGUARDED : SYNTAX_SCRIPT;
+			syntax[i + script] =
+			    program_is_one_of(argv[i], OTHER_SHELLS) ? SYNTAX_UNGUARDED : SYNTAX_SCRIPT;
 		unknown_options |= is_shell && !script;
-		remote |= may_be_remote && is_one_of(argv[i], "ssh");
+		remote |= may_be_remote && program_is_one_of(argv[i], "ssh");
 	}
 	return syntax;
 }
@@ -350,7 +359,7 @@ append_escaped(struct expansion *expansion, struct text *out, const char *value,
 	for (; *value; value++) {
 		if (syntax == SYNTAX_GLOB && strchr("*?[{\\", *value))
 			text_append(out, "\\");
-		text_raw(out, value, 1);
+		append_character(expansion, out, value);
 		if (syntax == SYNTAX_OUTPUT_PATH && strchr("{%", *value))
 			text_append(out, *value == '{' ? "{}" : "%");
 	}
@@ -399,6 +408,18 @@ append_replacement(struct expansion *expansion, struct text *out, const struct r
 	}
 }
 
+/* Returns the script with the assignments that append_reference() has collected. A "#!" line must stay the first. */
+static const char *
+add_assignments(const struct expansion *expansion, const char *script)
+{
+	const char *newline = strncmp(script, "#!", 2) == 0 ? strchr(script, '\n') : NULL;
+	const int len = newline ? (int)(newline + 1 - script) : 0;
+
+	if (!expansion->assignments.len)
+		return script;
+	return arena_printf(expansion->arena, "%.*s%s%s", len, script, expansion->assignments.data, script + len);
+}
+
 static const char *
 expand_text(struct expansion *expansion, const char *text, enum syntax syntax)
 {
@@ -406,7 +427,7 @@ expand_text(struct expansion *expansion, const char *text, enum syntax syntax)
 	struct text out = { .arena = expansion->arena };
 	struct quoting quoting = { .lines_left = strlen(text) };
 
-	if (!strpbrk(text, "{%"))
+	if (!strpbrk(text, "{%") || syntax == SYNTAX_PROGRAM)
 		return text;
 	expansion->assignments = out;
 	text_append(&out, "");
@@ -432,9 +453,7 @@ expand_text(struct expansion *expansion, const char *text, enum syntax syntax)
 		}
 		at += len;
 	}
-	return expansion->assignments.len
-	    ? arena_printf(expansion->arena, "%s%s", expansion->assignments.data, out.data)
-	    : out.data;
+	return add_assignments(expansion, out.data);
 }
 
 /* ---- expanding task fields ---- */
@@ -457,16 +476,40 @@ expand_word(struct expansion *expansion, const char *word, enum syntax syntax, s
 	const bool splits = found.len && !word[found.len] && !found.column && !found.number && syntax == SYNTAX_PLAIN;
 
 	for (int i = 0; i < (splits ? expansion->column_count : 1) && !expansion->why; i++) {
-		const char *value =
-		    splits ? use_value(expansion, expansion->columns[i], &found) : expand_text(expansion, word, syntax);
+		struct text column = { .arena = expansion->arena };
 
+		text_append(&column, "");
+		if (splits)
+			append_escaped(expansion, &column, use_value(expansion, expansion->columns[i], &found), syntax);
+		const char *value = splits ? column.data : expand_text(expansion, word, syntax);
 		*(const char **)array_add(&argv->words, &argv->count, &argv->room, sizeof value) = value;
 	}
 }
 
-static const char *const *
-expand_argv(struct expansion *expansion, const char *const *template)
+/* Returns a new array with the syntax of the first count words of a task's command, which words may extend. */
+static enum syntax *
+classify_command(struct arena *arena, const struct task_spec *spec, const char *const *words, size_t count)
 {
+	if (!spec->shell)
+		return classify_words(arena, words, (int)count);
+	enum syntax *syntax = arena_alloc(arena, count * sizeof *syntax);
+	syntax[SHELL_TEXT_WORD] = shell_text_is_posix(arena, words[SHELL_TEXT_WORD]) ? SYNTAX_SCRIPT : SYNTAX_PROGRAM;
+	return syntax;
+}
+
+static bool
+has_replacement(const struct expansion *expansion, const char *text)
+{
+	for (const char *at = text; (at = strchr(at, '{')); at++)
+		if (parse_replacement(expansion, text, at).len)
+			return true;
+	return false;
+}
+
+static const char *const *
+expand_argv(struct expansion *expansion, const struct task_spec *spec)
+{
+	const char *const *template = spec->argv;
 	const size_t size = count_strings(template);
 	struct arguments argv = { 0 };
 
@@ -475,10 +518,17 @@ expand_argv(struct expansion *expansion, const char *const *template)
 	const char **words =
 	    memcpy(arena_alloc(expansion->arena, (size + 2) * sizeof *words), template, size * sizeof *words);
 	words[size] = "{}"; /* classify this extra word too, in case the item must be appended */
-	const enum syntax *syntax = classify_words(expansion->arena, words, (int)size + 1);
-	for (size_t i = 0; i < size; i++)
+	const enum syntax *syntax = classify_command(expansion->arena, spec, words, size + 1);
+	for (size_t i = 0; i < size; i++) {
+		expansion->escapes_dollars = spec->expand_variables && !(spec->shell && i == SHELL_TEXT_WORD);
 		expand_word(expansion, words[i], syntax[i], &argv);
-	if (expansion->has_item && !expansion->replaced) {
+	}
+	expansion->escapes_dollars = spec->expand_variables;
+	if (spec->shell && syntax[SHELL_TEXT_WORD] == SYNTAX_PROGRAM) {
+		if (!expansion->replaced && (expansion->has_item || has_replacement(expansion, words[SHELL_TEXT_WORD])))
+			expansion->why = "shell: {} is not replaced in the text of an interpreter that is not a shell; "
+					 "pass it in a variable, as with --env 'ITEM={}'";
+	} else if (expansion->has_item && !expansion->replaced) {
 		/* An item appended after a script would become $0, and the script would succeed without using it. */
 		if (syntax[size - 1] == SYNTAX_SCRIPT)
 			expansion->why = "argv: the shell command does not use the item; write {} where it belongs";
@@ -486,6 +536,9 @@ expand_argv(struct expansion *expansion, const char *const *template)
 			expansion->why = "argv: the shell would run the item as a script; use --commands for that";
 		expand_word(expansion, words[size], syntax[size], &argv);
 	}
+	for (int i = SHELL_ARGS_WORD; spec->shell && i < argv.count; i++)
+		if (!utf8_ok(argv.words[i], strlen(argv.words[i])))
+			expansion->why = "shell_args: the item is not UTF-8; write {} in the shell text instead";
 	const char **result = arena_alloc(expansion->arena, ((size_t)argv.count + 1) * sizeof *result);
 	for (int i = 0; i < argv.count; i++)
 		result[i] = argv.words[i];
@@ -519,13 +572,13 @@ expand_output_path(struct expansion *expansion, const char *key, const char *pat
 }
 
 static const char *const *
-expand_patterns(struct expansion *expansion, const char *const *patterns)
+expand_list(struct expansion *expansion, const char *key, const char *const *texts, enum syntax syntax)
 {
-	const size_t count = count_strings(patterns);
+	const size_t count = count_strings(texts);
 	const char **result = count ? arena_alloc(expansion->arena, (count + 1) * sizeof *result) : NULL;
 
 	for (size_t i = 0; i < count; i++)
-		result[i] = expand_path(expansion, "return", patterns[i], SYNTAX_GLOB);
+		result[i] = expand_path(expansion, key, texts[i], syntax);
 	return result;
 }
 
@@ -555,17 +608,338 @@ template_expand(struct arena *arena, struct task_spec *spec, const struct templa
 {
 	struct expansion expansion = { .arena = arena,
 		.index = arena_printf(arena, "%d", values->index),
+		.prefix = "zkq_",
 		.has_item = values->column_count > 0,
 		.has_columns = values->has_columns };
 
 	expansion.columns = expansion.has_item ? values->columns : &expansion.index;
 	expansion.column_count = expansion.has_item ? values->column_count : 1;
-	/* The order matters: expand_argv() appends the item unless cwd or argv has used a replacement string. */
+	/* The order matters: expand_argv() appends the item unless cwd, env or argv has used a replacement string. */
 	spec->cwd = expand_path(&expansion, "cwd", spec->cwd, SYNTAX_PLAIN);
-	spec->argv = expand_argv(&expansion, spec->argv);
-	spec->name = expand_name(&expansion, spec->name);
+	expansion.escapes_dollars = spec->expand_variables;
+	spec->env = expand_list(&expansion, "env", spec->env, SYNTAX_PLAIN);
+	spec->argv = expand_argv(&expansion, spec);
 	spec->stdout_path = expand_output_path(&expansion, "stdout", spec->stdout_path);
 	spec->stderr_path = expand_output_path(&expansion, "stderr", spec->stderr_path);
-	spec->returns = expand_patterns(&expansion, spec->returns);
+	spec->returns = expand_list(&expansion, "return", spec->returns, SYNTAX_GLOB);
+	expansion.escapes_dollars = false;
+	spec->name = expand_name(&expansion, spec->name);
 	return expansion.why;
+}
+
+/* ---- references to variables ---- */
+
+struct variables {
+	struct expansion expansion;
+	const struct task_spec *spec;
+	const char **own; /* the entries of spec->env, sorted by name */
+	size_t count;
+	const char **entries;      /* the same after their expansion; NULL = not yet */
+	const char *const *others; /* the variables that the worker provides */
+	bool predicts;             /* others is incomplete, so an unknown name is no error */
+	int depth;
+};
+
+static const char *expand_references(struct variables *variables, const char *where, const char *text,
+    enum syntax syntax);
+
+/* Compares two names, each of which may be followed by "=VALUE". */
+static int
+compare_names(const void *a, const void *b)
+{
+	const char *one = *(const char *const *)a, *other = *(const char *const *)b;
+	const size_t len = strcspn(one, "="), other_len = strcspn(other, "=");
+
+	if (len != other_len)
+		return len < other_len ? -1 : 1;
+	return memcmp(one, other, len);
+}
+
+/* Returns the entry "NAME=VALUE" at a position of variables->own, expanded. */
+static const char *
+expand_entry(struct variables *variables, size_t position)
+{
+	struct expansion *expansion = &variables->expansion;
+	const char *entry = variables->own[position];
+
+	if (variables->entries[position])
+		return variables->entries[position];
+	const char *name = arena_copy(expansion->arena, entry, strcspn(entry, "="));
+	if (++variables->depth > VARIABLE_DEPTH_MAX)
+		expansion->why = arena_printf(expansion->arena,
+		    "env: %.64s is part of a cycle of variables, or of a chain of more than %d; give one of them a value",
+		    name, VARIABLE_DEPTH_MAX);
+	variables->entries[position] = expand_references(variables, name, entry, SYNTAX_PLAIN);
+	variables->depth--;
+	return variables->entries[position];
+}
+
+/* Returns the value of a variable, or NULL. where names the field, or the variable whose value refers to it. */
+static const char *
+find_value(struct variables *variables, const char *where, const char *name)
+{
+	struct expansion *expansion = &variables->expansion;
+	const char **own = bsearch(&name, variables->own, variables->count, sizeof *own, compare_names);
+	const size_t len = strlen(name);
+	/* In PATH=/opt/bin:$PATH, the name means the worker's value. */
+	const bool is_itself = variables->depth > 0 && strcmp(where, name) == 0;
+	const char *problem = variables->spec->image
+	    ? "is not defined, and zkq cannot see the variables of an image; set it with --env, or use it in shell text"
+	    : "is not defined; set it with --env, or write $$ for a dollar sign";
+	bool is_secret = false;
+
+	for (const char *const *secret = variables->spec->secrets; secret && *secret; secret++)
+		is_secret |= strcmp(*secret, name) == 0;
+	if (!is_secret && own && !is_itself) {
+		const char *entry = expand_entry(variables, (size_t)(own - variables->own));
+
+		return expansion->why ? NULL : entry + len + 1;
+	}
+	for (const char *const *entry = variables->others; !is_secret && *entry; entry++)
+		if (strncmp(*entry, name, len) == 0 && (*entry)[len] == '=')
+			return *entry + len + 1;
+	if (!variables->predicts)
+		expansion->why = arena_printf(expansion->arena, "%s%.64s: $%.64s %s", variables->depth ? "env: " : "",
+		    where, name, is_secret ? "is a secret, which zkq never inserts; use it in shell text" : problem);
+	return NULL;
+}
+
+/* Appends a value. It may come from an item, so a shell must not interpret it. next follows it in the text. */
+static void
+append_value(struct variables *variables, struct text *out, const char *value, enum syntax syntax,
+    const struct quoting *quoting, char next)
+{
+	struct expansion *expansion = &variables->expansion;
+
+	expansion->replaced++;
+	expansion->bytes += strlen(value) + REFERENCE_BYTES;
+	if (expansion->bytes > VARIABLE_BYTES_MAX)
+		expansion->why = "the values of the variables are larger than 1 MiB together; pass them in a file";
+	else if (syntax == SYNTAX_SCRIPT &&
+	    (!is_harmless(value) || next == '<' || next == '>' || ends_with_variable(out)))
+		append_reference(expansion, out, value, quoting);
+	else
+		append_escaped(expansion, out, value,
+		    syntax == SYNTAX_UNGUARDED && !variables->spec->has_index ? SYNTAX_PLAIN : syntax);
+}
+
+static const char *
+expand_references(struct variables *variables, const char *where, const char *text, enum syntax syntax)
+{
+	struct expansion *expansion = &variables->expansion;
+	const size_t start = strlen(TASK_REFERENCE);
+	struct text out = { .arena = expansion->arena };
+	struct quoting quoting = { .lines_left = strlen(text) };
+
+	if (!strstr(text, TASK_REFERENCE))
+		return text;
+	if (syntax == SYNTAX_SCRIPT)
+		expansion->assignments = out;
+	text_append(&out, "");
+	for (const char *at = text; *at && !expansion->why; at++) {
+		const bool begins = strncmp(at, TASK_REFERENCE, start) == 0;
+		const size_t len = begins ? strspn(at + start, TASK_VARIABLE_LETTERS) : 0;
+
+		if (!begins || at[start + len] != '}') {
+			text_raw(&out, at, 1);
+			if (syntax == SYNTAX_SCRIPT) {
+				track_quoting(&quoting, text, at);
+				track_document(&quoting, at);
+			}
+			continue;
+		}
+		const char *name = arena_copy(expansion->arena, at + start, len);
+		const char *value = len ? find_value(variables, where, name) : NULL;
+
+		at += start + len;
+		if (value)
+			append_value(variables, &out, value, syntax, &quoting, at[1]);
+		else if (len)
+			text_append(&out, arena_printf(expansion->arena, TASK_REFERENCE "%s}", name));
+		else
+			text_append(&out, "$");
+	}
+	return syntax == SYNTAX_SCRIPT ? add_assignments(expansion, out.data) : out.data;
+}
+
+static const char *
+expand_output_references(struct variables *variables, const char *key, const char *path)
+{
+	const char *base_end = path ? strstr(path, TEMPLATE_BASE_END TASK_REFERENCE) : NULL;
+
+	if (!base_end)
+		return path ? expand_references(variables, key, path, SYNTAX_OUTPUT_PATH) : NULL;
+	struct arena *arena = variables->expansion.arena;
+	const char *base = arena_copy(arena, path, (size_t)(base_end - path));
+	const char *rest = expand_references(variables, key, base_end + strlen(TEMPLATE_BASE_END), SYNTAX_OUTPUT_PATH);
+	if (rest[0] == '/')
+		return rest;
+	return arena_printf(arena, "%s/%s", expand_references(variables, key, base, SYNTAX_OUTPUT_PATH), rest);
+}
+
+/* Returns the pattern with * in place of each reference that a prediction has left. */
+static const char *
+match_any_value(struct arena *arena, const char *pattern)
+{
+	struct text out = { .arena = arena };
+
+	for (const char *at; (at = strstr(pattern, TASK_REFERENCE)) && strchr(at, '}'); pattern = strchr(at, '}') + 1) {
+		text_raw(&out, pattern, (size_t)(at - pattern));
+		text_append(&out, "*");
+	}
+	text_append(&out, pattern);
+	return out.data;
+}
+
+static const char *const *
+expand_return_references(struct variables *variables, const char *const *patterns)
+{
+	struct arena *arena = variables->expansion.arena;
+	const size_t count = count_strings(patterns);
+	const char **result = count ? arena_alloc(arena, (count + 1) * sizeof *result) : NULL;
+
+	for (size_t i = 0; i < count; i++) {
+		result[i] = expand_references(variables, "return", patterns[i], SYNTAX_GLOB);
+		if (variables->predicts)
+			result[i] = match_any_value(arena, result[i]);
+	}
+	return result;
+}
+
+static const char *const *
+expand_command_references(struct variables *variables, const struct task_spec *spec)
+{
+	struct arena *arena = variables->expansion.arena;
+	const size_t count = count_strings(spec->argv);
+
+	if (count == 0)
+		return NULL;
+	const enum syntax *syntax = classify_command(arena, spec, spec->argv, count);
+	const char **result = arena_alloc(arena, (count + 1) * sizeof *result);
+	for (size_t i = 0; i < count; i++)
+		result[i] = spec->shell && i < SHELL_ARGS_WORD
+		    ? spec->argv[i]
+		    : expand_references(variables, "command", spec->argv[i], syntax[i]);
+	return result;
+}
+
+static const char *
+expand_variables(struct arena *arena, struct task_spec *spec, const char *const *others, bool predicts)
+{
+	const size_t count = count_strings(spec->env);
+	struct task_spec result = *spec;
+	struct variables variables = { .expansion = { .arena = arena, .prefix = "zkq_value_" },
+		.spec = spec,
+		.own = arena_alloc(arena, (count + 1) * sizeof *variables.own),
+		.count = count,
+		.entries = arena_alloc(arena, (count + 1) * sizeof *variables.entries),
+		.others = others,
+		.predicts = predicts };
+
+	for (size_t i = 0; i < count; i++)
+		variables.own[i] = spec->env[i];
+	qsort(variables.own, count, sizeof *variables.own, compare_names);
+	if (!predicts) {
+		for (size_t i = 0; i < count; i++)
+			expand_entry(&variables, i);
+		result.env = variables.entries;
+		result.argv = expand_command_references(&variables, spec);
+	}
+	result.returns = expand_return_references(&variables, spec->returns);
+	result.stdout_path = expand_output_references(&variables, "stdout", spec->stdout_path);
+	result.stderr_path = expand_output_references(&variables, "stderr", spec->stderr_path);
+	result.expand_variables = false;
+	if (!variables.expansion.why)
+		*spec = result;
+	return variables.expansion.why;
+}
+
+const char *
+template_expand_variables(struct arena *arena, struct task_spec *spec, const char *const *others)
+{
+	return spec->expand_variables ? expand_variables(arena, spec, others, false) : NULL;
+}
+
+void
+template_predict_variables(struct arena *arena, struct task_spec *spec, const char *const *others)
+{
+	const size_t count = count_strings(others);
+	size_t end = count;
+
+	if (!spec->expand_variables)
+		return;
+	const char **known = memcpy(arena_alloc(arena, (count + 4) * sizeof *known), others, count * sizeof *known);
+	if (spec->has_index)
+		known[end++] = arena_printf(arena, "ZKQ_INDEX=%d", spec->index);
+	if (spec->scheduled_time)
+		known[end++] = arena_printf(arena, "ZKQ_INSTANT=%s", spec->scheduled_time);
+	if (spec->when.on)
+		known[end++] = arena_printf(arena, "ZKQ_WORKER=%s", spec->when.on);
+	expand_variables(arena, spec, known, true);
+}
+
+bool
+template_has_references(const struct task_spec *spec)
+{
+	const char *const *const lists[] = { spec->argv, spec->env, spec->returns,
+		(const char *[]){ spec->stdout_path, NULL }, (const char *[]){ spec->stderr_path, NULL } };
+
+	for (size_t i = 0; i < sizeof lists / sizeof *lists; i++)
+		for (const char *const *text = lists[i]; text && *text; text++)
+			if (strstr(*text, TASK_REFERENCE))
+				return true;
+	return false;
+}
+
+/* ---- further arguments ---- */
+
+/* Returns whether a script mentions its arguments outside single quotes and comments. */
+static bool
+uses_arguments(const char *script)
+{
+	struct quoting quoting = { .lines_left = strlen(script) };
+
+	for (const char *at = script; *at; at++) {
+		const char open = quoting.open[quoting.depth];
+
+		if (*at == '$' && !quoting.escaped && open != '\'' && open != '#' && !is_unexpanded(&quoting) &&
+		    strspn(at + (at[1] == '{' ? 2 : 1), "@*123456789") > 0)
+			return true;
+		track_quoting(&quoting, script, at);
+		track_document(&quoting, at);
+	}
+	return false;
+}
+
+const char *
+template_append_arguments(struct arena *arena, struct task_spec *spec, const char *const *arguments)
+{
+	const struct expansion expansion = { .arena = arena, .escapes_dollars = spec->expand_variables };
+	size_t size = count_strings(spec->argv);
+	const size_t count = count_strings(arguments);
+
+	if (count == 0 || size == 0)
+		return count ? "the task has no command that could take the arguments" : NULL;
+	const char **words =
+	    memcpy(arena_alloc(arena, (size + count + 2) * sizeof *words), spec->argv, size * sizeof *words);
+	words[size] = "argument";
+	const enum syntax *syntax = classify_command(arena, spec, words, size + 1);
+	if (syntax[size] != SYNTAX_PLAIN || syntax[size - 1] == SYNTAX_UNGUARDED)
+		return "the command would pass the arguments to a shell as text; pass a variable instead";
+	for (size_t i = 0; i < size; i++)
+		if (syntax[i] == SYNTAX_SCRIPT && !uses_arguments(words[i]))
+			return "the command would ignore the arguments; add \"$@\" to it, or pass a variable";
+	/* The word after a script becomes $0. */
+	if (syntax[size - 1] == SYNTAX_SCRIPT || syntax[size - 1] == SYNTAX_PROGRAM)
+		words[size++] = "sh";
+	for (size_t i = 0; i < count; i++) {
+		struct text word = { .arena = arena };
+
+		text_append(&word, "");
+		for (const char *at = arguments[i]; *at; at++)
+			append_character(&expansion, &word, at);
+		words[size++] = word.data;
+	}
+	spec->argv = words;
+	return NULL;
 }

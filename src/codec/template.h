@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * template.h: expands replacement strings in the task template of an array, which creates one task (member) for each
- * index or input item. {} is replaced by the item and {#} by the index; see zkq-jobs(7).
+ * index or input item. {} is replaced by the item and {#} by the index; see zkq-jobs(7). Also expands
+ * references to variables; see VARIABLES in zkq-task(5). All functions are thread-safe.
  */
 #pragma once
 
@@ -20,3 +21,22 @@ struct template_values {
  * Returns NULL, or why the item cannot be used with this template. The result is not validated otherwise.
  */
 const char *template_expand(struct arena *arena, struct task_spec *spec, const struct template_values *values);
+
+/* Returns whether a field that template_expand_variables() expands contains TASK_REFERENCE. */
+bool template_has_references(const struct task_spec *spec);
+/*
+ * If spec->expand_variables is set, replaces the references in the arguments, env, returns and output paths, and clears
+ * that flag. A name means a variable of spec->env, or else one of others, a list of "NAME=VALUE" that ends with NULL.
+ * New strings are in arena. Returns NULL, or why the task cannot start; *spec is then unchanged.
+ */
+const char *template_expand_variables(struct arena *arena, struct task_spec *spec, const char *const *others);
+/*
+ * Like template_expand_variables(), but only for returns and output paths, and without the worker's variables. An
+ * unknown name becomes * in a pattern, and remains a reference in a path.
+ */
+void template_predict_variables(struct arena *arena, struct task_spec *spec, const char *const *others);
+/*
+ * Appends arguments, a list that ends with NULL, to the task's command, so that a shell text gets them as $1 and so on.
+ * New strings are in arena. Returns NULL, or why they would not reach the command as arguments.
+ */
+const char *template_append_arguments(struct arena *arena, struct task_spec *spec, const char *const *arguments);

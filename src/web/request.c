@@ -228,6 +228,7 @@ pack_task(struct packing *packing, json_t *task)
 	EACH_ITEM (word, json_object_get(task, "argv"))
 		if (json_is_string(word))
 			foreign_check_variables(draft->warnings, "the command", json_string_value(word));
+	foreign_check_variables(draft->warnings, "the command", get_string_or(task, "shell", ""));
 	json_auto_t *complete = json_copy(task);
 	json_object_update_missing(complete, packing->defaults);
 	char *name = directive_find_script(complete, lookup_script, packing);

@@ -15,6 +15,8 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "codec/shell_text.h"
+#include "codec/template.h"
 #include "io/clock.h"
 #include "workerd/attempt_outcome.h"
 #include "workerd/container.h"
@@ -150,6 +152,42 @@ attempt_start_packing(struct attempt *attempt, transfer_callback *on_done)
 
 /* ---- the main process ---- */
 
+/* Fails the task without starting a process. reason must be in the attempt's arena. Returns false. */
+static bool
+fail_before_start(struct attempt *attempt, const char *reason)
+{
+	attempt->outcome.reason = reason;
+	attempt->outcome.has_exit = true;
+	attempt->outcome.exit_code = 126;
+	attempt_outcome_set(attempt, STATE_FAILED, END_CANNOT_EXECUTE);
+	return false;
+}
+
+/* Replaces the references to variables in attempt->spec. Returns false after setting the outcome. */
+static bool
+expand_variables(struct attempt *attempt, const struct user *user)
+{
+	struct task_spec *spec = &attempt->spec, without_env = *spec;
+	struct arena *arena = &attempt->spec_arena;
+	const char *path;
+
+	without_env.env = NULL;
+	const char *const *others = environment_build(arena, &attempt->claim, &attempt->grant, &without_env, user,
+	    task_io_setup(attempt->io), &path);
+	if (attempt->has_gpus)
+		others = environment_override(arena, others, gpus_variables(arena, &attempt->grant));
+	const char *why =
+	    template_expand_variables(arena, spec, spec->image ? environment_of_container(arena, others) : others);
+	if (why)
+		return fail_before_start(attempt, arena_string(&attempt->arena, why));
+	for (const char *const *pattern = spec->returns; pattern && *pattern; pattern++)
+		if ((why = task_return_error(arena, *pattern)))
+			return fail_before_start(attempt,
+			    arena_printf(&attempt->arena,
+				"return: with the values of its variables, a pattern is invalid: %s", why));
+	return true;
+}
+
 /* Adds secrets, GPUs and the container to the environment and command. Returns false after setting the outcome. */
 static bool
 apply_features(struct attempt *attempt, struct spawn *request)
@@ -160,12 +198,8 @@ apply_features(struct attempt *attempt, struct spawn *request)
 
 	if (setup->secret_error) {
 		log_error("task %s: %s", attempt->id, setup->secret_error);
-		attempt->outcome.reason =
-		    arena_printf(&attempt->arena, "worker %s %s", attempt->claim.worker, setup->secret_error);
-		attempt->outcome.has_exit = true;
-		attempt->outcome.exit_code = 126;
-		attempt_outcome_set(attempt, STATE_FAILED, END_CANNOT_EXECUTE);
-		return false;
+		return fail_before_start(attempt,
+		    arena_printf(&attempt->arena, "worker %s %s", attempt->claim.worker, setup->secret_error));
 	}
 	if (setup->secret_variables)
 		request->environ = environment_override(arena, request->environ, setup->secret_variables);
@@ -186,7 +220,7 @@ apply_features(struct attempt *attempt, struct spawn *request)
 	request->environ = environment_add_names(arena, request->environ, spec->env);
 	request->environ = environment_override(arena, request->environ,
 	    (const char *[]){ arena_printf(arena, "ZKQ_IMAGE=%s", spec->image), NULL });
-	request->argv = container_command(arena, image_command, spec->image, spec->argv);
+	request->argv = container_command(arena, image_command, spec->image, request->argv);
 	return true;
 }
 
@@ -283,7 +317,6 @@ attempt_start_process(struct attempt *attempt)
 	const struct task_spec *spec = &attempt->spec;
 	const struct user *user;
 	struct spawn request = {
-		.argv = spec->argv,
 		.out = setup->fds[CAPTURE_STDOUT],
 		.err = setup->fds[CAPTURE_STDERR],
 		.mark = attempt->mark,
@@ -298,10 +331,13 @@ attempt_start_process(struct attempt *attempt)
 		attempt_outcome_refuse(attempt, END_UNAVAILABLE, "the user of its queue has just been changed");
 		return false;
 	}
+	if (spec->expand_variables && !expand_variables(attempt, user))
+		return false;
 	/* Casting away const is safe, because the decoder has allocated argv in spec_arena. */
 	if (spec->script && spec->cwd)
 		((const char **)spec->argv)[0] =
 		    arena_printf(&attempt->spec_arena, "%s/%s", setup->directory, spec->argv[0]);
+	request.argv = spec->shell ? shell_text_command(&attempt->spec_arena, spec) : spec->argv;
 	request.environ =
 	    environment_build(&attempt->spec_arena, &attempt->claim, &attempt->grant, spec, user, setup, &request.path);
 	if (!apply_features(attempt, &request))

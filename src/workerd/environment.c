@@ -202,6 +202,17 @@ is_inherited(const char *entry, const char *const *requested)
 }
 
 const char *const *
+environment_of_container(struct arena *arena, const char *const *environment)
+{
+	const char **list = arena_alloc(arena, (count_entries(environment) + 1) * sizeof *list), **end = list;
+
+	for (; *environment; environment++)
+		if (!is_inherited(*environment, NULL))
+			*end++ = *environment;
+	return list;
+}
+
+const char *const *
 environment_add_names(struct arena *arena, const char *const *environment, const char *const *requested)
 {
 	size_t size = sizeof NAMES_VARIABLE;

@@ -31,6 +31,8 @@ const char *const *environment_override(struct arena *arena, const char *const *
  * the limit.
  */
 const char *const *environment_add_memory_limit(struct arena *arena, const char *const *environment, uint64_t bytes);
+/* Returns a copy of environment, in arena, without PATH, HOME and the like, for which an image has its own values. */
+const char *const *environment_of_container(struct arena *arena, const char *const *environment);
 /*
  * Returns a copy of environment, in arena, with the added variable ZKQ_VARIABLES. It lists the names of the variables
  * that the image-command should pass into the container: all but the worker's defaults for PATH, HOME and the like.

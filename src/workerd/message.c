@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "codec/grammar.h"
 #include "codec/path.h"
+#include "codec/shell_text.h"
 #include "core/util/alloc.h"
 #include "io/channel.h"
 
@@ -284,6 +285,8 @@ walk_spec(struct walk *walk, struct task_spec *task)
 {
 	walk_strings(walk, &task->argv);
 	walk_flag(walk, &task->noop);
+	walk_flag(walk, &task->shell);
+	walk_flag(walk, &task->expand_variables);
 	walk_string(walk, &task->cwd);
 	walk_strings(walk, &task->env);
 	walk_strings(walk, &task->secrets);
@@ -521,6 +524,8 @@ is_valid_spec(const struct task_spec *spec)
 		if (!strchr(*entry, '='))
 			return false;
 	}
+	if (spec->shell && !(spec->argv && spec->argv[0] && spec->argv[1] && spec->argv[SHELL_TEXT_WORD]))
+		return false;
 	return (!spec->argv || spec->argv[0]) && (!spec->returns || spec->returns[0]) &&
 	    (!spec->script || task_has_files(spec)) && spec->nice >= -20 && spec->nice <= 19 &&
 	    spec->warn_signal >= 0 && spec->warn_signal < NSIG && is_valid_duration(spec->time_limit_ms) &&

@@ -119,6 +119,7 @@ EXTRA_DIST += \
 	%D%/sharedserver.py \
 	%D%/sharing.py \
 	%D%/shutdown.py \
+	%D%/shelltext.py \
 	%D%/signin.py \
 	%D%/status.py \
 	%D%/storeaccess.py \

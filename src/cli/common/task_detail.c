@@ -99,6 +99,8 @@ static const struct definition_row {
 } definition_rows[] = {
 	{ "About", "description", "" },
 	{ "Command", "argv", "" },
+	{ "Shell", "shell", "" },
+	{ "Arguments", "shell_args", "" },
 	{ "Directory", "cwd", "" },
 	{ "Variables", "env", "" },
 	{ "Secrets", "secrets", "" },

@@ -70,7 +70,7 @@ print_payload(const json_t *task)
 
 	if (!payload || json_is_string(payload)) {
 		print_text("Payload", "", task, "task");
-	} else if (!json_object_get(payload, "argv")) {
+	} else if (!json_object_get(payload, "argv") && !json_object_get(payload, "shell")) {
 		printf("%-*s", LABEL_WIDTH, "Payload");
 		cli_print_json(payload);
 	}

@@ -345,25 +345,25 @@ describe_definition(json_t *task, const char *json, size_t len, int64_t created_
 	const char *name = get_string(definition, "name");
 	const json_t *words = json_object_get(definition, "argv");
 	const char **plain = arena_alloc(&arena, (json_array_size(words) + 1) * sizeof *plain);
-	const char *const *argv = plain;
+	struct task_spec command = { .argv = plain };
 	const int64_t submitted_ms = get_time(definition, "at");
 
 	for (size_t i = 0; i <= json_array_size(words); i++)
 		plain[i] = json_string_value(json_array_get(words, i));
-	if (json_object_get(definition, "argv_base64")) {
+	if (definition && !words) {
 		char *text = xcheck(json_dumps(definition, JSON_COMPACT));
 
 		if (task_decode(&arena, text, strlen(text), &spec, &why))
-			argv = spec.argv;
+			command = spec;
 		free(text);
 	}
-	const char *program = argv ? argv[0] : NULL;
+	const char *program = command.argv ? command.argv[0] : NULL;
 	const char *slash = program ? strrchr(program, '/') : NULL;
 	if (!name)
 		name = slash && slash[1] ? slash + 1 : program;
 	put_string(task, "name", name);
 	put_string(task, "description", get_string(definition, "description"));
-	put_string(task, "command", task_command(&arena, argv));
+	put_string(task, "command", task_command(&arena, &command));
 	describe_item(task);
 	put_string(task, "submitter", get_string(definition, "by"));
 	put_string(task, "schedule", get_string(definition, "schedule"));

@@ -108,14 +108,18 @@ def to_item(item: Any) -> Any:
 
 
 def _add_command(task: Json, command: Any, defaults: Json) -> list[str]:
-    """Set argv, and add a local script to the files to send. Return the words of the command."""
+    """Set argv or shell, and add a local script to the files to send. Return the words of the command."""
     if callable(command):
         raise TypeError("a Client runs commands; to run a Python function, use zkq.Executor")
     if task.pop("shell", False):
         if not isinstance(command, str):
             raise TypeError("with shell=True, the command must be a string")
-        command = ["/bin/sh", "-c", command]
-    elif not isinstance(command, list):
+        try:
+            task["shell"] = _to_bytes(command).decode()
+        except UnicodeDecodeError:
+            task["shell_base64"] = encode(_to_bytes(command))
+        return ["/bin/sh", "-c", command]
+    if not isinstance(command, list):
         raise TypeError(f"the command must be a list such as ['ls', '-l'], or a string with shell=True: {command!r}")
     argv = [_to_bytes(argument) for argument in command]
     script = _script.find(os.fsdecode(argv[0]), task.get("cwd", defaults.get("cwd"))) if argv else None
@@ -193,7 +197,7 @@ def make_job(tasks: list[Json], defaults: Json) -> Json:
 def make_single_stage_job(options: Mapping[str, Any]) -> Json:
     """Return a job that runs one command for each of the "items" or for each index of the "array"."""
     defaults = make_task(options)
-    own = {"argv", "argv_base64", "array", "items", "script"} & defaults.keys()
+    own = {"argv", "argv_base64", "array", "items", "script", "shell", "shell_base64"} & defaults.keys()
     stage = {name: defaults.pop(name) for name in own}
     if "name" in defaults:
         stage["name"] = defaults["name"]

@@ -33,7 +33,7 @@ INLINE_CALL_MAX = 63 << 10  # the standard input of a task, less room for the pl
 NAME_MAX = 32  # characters of a function's name; at most 128 bytes, which is the limit of a task's name
 # The executor sets these fields itself, or they would not work for many tasks.
 RESERVED = {"argv", "command", "idempotency_key", "restart", "script", "shell", "stdin"}
-RESERVED |= {"argv_base64", "files_base64", "noop", "stdin_base64"}
+RESERVED |= {"argv_base64", "files_base64", "noop", "shell_args", "shell_base64", "stdin_base64"}
 
 
 class Executor(concurrent.futures.Executor):

@@ -18,6 +18,8 @@ const ALERTS = ['notify', 'on_fail', 'on_done', 'on_end'];
 const NOT_OPTIONS = [
 	...ALERTS,
 	'description',
+	'expand_variables',
+	'shell',
 	...'argv env name label script files_base64 files_digest inputs job_files job_size schedule by at sig v'.split(
 		' ',
 	),
@@ -143,6 +145,7 @@ export const descriptionRow = fields => [S.description, typeof fields?.descripti
 export const definitionRows = (definition, queue) => [
 	descriptionRow(definition),
 	[T.task.command, Array.isArray(definition.argv) && block(commandText(definition.argv))],
+	[T.task.command, typeof definition.shell === 'string' && block(definition.shell)],
 	...inputRows(definition, queue),
 	[S.alerts, alerts(definition)],
 	[S.options, options(definition)],

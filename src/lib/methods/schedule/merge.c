@@ -6,20 +6,24 @@
 
 #include "lib/methods/schedule/merge.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/conf.h"
+#include "codec/template.h"
+#include "core/util/alloc.h"
 #include "lib/methods/retry/changes.h"
 #include "lib/methods/store/input.h"
 
-#define COMMAND_FIELDS "argv argv_base64 script noop"
+#define WORD_FIELDS "argv argv_base64 shell shell_base64 shell_args"
+#define COMMAND_FIELDS WORD_FIELDS " script noop"
 #define JOB_FIELDS "on_fail on_done on_end notify max_running max_fails"
 #define STAGE_FIELDS "v name label needs needs_any receive_stages final schedule job_files job_size"
 
 static bool
 has_command(const json_t *task)
 {
-	return json_object_get(task, "argv") || json_object_get(task, "argv_base64");
+	return json_object_get(task, "argv") || json_object_get(task, "argv_base64") || json_object_get(task, "shell");
 }
 
 /* Unlike in a retry, a new script does not take over the old arguments. */
@@ -179,41 +183,34 @@ merge_definition(struct zkq_call *call, const char *queue, json_t *stored)
 	return changes_apply_to_task(call, queue, task, changes);
 }
 
-/* Returns TEXT if the command ends with "SHELL -c TEXT", else NULL. */
-static const char *
-find_shell_text(const json_t *argv)
+static int
+append_arguments(struct zkq_call *call, json_t *task, const json_t *args)
 {
-	const size_t count = json_array_size(argv);
+	json_auto_t *command = copy_members(json_object(), task, WORD_FIELDS " noop expand_variables");
+	const char **words = arena_alloc(&call->arena, (json_array_size(args) + 1) * sizeof *words), *why;
+	char *text = xcheck(json_dumps(command, JSON_COMPACT));
+	struct task_spec spec;
+	size_t len;
 
-	if (count < 3 || strcmp(json_string_value(json_array_get(argv, count - 2)), "-c") != 0 ||
-	    !has_word("sh ash bash dash ksh mksh zsh", basename(json_string_value(json_array_get(argv, count - 3)))))
-		return NULL;
-	return json_string_value(json_array_get(argv, count - 1));
-}
-
-static bool
-uses_arguments(const char *text)
-{
-	while ((text = strchr(text, '$'))) {
-		text += text[1] == '{' ? 2 : 1;
-		if (text[0] && strchr("@*123456789", text[0]))
-			return true;
-	}
-	return false;
+	EACH_ITEM (word, args)
+		words[word_index] = json_string_value(word);
+	const bool valid = task_decode(&call->arena, text, strlen(text), &spec, &why);
+	free(text);
+	/* The references may be in other fields. */
+	spec.expand_variables = get_bool(task, "expand_variables");
+	if (!valid || (why = template_append_arguments(&call->arena, &spec, words)))
+		return call_fail(call, ZKQ_EINVAL, "%s: %s", get_string(call->request, "name"), why);
+	json_auto_t *extended = parse_json(task_encode(&call->arena, &spec, &len), 0, NULL);
+	copy_members(task, extended, WORD_FIELDS);
+	return ZKQ_OK;
 }
 
 int
 merge_run_options(struct zkq_call *call, const char *queue, json_t *task)
 {
 	json_auto_t *changes = copy_members(json_object(), call->request, "env");
-	json_t *argv = json_object_get(task, "argv"), *args = json_object_get(call->request, "args");
-	const char *text = find_shell_text(argv);
+	const json_t *args = json_object_get(call->request, "args");
+	const int error = json_array_size(args) ? append_arguments(call, task, args) : ZKQ_OK;
 
-	if (json_array_size(args) && (!argv || (text && !uses_arguments(text))))
-		return call_fail(call, ZKQ_EINVAL,
-		    "the command of the schedule would ignore the arguments; add \"$@\" to it, or pass a variable");
-	if (json_array_size(args) && text)
-		add_string(argv, "sh"); /* $0 */
-	json_array_extend(argv, args);
-	return changes_apply_to_task(call, queue, task, changes);
+	return error != ZKQ_OK ? error : changes_apply_to_task(call, queue, task, changes);
 }

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * task_text.h: converts shell text, and text with variables, between YAML and the JSON of a task. See SHELL TEXT and
+ * VARIABLES in zkq-task(5).
+ */
+#pragma once
+
+#include "base/members.h"
+
+/*
+ * Converts text from YAML for a field of task: $NAME and ${NAME} become references, which the worker expands, and $$
+ * becomes a dollar sign. Sets the task's field "expand_variables" if the result needs it. Returns a string that the
+ * caller frees, or NULL with a static message in *why.
+ */
+char *task_text_from_yaml(json_t *task, const char *text, const char **why);
+/* The reverse of task_text_from_yaml(). The caller frees the result. */
+char *task_text_to_yaml(const json_t *task, const char *text);
+/* Returns whether text from YAML contains $NAME or ${NAME. */
+bool task_text_has_variable(const char *text);
+/* Sets the shell text of a task. text need not be UTF-8. */
+void task_set_shell(json_t *task, const char *text);
+/* Returns a shell text that runs an array of commands, and stops at the first that fails. The caller frees it. */
+char *task_text_join_commands(const json_t *commands);
