@@ -247,8 +247,8 @@ class Rolling(unittest.TestCase):
             command = ["run", "--all-workers", "--where=role==db", "--", "echo", "hello"]
             # The job cannot succeed without the worker that is down, which comes last.
             job, = cluster.submit("--rolling=1", *command[1:])
-            cluster.wait(lambda: "hello" in cluster.zkq("logs", job + "[0]").stdout, 10, "the first member has run")
-            self.assertIn("stopped", cluster.zkq("show", job + "[1]").stdout)
+            cluster.wait(lambda: "hello" in cluster.zkq("logs", job + "[1]").stdout, 10, "the first member has run")
+            self.assertIn("stopped", cluster.zkq("show", "--json", job + "[2]").stdout)
             cluster.zkq("cancel", job)
             done = cluster.zkq("run", "--not-on=stopped", *command[1:])
             self.assertEqual((done.returncode, done.stdout), (0, "up\thello\n"), done.stderr)

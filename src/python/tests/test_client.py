@@ -125,7 +125,7 @@ def test_follow_and_cancel(client):
 
 def test_large_output_reaches_a_slow_reader(client):
     size = 8_000_000  # more than the backlog of a call
-    task = client.submit(f"yes {'x' * 100} | head -c {size}", shell=True).wait(check=True)
+    task = client.submit(f"set +o pipefail; yes {'x' * 100} | head -c {size}", shell=True).wait(check=True)
     pieces = iter(task.follow())
     first = next(pieces)
     assert len(task.output()) == size
