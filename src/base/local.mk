@@ -13,6 +13,14 @@ libbase_a_SOURCES = \
 	%D%/help.c %D%/help.h \
 	%D%/last_id.c %D%/last_id.h \
 	%D%/log.c %D%/log.h \
+	%D%/manifest.c %D%/manifest.h \
+	%D%/manifest_contents.c \
+	%D%/manifest_internal.h \
+	%D%/manifest_path.c \
+	%D%/manifest_scan.c \
+	%D%/manifest_tar.c %D%/manifest_tar.h \
+	%D%/manifest_text.c \
+	%D%/manifest_unpack.c \
 	%D%/members.c %D%/members.h \
 	%D%/notify.c %D%/notify.h \
 	%D%/options.c %D%/options.h \

@@ -31,6 +31,7 @@ UNIT_TESTS = \
 	%D%/test_loop \
 	%D%/test_machine \
 	%D%/test_mailbox \
+	%D%/test_manifest \
 	%D%/test_message \
 	%D%/test_metrics \
 	%D%/test_notify \

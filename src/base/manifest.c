@@ -1,0 +1,322 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * manifest.c: the entries of a manifest in memory.
+ */
+#include "config.h"
+
+#include <limits.h>
+#include <nettle/base16.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "base/manifest_internal.h"
+#include "core/util/alloc.h"
+
+#define DIGEST_MODE_MASK 0755 /* two checkouts of a repository differ in the rest if their umasks do */
+
+bool
+manifest_fail(struct manifest_report *report, enum manifest_status status, const char *format, ...)
+{
+	va_list list;
+
+	if (report->status != MANIFEST_OK)
+		return false;
+	report->status = status;
+	va_start(list, format);
+	vsnprintf(report->message, sizeof report->message, format, list);
+	va_end(list);
+	return false;
+}
+
+void
+manifest_free_entry(struct manifest_entry *entry)
+{
+	free(entry->path);
+	free(entry->link);
+	free(entry->history);
+	free(entry->data);
+	free(entry->source);
+	free(entry->extents);
+}
+
+void
+manifest_free(struct manifest *manifest)
+{
+	EACH_ENTRY (entry, manifest)
+		manifest_free_entry(entry);
+	free(manifest->entries);
+	*manifest = (struct manifest){ 0 };
+}
+
+/* Takes ownership of the members of entry. */
+static struct manifest_entry *
+append_entry(struct manifest *manifest, const struct manifest_entry *entry)
+{
+	if (manifest->count == manifest->room) {
+		manifest->room = 2 * manifest->room + 8;
+		manifest->entries = xreallocarray(manifest->entries, manifest->room, sizeof *entry);
+	}
+	manifest->entries[manifest->count] = *entry;
+	return &manifest->entries[manifest->count++];
+}
+
+struct manifest_entry *
+manifest_add(struct manifest *manifest, const struct manifest_entry *entry)
+{
+	struct manifest_entry copy = *entry;
+
+	copy.path = xstrdup(entry->path);
+	copy.link = xstrdup(entry->link);
+	copy.history = xstrdup(entry->history);
+	copy.source = xstrdup(entry->source);
+	copy.data = entry->data ? xmemdup(entry->data, entry->size) : NULL;
+	copy.extents = entry->extents ? xmemdup(entry->extents, entry->extent_count * sizeof *entry->extents) : NULL;
+	return append_entry(manifest, &copy);
+}
+
+/* ---- order ---- */
+
+static int
+rank_byte(char byte)
+{
+	if (byte == '/')
+		return 1;
+	return byte ? (unsigned char)byte + 1 : 0;
+}
+
+int
+manifest_compare(const char *path, const char *other)
+{
+	for (; *path && *path == *other; path++)
+		other++;
+	return rank_byte(*path) - rank_byte(*other);
+}
+
+/* Entries with the same path keep their order. */
+static int
+compare_entries(const void *a, const void *b)
+{
+	const struct manifest_entry *const *one = a, *const *other = b;
+	const int order = manifest_compare((*one)->path, (*other)->path);
+
+	return order ? order : (*one > *other) - (*one < *other);
+}
+
+static bool
+is_valid_path(const char *path)
+{
+	for (const char *name = path;; name++) {
+		const size_t len = strcspn(name, "/");
+
+		if (len > NAME_MAX || (len <= 2 && strspn(name, ".") == len))
+			return false;
+		name += len;
+		if (!*name)
+			return name - path < PATH_MAX;
+	}
+}
+
+/* Frees the later of two entries with one path. */
+static void
+drop_duplicate(struct manifest_entry *first, struct manifest_entry *later, struct manifest_report *report)
+{
+	if (first->inode && later->inode && first->inode == later->inode && first->device == later->device)
+		first->flags &= later->flags | ENTRY_PROGRAM;
+	else if (first->inode && later->inode && !(first->flags & ENTRY_PROGRAM))
+		manifest_fail(report, MANIFEST_INVALID, "two different files would have the name %.300s", first->path);
+	manifest_free_entry(later);
+}
+
+bool
+manifest_sort(struct manifest *manifest, struct manifest_report *report)
+{
+	struct manifest_entry **order = xcalloc(manifest->count, sizeof *order), *last = NULL;
+	struct manifest sorted = { xcalloc(manifest->count, sizeof *last), 0, manifest->count };
+	const char *leaf = NULL; /* the latest path that cannot have files below it */
+
+	for (size_t i = 0; i < manifest->count; i++)
+		order[i] = &manifest->entries[i];
+	qsort(order, manifest->count, sizeof *order, compare_entries);
+	for (size_t i = 0; i < manifest->count; i++) {
+		if (last && strcmp(last->path, order[i]->path) == 0) {
+			drop_duplicate(last, order[i], report);
+			continue;
+		}
+		last = append_entry(&sorted, order[i]);
+		if (!is_valid_path(last->path))
+			manifest_fail(report, MANIFEST_INVALID, "invalid file name '%.300s'", last->path);
+		if (!leaf || !path_is_within(last->path, leaf))
+			leaf = last->type == ENTRY_DIRECTORY ? NULL : last->path;
+		else if (last->type != ENTRY_DELETED)
+			manifest_fail(report, MANIFEST_INVALID, "%.200s is below %.200s, which is not a directory",
+			    last->path, leaf);
+	}
+	free(order);
+	free(manifest->entries);
+	*manifest = sorted;
+	return report->status == MANIFEST_OK;
+}
+
+/* Returns the position of the first entry that does not sort before path. */
+static size_t
+find_position(const struct manifest *manifest, const char *path)
+{
+	size_t low = 0, high = manifest->count;
+
+	while (low < high) {
+		const size_t middle = low + (high - low) / 2;
+
+		if (manifest_compare(manifest->entries[middle].path, path) < 0)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+struct manifest_entry *
+manifest_find(const struct manifest *manifest, const char *path)
+{
+	const size_t i = find_position(manifest, path);
+
+	return i < manifest->count && strcmp(manifest->entries[i].path, path) == 0 ? &manifest->entries[i] : NULL;
+}
+
+/* ---- combining and comparing ---- */
+
+bool
+manifest_same(const struct manifest_entry *entry, const struct manifest_entry *other)
+{
+	const enum entry_type type = entry ? entry->type : ENTRY_DELETED;
+
+	if (type != (other ? other->type : ENTRY_DELETED))
+		return false;
+	if (type == ENTRY_LINK)
+		return strcmp(entry->link, other->link) == 0;
+	if (type == ENTRY_FILE && (entry->size != other->size || strcmp(entry->checksum, other->checksum) != 0))
+		return false;
+	return type == ENTRY_DELETED || entry->mode == other->mode;
+}
+
+/* Returns whether unpacking newer replaces or removes an entry. */
+static bool
+is_displaced(const struct manifest_entry *old, const struct manifest *newer)
+{
+	char path[PATH_MAX];
+
+	for (size_t i = find_position(newer, old->path); i < newer->count; i++) {
+		const struct manifest_entry *entry = &newer->entries[i];
+
+		if (strcmp(entry->path, old->path) == 0)
+			return true;
+		if (old->type == ENTRY_DIRECTORY || !path_is_within(entry->path, old->path))
+			break;
+		if (entry->type != ENTRY_DELETED)
+			return true;
+	}
+	snprintf(path, sizeof path, "%s", old->path);
+	for (char *slash; (slash = strrchr(path, '/'));) {
+		*slash = '\0';
+		const struct manifest_entry *above = manifest_find(newer, path);
+		if (above && above->type != ENTRY_DIRECTORY)
+			return true;
+	}
+	return false;
+}
+
+void
+manifest_overlay(struct manifest *manifest, const struct manifest *newer)
+{
+	struct manifest merged = { 0 };
+
+	EACH_ENTRY (entry, manifest)
+		if (entry->type == ENTRY_DELETED || is_displaced(entry, newer))
+			manifest_free_entry(entry);
+		else
+			append_entry(&merged, entry);
+	EACH_ENTRY (entry, newer)
+		if (entry->type != ENTRY_DELETED)
+			manifest_add(&merged, entry);
+	free(manifest->entries);
+	*manifest = merged;
+	manifest_sort(manifest, &(struct manifest_report){ 0 });
+}
+
+void
+manifest_select(const struct manifest *manifest, const char *const *paths, bool only_own, struct manifest *selected)
+{
+	for (size_t i = 0; !only_own && i < manifest->count; i++)
+		if (!(manifest->entries[i].flags & ENTRY_MEMBER))
+			manifest_add(selected, &manifest->entries[i]);
+	for (; paths && *paths; paths++) {
+		char *top = path_normalize(*paths);
+
+		for (size_t i = find_position(manifest, top);
+		     i < manifest->count && path_is_within(manifest->entries[i].path, top); i++)
+			if (manifest->entries[i].flags & ENTRY_MEMBER)
+				manifest_add(selected, &manifest->entries[i]);
+		free(top);
+	}
+	manifest_sort(selected, &(struct manifest_report){ 0 });
+}
+
+uint64_t
+manifest_size(const struct manifest *manifest)
+{
+	uint64_t size = 0;
+
+	EACH_ENTRY (entry, manifest)
+		if (__builtin_add_overflow(size, entry->size, &size))
+			return UINT64_MAX;
+	return size;
+}
+
+/* ---- checksums ---- */
+
+void
+manifest_finish_hash(struct sha256_ctx *hash, char text[MANIFEST_SHA256_SIZE])
+{
+	uint8_t digest[SHA256_DIGEST_SIZE];
+
+	sha256_digest(hash, sizeof digest, digest);
+	base16_encode_update(text, sizeof digest, digest);
+	text[MANIFEST_SHA256_SIZE - 1] = '\0';
+}
+
+/* _manifest.py of the Python package computes the same digest. */
+static void
+add_to_digest(struct sha256_ctx *hash, const struct manifest_entry *entry, mode_t mask)
+{
+	char *text = xasprintf("%c %d %o %llu %s", entry->type, (entry->flags & ENTRY_MEMBER) != 0,
+	    entry->type == ENTRY_FILE ? entry->mode & mask : 0, (unsigned long long)entry->size,
+	    entry->link ? entry->link : entry->checksum);
+
+	sha256_update(hash, strlen(entry->path) + 1, (const uint8_t *)entry->path);
+	sha256_update(hash, strlen(text) + 1, (const uint8_t *)text);
+	free(text);
+}
+
+void
+manifest_digest(const struct manifest *manifest, char digest[MANIFEST_SHA256_SIZE])
+{
+	char second[MANIFEST_SHA256_SIZE];
+	struct sha256_ctx as_in_git, complete;
+
+	sha256_init(&as_in_git);
+	sha256_init(&complete);
+	EACH_ENTRY (entry, manifest) {
+		const bool is_last = entry + 1 == manifest->entries + manifest->count;
+
+		if (entry->type != ENTRY_DIRECTORY)
+			add_to_digest(&as_in_git, entry, S_IXUSR);
+		/* A directory with files exists whether or not it has an entry. */
+		if (is_last || !path_is_within(entry[1].path, entry->path))
+			add_to_digest(&complete, entry, DIGEST_MODE_MASK);
+	}
+	manifest_finish_hash(&as_in_git, digest);
+	manifest_finish_hash(&complete, second);
+	memcpy(digest + MANIFEST_SHA256_SIZE / 2, second, MANIFEST_SHA256_SIZE / 2);
+}

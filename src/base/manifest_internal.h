@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * manifest_internal.h: what the files that implement manifest.h and manifest_tar.h share.
+ *
+ * In libzkq, a callback may return on another thread (lib/handle/coroutine.h). A function that calls one must therefore
+ * not refer to errno, whose address the compiler may keep. It can use "%m", and functions that are NOT_INLINED.
+ */
+#pragma once
+
+#include "base/manifest.h"
+
+#define NOT_INLINED __attribute__((noinline))
+#define BLOCK_SIZE (64 * 1024)
+#define FLAG_LETTERS "pemtu" /* for the bits of enum entry_flag */
+
+/* Writes the letters of flags, or "-". */
+void manifest_format_flags(unsigned flags, char text[sizeof FLAG_LETTERS]);
+unsigned manifest_parse_flags(const char *text);
+/* Resets hash. */
+void manifest_finish_hash(struct sha256_ctx *hash, char text[MANIFEST_SHA256_SIZE]);
+/* Computes the name of a piece, and passes both to put. */
+bool manifest_put_piece(piece_put_fn *put, void *context, const char *data, size_t len,
+    char sha256[MANIFEST_SHA256_SIZE], struct manifest_report *report);
+/*
+ * Returns whether a piece should begin at an entry that adds weight bytes to it. The entry alone decides, so that a
+ * change does not shift all later pieces.
+ */
+bool manifest_begins_piece(const char *path, uint64_t weight, uint32_t average_bytes);
+
+/* Turns contents into pieces. Set the first four members, and zero the others. */
+struct packer {
+	struct manifest *manifest;
+	piece_put_fn *put;
+	void *context;
+	struct manifest_report *report;
+
+	char *piece;
+	size_t len;
+	size_t first, current;    /* the positions of the entries that may have an extent in the piece */
+	struct sha256_ctx blocks; /* of the current file, if it is large */
+};
+
+/* Begins a file, which must be behind the previous one in the manifest. Exactly entry->size bytes must follow. */
+void packer_begin(struct packer *packer, struct manifest_entry *entry);
+contents_fn packer_add;
+/* Sets the checksum of the file. Its extents are complete after packer_finish(). */
+void packer_end(struct packer *packer);
+/* Stores the last piece, and frees the memory of the packer. Returns whether the report has no error. */
+bool packer_finish(struct packer *packer);
