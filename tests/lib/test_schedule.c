@@ -35,6 +35,46 @@ parent_version(void)
 	return tree_find(ensemble_tree(ensemble), SCHEDULES)->stat.version;
 }
 
+/* Changes the schedule, and returns a member of its task, or of its first stage, as JSON. */
+static const char *
+set_and_get(const char *members, const char *key)
+{
+	static char text[200];
+
+	ck_assert_int_eq(invoke("schedule.set", "{'name':'n','times':'@daily','zone':'UTC',%s}", members), ZKQ_OK);
+	const json_t *record = json_object_get(reply, "schedule"), *job = json_object_get(record, "job");
+	const json_t *value =
+	    json_object_get(json_object_get(job ? get_element(job, "stages", 0) : record, "task"), key);
+	text[json_dumpb(value, text, sizeof text - 1, JSON_COMPACT | JSON_SORT_KEYS | JSON_ENCODE_ANY)] = '\0';
+	for (char *at = text; (at = strchr(at, '"'));)
+		*at = '\'';
+	return text;
+}
+
+START_TEST(options_outlast_the_definition)
+{
+	static const char *const steps[][3] = {
+		{ "'job':{'defaults':{'env':{'DRY':'1'},'not_on':['file'],'gpus':1},'tasks':[{'argv':['a']}]},"
+		  "'options':{'env':{'T':'prod'},'not_on':['a'],'mutex':'db'}",
+		    "env", "{'DRY':'1','T':'prod'}" },
+		{ "'options':{'not_on':['b']}", "not_on", "['b','file']" },
+		{ "'options':{'mutex':'disk'}", "limits", "{'db':1,'disk':1}" },
+		{ "'options':{'gpus':0,'max_running':1}", "resources", "" },
+		{ "'overlap':'queue'", "not_on", "['b','file']" },
+		{ "'keep':true,'job':{'tasks':[{'argv':['a'],'env':{'T':'test'}}]}", "env", "{'T':'prod'}" },
+		{ "'keep':true,'task':{'argv':['b'],'not_on':['script']}", "not_on", "['b','script']" },
+		{ "'task':{'argv':['b']}", "env", "" },
+	};
+
+	for (size_t i = 0; i < sizeof steps / sizeof *steps; i++)
+		ck_assert_str_eq(set_and_get(steps[i][0], steps[i][1]), steps[i][2]);
+	set_and_get("'options':{'priority':5}", "priority");
+	ck_assert(!get_bool(reply, "changed"));
+	ck_assert_str_eq(set_and_get("'keep':true,'task':{'argv':['b'],'priority':1}", "priority"), "5");
+	ck_assert_int_eq(invoke("schedule.set", "{'name':'n','options':{'files_base64':'AAAA'}}"), ZKQ_EINVAL);
+}
+END_TEST
+
 START_TEST(invalid_schedules)
 {
 	static const char *const cases[][2] = {
@@ -343,7 +383,8 @@ END_TEST
 int
 main(void)
 {
-	return RUN_TESTS("schedule", invalid_schedules, daylight_saving_time, set_and_pause, concurrent_change,
-	    name_in_two_queues, removal, manual_run, history_has_manual_runs_and_retries, cursor_of_the_leader,
-	    success_that_the_leader_has_not_recorded, overdue_schedule, full_queue, lost_replies);
+	return RUN_TESTS("schedule", options_outlast_the_definition, invalid_schedules, daylight_saving_time,
+	    set_and_pause, concurrent_change, name_in_two_queues, removal, manual_run,
+	    history_has_manual_runs_and_retries, cursor_of_the_leader, success_that_the_leader_has_not_recorded,
+	    overdue_schedule, full_queue, lost_replies);
 }

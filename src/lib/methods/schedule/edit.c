@@ -199,7 +199,7 @@ run_edit(struct zkq_call *call, int (*change)(struct edit *edit), bool must_exis
 
 /* Returns the record without its author and dates, or NULL if it is invalid or marked as removed. */
 static const char *
-comparable_record(struct arena *arena, const char *text, size_t len)
+comparable_record(struct arena *arena, const char *text, size_t len, bool with_given)
 {
 	struct record record;
 	const char *why;
@@ -207,6 +207,8 @@ comparable_record(struct arena *arena, const char *text, size_t len)
 	if (!record_decode(arena, REC_SCHEDULE, text, len, &record, &why) || record.schedule.removed)
 		return NULL;
 	record.schedule.by = NULL;
+	if (!with_given)
+		record.schedule.given = NULL;
 	record.schedule.at_wall_ms = record.schedule.created_ms = 0;
 	return record_encode(arena, &record, &len);
 }
@@ -230,19 +232,30 @@ is_equivalent(struct edit *edit, const char *old, const char *wanted)
 	return !lost;
 }
 
+/* Returns whether two records differ only in how their task or job was given. */
+static bool
+runs_the_same(struct edit *edit, const char *old, const char *wanted)
+{
+	struct arena *arena = &edit->call->arena;
+
+	return is_equivalent(edit, comparable_record(arena, old, strlen(old), false),
+	    comparable_record(arena, wanted, strlen(wanted), false));
+}
+
 static int
 store_record(struct edit *edit, const char *text, bool *changed)
 {
 	struct arena *arena = &edit->call->arena;
-	const char *wanted = comparable_record(arena, text, strlen(text));
+	const char *wanted = comparable_record(arena, text, strlen(text), true);
 
 	for (;;) {
 		int error = read_schedule(edit);
 		if (error != ZKQ_OK)
 			return error;
-		const char *old = edit->text ? comparable_record(arena, edit->text, edit->len) : NULL;
+		const char *old = edit->text ? comparable_record(arena, edit->text, edit->len, true) : NULL;
 		const bool same = old && !edit->unprotected && is_equivalent(edit, old, wanted);
-		*changed = !same || edit->maybe_written;
+		*changed =
+		    edit->maybe_written || !(same || (old && !edit->unprotected && runs_the_same(edit, old, wanted)));
 		if (!same && edit->base && (!old || strcmp(old, edit->base) != 0))
 			return call_fail(edit->call, ZKQ_EBUSY,
 			    "another client has just changed the schedule %s; check it and try again", edit->name);
@@ -291,14 +304,17 @@ inherit_settings(struct edit *edit)
 	/* All settings must come from the record that store_record() compares, and edit->before may be older. */
 	describe_schedule_settings(settings, &record.schedule);
 	put_string(call->request, "queue", edit->queue);
-	edit->base = comparable_record(&call->arena, edit->text, edit->len);
+	edit->base = comparable_record(&call->arena, edit->text, edit->len, true);
 	json_object_update_missing_new(call->request,
 	    copy_members(json_object(), settings, "times zone overlap catch_up start_within_seconds"));
-	if (has_command(call->request)) {
-		json_auto_t *stored = xcheck(parse_json(edit->base, JSON_ALLOW_NUL, NULL));
-
-		return merge_definition(call, edit->queue, stored);
+	json_auto_t *stored = xcheck(parse_json(edit->base, JSON_ALLOW_NUL, NULL));
+	if (has_command(call->request) || json_object_size(json_object_get(call->request, "options"))) {
+		merge_definition(call, stored);
+		return ZKQ_OK;
 	}
+	/* Only the settings change, so the task or job stays as it is, even with fields of a later version. */
+	put_value(call->request, "given",
+	    json_object_get(stored, "given") ? json_incref(json_object_get(stored, "given")) : json_null());
 	if (record.schedule.job)
 		put_json(call->request, "job", record.schedule.job_text, strlen(record.schedule.job_text));
 	else
@@ -411,7 +427,7 @@ set_schedule(struct edit *edit)
 	const bool checks_inputs = get_bool(call->request, "check_inputs") ||
 	    (has_command(call->request) && !get_bool(call->request, "dry_run"));
 	bool changed = false;
-	int error = has_command(call->request) && !get_string(call->request, "keep") ? ZKQ_OK : inherit_settings(edit);
+	int error = has_command(call->request) && !get_bool(call->request, "keep") ? ZKQ_OK : inherit_settings(edit);
 
 	if (error == ZKQ_OK)
 		error = schedule_encode(call, call->request, &text);
@@ -431,7 +447,7 @@ set_schedule(struct edit *edit)
 static int
 run_set(struct zkq_call *call, const json_t *request)
 {
-	if (has_command(request) && !get_string(request, "keep") && !json_object_get(request, "queue"))
+	if (has_command(request) && !get_bool(request, "keep") && !json_object_get(request, "queue"))
 		put_string(call->request, "queue", "default");
 	return run_edit(call, set_schedule, false);
 }
@@ -519,7 +535,7 @@ submit_job_run(struct edit *edit, const struct rec_schedule *schedule, int64_t s
 		    "%s runs several stages; pass a variable instead of arguments", edit->name);
 	EACH_ITEM (stage, json_object_get(job, "stages"))
 		if (error == ZKQ_OK)
-			error = merge_run_options(edit->call, edit->queue, json_object_get(stage, "task"));
+			error = merge_run_options(edit->call, json_object_get(stage, "task"));
 	if (error == ZKQ_OK)
 		error = job_prepare(edit->call, job, TASK_STORED, &plan, NULL);
 	json_decref(job);
@@ -552,7 +568,7 @@ submit_run(struct edit *edit)
 	task.task.scheduled_ms = scheduled_ms;
 	json_auto_t *object = parse_json(record_encode(&call->arena, &task, &len), JSON_ALLOW_NUL, NULL);
 	add_turn(edit, &record.schedule, object);
-	error = merge_run_options(call, edit->queue, object);
+	error = merge_run_options(call, object);
 	if (error == ZKQ_OK)
 		error = submit_prepare(call, object, TASK_STORED, &prepared);
 	if (error != ZKQ_OK)
@@ -696,7 +712,7 @@ const struct method method_schedule_set = {
 		{ "check_inputs", .type = PARAM_BOOLEAN },
 		{ "check_workers", .type = PARAM_BOOLEAN },
 		{ "dry_run", .type = PARAM_BOOLEAN },
-		{ "keep", PARAM_STRING, .words = "all settings" },
+		{ "keep", .type = PARAM_BOOLEAN },
 		{ "queue", PARAM_STRING, .check = check_queue_name },
 		{ 0 },
 	    },

@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * merge.h: combines the stored task or job of a schedule with the members of call->request. The functions may block,
- * and return ZKQ_OK, or an error with a message in call->error.
+ * merge.h: combines what a schedule has stored with the members of call->request. The functions do not block.
  */
 #pragma once
 
 #include "lib/handle/call.h"
 
-/* For schedule.set with "keep": completes the task or job of the request from stored, a record that it may modify. */
-int merge_definition(struct zkq_call *call, const char *queue, json_t *stored);
-/* For schedule.run: adds "env" and "args" to a task. */
-int merge_run_options(struct zkq_call *call, const char *queue, json_t *task);
+/*
+ * For schedule.set: adds the earlier options in the record stored to the request, and its task or job unless the
+ * request has one. Adds "kept_fields" to the reply.
+ */
+void merge_definition(struct zkq_call *call, const json_t *stored);
+/* For schedule.run: adds "env" and "args" to a task. Returns ZKQ_OK, or an error with a message in call->error. */
+int merge_run_options(struct zkq_call *call, json_t *task);

@@ -12,6 +12,7 @@
 #include <time.h>
 
 #include "core/util/alloc.h"
+#include "lib/definition/definition.h"
 #include "lib/methods/job/output_files.h"
 #include "lib/methods/job/submit.h"
 #include "lib/methods/schedule/zones.h"
@@ -308,12 +309,40 @@ prepare_stages(struct zkq_call *call, const char *name, json_t *numbered)
 	return ZKQ_OK;
 }
 
+/*
+ * Returns the job of the request, or an object with its task as "defaults", with the layers collected that the task or
+ * job and the options make up. Returns NULL after call_fail().
+ */
+static json_t *
+collect_layers(struct zkq_call *call, const json_t *request)
+{
+	json_t *job = json_object_get(request, "job"), *options = json_object_get(request, "options");
+	json_auto_t *holder = job ? json_copy(job) : json_pack("{sO}", "defaults", json_object_get(request, "task"));
+	const bool is_numbered = json_object_get(job, "stages");
+	const char *why = NULL;
+
+	if (json_object_get(job, "options"))
+		why = "options: give them next to the job, so that the schedule can keep them";
+	else if (is_numbered && json_object_size(options))
+		why = "options: the schedule has only the numbered form of its job; give the job again with them";
+	else if (inputs_include(options, INPUT_ARCHIVE))
+		why = "options: files belong to the task or job; give that again, with all of its files";
+	else if (!is_numbered)
+		why = definition_collect_layers(copy_members(holder, request, "options"), job != NULL);
+	if (why)
+		submit_reject(call, why);
+	return why ? NULL : json_incref(holder);
+}
+
 static int
 encode_job(struct zkq_call *call, const json_t *request, struct rec_schedule *record)
 {
-	json_t *job = json_object_get(request, "job"), *numbered;
+	json_auto_t *job = collect_layers(call, request);
+	json_t *numbered;
 	struct job_plan plan;
 
+	if (!job)
+		return ZKQ_EINVAL;
 	if (json_object_get(request, "task"))
 		return reject(call, "job", "a schedule starts either a task or a job");
 	if (json_object_get(job, "all_workers"))
@@ -350,7 +379,12 @@ encode_task(struct zkq_call *call, const json_t *request, struct rec_schedule *r
 
 	if (!task)
 		return reject(call, "task", "missing");
-	if (json_is_object(task) && !json_object_get(task, "name"))
+	json_auto_t *layers = json_is_object(task) ? collect_layers(call, request) : NULL;
+	if (json_is_object(task) && !layers)
+		return ZKQ_EINVAL;
+	json_auto_t *merged = layers ? definition_complete(json_object_get(layers, "defaults"), NULL) : NULL;
+	task = merged ? merged : task;
+	if (merged && !json_object_get(task, "name"))
 		put_string(task, "name", get_string(request, "name"));
 	/* A string is the stored task of an existing schedule. */
 	int error = submit_prepare(call, task, json_is_string(task) ? TASK_STORED : TASK_TEMPLATE, &prepared);
@@ -363,6 +397,23 @@ encode_task(struct zkq_call *call, const json_t *request, struct rec_schedule *r
 	record->task = (struct rec_task){ .text = prepared.text, .len = prepared.len };
 	return check_repeatable(call, "task", prepared.key,
 	    has_start_condition(prepared.conditions, prepared.condition_count));
+}
+
+/* Returns the member "given" of the record, or NULL. A request that changes only settings has the stored one. */
+static const char *
+encode_given(struct arena *arena, const json_t *request)
+{
+	json_t *stored = json_object_get(request, "given"), *options = json_object_get(request, "options");
+	json_auto_t *given = stored ? json_incref(stored) : copy_members(json_object(), request, "task job local");
+
+	if (!json_is_object(given))
+		return NULL;
+	if (!stored && json_object_size(options))
+		put_value(given, "options", definition_merge(NULL, options, ZKQ_MERGE_PARTIAL));
+	char *dump = xcheck(json_dumps(given, JSON_COMPACT | JSON_SORT_KEYS));
+	const char *text = arena_string(arena, dump);
+	free(dump);
+	return text;
 }
 
 int
@@ -390,7 +441,12 @@ schedule_encode(struct zkq_call *call, const json_t *request, const char **text)
 		error = (json_object_get(request, "job") ? encode_job : encode_task)(call, spilled, &record.schedule);
 	if (error != ZKQ_OK)
 		return error;
+	record.schedule.given = encode_given(&call->arena, spilled);
 	*text = record_encode(&call->arena, &record, &len);
+	if (len > REQUEST_BYTES_MAX)
+		return call_fail(call, ZKQ_ESIZE,
+		    "the schedule would take %zu bytes, and at most %d are allowed; use fewer or smaller stages", len,
+		    REQUEST_BYTES_MAX);
 	put_string(call->reply, "name", get_string(request, "name"));
 	put_string(call->reply, "zone", record.schedule.zone);
 	put_upcoming(call->reply, &calendar, link_wall_ms(), UPCOMING_SHOWN);

@@ -12,7 +12,9 @@
 #define SCHEDULE_PARAMS \
 	{ "catch_up", PARAM_STRING, .words = "last all none" }, \
 	{ "job", .type = PARAM_OBJECT }, \
+	{ "local", .type = PARAM_OBJECT }, \
 	{ "name", PARAM_STRING, .required = true, .check = check_worker_name }, \
+	{ "options", .type = PARAM_OBJECT }, \
 	{ "overlap", PARAM_STRING, .words = "skip allow queue replace" }, \
 	{ "start_within_seconds", .type = PARAM_SECONDS }, \
 	{ "task", .type = PARAM_OBJECT }, \
