@@ -65,8 +65,9 @@ static struct {
 		char *where;        /* "file:line" or the environment variable; NULL for defaults and options */
 		const char *option; /* the long name, if the origin is FROM_OPTION */
 	} origins[ROWS_MAX];
-} last, saved; /* saved is for options_restore(), like the following */
-static union option_value saved_values[ROWS_MAX];
+	struct option_use *uses;
+	int use_count;
+} last;
 
 void
 option_list_add(struct option_list *list, const char *item)
@@ -233,6 +234,19 @@ options_validate(const struct option_row *row, const char *text)
 	return parse_value(&copy, text);
 }
 
+int64_t
+options_convert(const struct option_row *row, const char *text)
+{
+	union option_value value = { .ms = 0 };
+	struct option_row copy = *row;
+
+	copy.into = &value;
+	parse_value(&copy, text);
+	if (row->kind == OPTION_FLAG)
+		return value.flag;
+	return row->kind == OPTION_NUMBER ? value.number : value.ms;
+}
+
 int
 options_error(const struct options *options, const char *format, ...)
 {
@@ -327,7 +341,14 @@ check_value(const struct option_row *const *rows, int count, const struct conf_v
 bool
 options_name_is_certain(void)
 {
-	return last.name && last.name_certain;
+	return last.name_certain;
+}
+
+const struct option_use *
+options_uses(int *count)
+{
+	*count = last.use_count;
+	return last.uses;
 }
 
 bool
@@ -406,50 +427,10 @@ forget_last(void)
 		set_origin(i, FROM_NOWHERE, NULL, NULL);
 	conf_free(&last.conf);
 	conf_free(&last.again);
-	last.reloaded = false;
+	last.reloaded = last.name_certain = false;
+	last.use_count = 0;
 	last.file = NULL;
 	conf_location_free(&last.location);
-}
-
-static size_t
-size_of_variable(const struct option_row *row)
-{
-	static const size_t sizes[] = { [OPTION_FLAG] = sizeof(bool),
-		[OPTION_TEXT] = sizeof(char *),
-		[OPTION_LIST] = sizeof(struct option_list),
-		[OPTION_NUMBER] = sizeof(int),
-		[OPTION_TIME] = sizeof(int64_t),
-		[OPTION_SIZE] = sizeof(uint64_t) };
-
-	assert(row->kind <= OPTION_SIZE);
-	return sizes[row->kind];
-}
-
-void
-options_save(const struct options *options)
-{
-	const struct option_row *rows[ROWS_MAX];
-
-	for (int i = collect_rows(options, rows) - 1; i >= 0; i--) {
-		memcpy(&saved_values[i], rows[i]->into, size_of_variable(rows[i]));
-		memset(rows[i]->into, 0, size_of_variable(rows[i]));
-	}
-	saved = last;
-	memset(&last, 0, sizeof last);
-}
-
-void
-options_restore(const struct options *options)
-{
-	const struct option_row *rows[ROWS_MAX];
-
-	for (int i = collect_rows(options, rows) - 1; i >= 0; i--) {
-		if (rows[i]->kind == OPTION_LIST)
-			option_list_free(rows[i]->into);
-		memcpy(rows[i]->into, &saved_values[i], size_of_variable(rows[i]));
-	}
-	forget_last();
-	last = saved;
 }
 
 static bool
@@ -480,7 +461,7 @@ apply_defaults(const struct options *options, const struct option_row *const *ro
 		} else if (value) {
 			parse_value(rows[i], value->text); /* Cannot fail: read_files() has validated the value. */
 			set_origin(i, FROM_FILE, value->text, xasprintf("%s:%d", value->file, value->line));
-		} else if (rows[i]->preset) {
+		} else if (rows[i]->preset && rows[i]->into) {
 			why = parse_value(rows[i], rows[i]->preset);
 			if (why)
 				return options_error(options, "default of --%s: %s", rows[i]->name, why);
@@ -907,6 +888,13 @@ check_operands(const struct options *options, const struct option_row *const *ro
 	return false;
 }
 
+static void
+add_use(const struct option_row *row, const char *argument)
+{
+	last.uses = xreallocarray(last.uses, (size_t)last.use_count + 1, sizeof *last.uses);
+	last.uses[last.use_count++] = (struct option_use){ row, argument };
+}
+
 int
 options_parse(const struct options *options, int argc, char **argv)
 {
@@ -934,13 +922,12 @@ options_parse(const struct options *options, int argc, char **argv)
 		}
 	}
 	shorts[used] = '\0';
-	forget_last();
-	int code = load_files(options, rows, count, argc, argv, shorts, longs);
-	if (code < 0)
-		return code;
-	if (apply_defaults(options, rows, count) < 0)
-		return OPTIONS_USAGE_ERROR;
-
+	if (!options->screen) {
+		forget_last();
+		int code = load_files(options, rows, count, argc, argv, shorts, longs);
+		if (code < 0 || (code = apply_defaults(options, rows, count)) < 0)
+			return code;
+	}
 	restart_getopt();
 	for (;;) {
 		chosen = next_option(options, rows, count, argc, argv, shorts, longs, &result);
@@ -962,11 +949,16 @@ options_parse(const struct options *options, int argc, char **argv)
 			return OPTIONS_USAGE_ERROR;
 		if (result < LONG_BASE && reject_misplaced_number(options, row))
 			return OPTIONS_USAGE_ERROR;
+		const char *why = options_validate(row, optarg);
+		if (why)
+			return report_bad_argument(options, row, result, why);
 		const char *refusal = options->screen ? options->screen(options->screen_context, row, optarg) : NULL;
 		if (refusal)
 			return options_error(options,
 			    "option '--%s%s%s' cannot be used in a script (%s); it must be on the command line",
 			    row->name, optarg ? "=" : "", optarg ? optarg : "", refusal);
+		if (options->screen)
+			continue;
 		switch (row->kind) {
 		case OPTION_HELP:
 			help_print(options, stdout);
@@ -983,9 +975,10 @@ options_parse(const struct options *options, int argc, char **argv)
 		if (row->once && last.origins[chosen].from == FROM_OPTION)
 			return options_error(options, "option '--%s' may be given only once: --%s=%s", row->name,
 			    row->name, row->argument);
-		const char *why = options->screen ? options_validate(row, optarg) : parse_value(row, optarg);
-		if (why)
-			return report_bad_argument(options, row, result, why);
+		if (row->into)
+			parse_value(row, optarg);
+		else
+			add_use(row, optarg);
 		const char *before = row->kind == OPTION_LIST && row->section ? last.origins[chosen].text : NULL;
 		char *text = before ? xasprintf("%s,%s", before, optarg) : NULL;
 		set_origin(chosen, FROM_OPTION, text ? text : optarg, NULL);

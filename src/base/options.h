@@ -58,7 +58,8 @@ struct option_row {
 	 */
 	const char *bare;
 	enum option_kind kind;
-	void *into;         /* the variable to set, of the type listed for the kind; NULL for help and version */
+	/* The variable to set, of the type listed for the kind. If it is NULL, the option is only in options_uses(). */
+	void *into;
 	const char *preset; /* the default, written like an argument; NULL = *into is left unchanged */
 	const char *env;    /* environment variable, or NULL */
 	/* If this environment variable is set, the value in configuration files is ignored. May be NULL. */
@@ -80,6 +81,12 @@ struct option_row {
 	/* Validates a text, list item or time. Returns NULL, or a static description of the error. May be NULL. */
 	const char *(*check)(const char *text);
 	enum option_directive directive;
+};
+
+/* One occurrence of an option on the command line. */
+struct option_use {
+	const struct option_row *row;
+	const char *argument; /* NULL for a flag */
 };
 
 /* Returns NULL, or why a script must not give the option. argument is NULL for a flag. */
@@ -127,7 +134,7 @@ struct options {
 	bool silent; /* options_reload() logs only errors, because another process logs the changes. */
 	/* When run as root, ignore files in root's home directory, and refuse files that other users can write. */
 	bool service;
-	/* Set if the words come from a script. Called for each option, which is then validated but not stored. */
+	/* Set if the words come from a script. It receives each valid option; no variable or other result changes. */
 	option_screen_fn *screen;
 	void *screen_context;
 };
@@ -151,6 +158,8 @@ int options_parse(const struct options *options, int argc, char **argv);
 bool options_name_is_certain(void);
 /* Returns whether the option with this long name was on the command line. */
 bool options_given(const char *name);
+/* Returns the options of the command line whose rows have no variable, in their order, and sets *count. */
+const struct option_use *options_uses(int *count);
 /*
  * Returns the directories that were searched for configuration files, the user's first. The array ends with NULL, is
  * empty if the program reads no files, and is valid until the next options_parse().
@@ -184,14 +193,10 @@ void options_print_effective(const struct options *options, FILE *out);
  */
 char **options_arguments(const struct options *options, int argc, char **argv, int *count);
 void options_free_arguments(char **list);
-/*
- * Sets aside the result of options_parse() and zeroes the variables of the rows, so that other words can be parsed.
- * options_restore() undoes this. The calls cannot be nested.
- */
-void options_save(const struct options *options);
-void options_restore(const struct options *options);
 /* Returns NULL, or why text is not a valid argument of the option. Does not change its variable. */
 const char *options_validate(const struct option_row *row, const char *text);
+/* Returns the valid argument of a flag, number, time or size in the unit of its variable. */
+int64_t options_convert(const struct option_row *row, const char *text);
 /* Returns the first row with this long name, or NULL. */
 const struct option_row *options_find(const struct options *options, const char *name);
 /* Returns the hint for the option of another tool with this long name or letter, or NULL. */

@@ -145,13 +145,17 @@ tarball_path_is_hidden(const char *path)
 }
 
 const char *
-tarball_check_confined(const char *path)
+tarball_check_confined(const char *directory, const char *path)
 {
 	if (!tarball_path_is_below(path))
 		return "the path is not relative to and below the current directory";
 	if (tarball_path_is_hidden(path))
 		return "the path is hidden";
-	char *name = confine_resolve(NULL, path);
+	json_auto_t *roots = json_array();
+	char *joined = xasprintf("%s/%s", directory ? directory : ".", path);
+	confine_add_root(roots, directory ? directory : ".");
+	char *name = confine_resolve(roots, joined);
+	free(joined);
 	const char *problem = name ? NULL : "it is a broken link, or leads out of the current directory";
 	if (name && tarball_path_is_hidden(name))
 		problem = "it is a link to a hidden file";

@@ -75,6 +75,8 @@ void tarball_end_pieces(struct tarball_writer *writer);
 void tarball_collect_checksums(struct tarball_writer *writer, json_t *checksums);
 /* Makes it an error to add a local file outside these borrowed roots; see confine.h. */
 void tarball_confine(struct tarball_writer *writer, const json_t *roots);
+/* Makes this borrowed directory take the place of the current one for the following paths. NULL undoes that. */
+void tarball_set_directory(struct tarball_writer *writer, const char *directory);
 /* Announces a path that will be added. With several paths, call this for all of them first. */
 void tarball_declare(struct tarball_writer *writer, const char *path);
 /*
@@ -125,10 +127,10 @@ bool tarball_path_is_below(const char *path);
 /* Returns whether a path has a component other than "." that begins with a dot. This includes "..". */
 bool tarball_path_is_hidden(const char *path);
 /*
- * Returns NULL if a file is or would be below the current directory and not hidden, both by its path and after symbolic
- * links are resolved. Otherwise returns a static description of the problem.
+ * Returns NULL if a file is or would be below directory (NULL = the current one) and not hidden, both by its path and
+ * after symbolic links are resolved. Otherwise returns a static description of the problem.
  */
-const char *tarball_check_confined(const char *path);
+const char *tarball_check_confined(const char *directory, const char *path);
 
 /* What happens to an existing file that has other contents. */
 enum tarball_existing {

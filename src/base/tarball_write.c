@@ -48,6 +48,7 @@ struct added_name {
 };
 
 struct tarball_writer {
+	const char *directory; /* see tarball_set_directory() */
 	struct archive *archive;
 	int fd;
 	bool to_send;
@@ -530,11 +531,24 @@ tarball_add_program_file(struct tarball_writer *writer, const char *name, const 
 }
 
 void
+tarball_set_directory(struct tarball_writer *writer, const char *directory)
+{
+	writer->directory = directory;
+}
+
+static char *
+join_directory(const struct tarball_writer *writer, const char *path)
+{
+	return writer->directory && path[0] != '/' ? xasprintf("%s/%s", writer->directory, path) : xstrdup(path);
+}
+
+void
 tarball_declare(struct tarball_writer *writer, const char *path)
 {
-	char *name = tarball_name_of(path);
+	char *name = tarball_name_of(path), *local = join_directory(writer, path);
 
-	json_object_set_new_nocheck(writer->roots, name, json_string_nocheck(path));
+	json_object_set_new_nocheck(writer->roots, name, json_string_nocheck(local));
+	free(local);
 	for (const char *slash = name; (slash = strchr(slash, '/')); slash++)
 		json_object_setn_new_nocheck(writer->parents, name, (size_t)(slash - name), json_true());
 	free(name);
@@ -667,9 +681,12 @@ add_tree(struct tarball_writer *writer, const char *path, bool confined)
 	/* The C library may leak a traversal that is closed before its first entry has been read. */
 	if (writer->report->status)
 		return;
-	FTS *walk = fts_open((char *[]){ (char *)path, NULL }, FTS_LOGICAL, compare_names);
+	char *local = join_directory(writer, path);
+	const size_t prefix_len = strlen(local) - strlen(path);
+	FTS *walk = fts_open((char *[]){ local, NULL }, FTS_LOGICAL, compare_names);
 	FTSENT *found;
 
+	free(local);
 	if (!walk) {
 		tarball_fail(writer->report, TARBALL_INVALID, "cannot read '%.300s': %m", path);
 		return;
@@ -678,12 +695,13 @@ add_tree(struct tarball_writer *writer, const char *path, bool confined)
 	writer->confined |= confined;
 	char *top = tarball_name_of(path);
 	while (!writer->report->status && (found = find_next(writer, walk, path))) {
-		char *joined = xasprintf("%s/%s", top, found->fts_path + strlen(path)),
+		char *joined = xasprintf("%s/%s", top, found->fts_path + prefix_len + strlen(path)),
 		     *name = tarball_normalize(joined);
 		const struct entry entry = { .name = name, .external = top[0] && !tarball_path_is_below(path) };
 		const struct tarball_report before = *writer->report;
 		const uint64_t total = writer->total;
-		const char *problem = confined ? tarball_check_confined(found->fts_path) : NULL;
+		const char *problem =
+		    confined ? tarball_check_confined(writer->directory, found->fts_path + prefix_len) : NULL;
 
 		if (problem && tarball_path_is_hidden(name)) {
 			snprintf(writer->report->hidden, sizeof writer->report->hidden, "%s", name);

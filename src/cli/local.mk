@@ -49,6 +49,8 @@ libcli_a_SOURCES = \
 	%D%/notify/text.c %D%/notify/text.h \
 	%D%/queue/edit.c \
 	%D%/queue/list.c \
+	%D%/submit/assembly.c %D%/submit/assembly.h \
+	%D%/submit/definition.c %D%/submit/definition.h \
 	%D%/submit/files.c %D%/submit/files.h \
 	%D%/submit/follow.c %D%/submit/follow.h \
 	%D%/submit/follow_job.c %D%/submit/follow_job.h \
@@ -56,6 +58,8 @@ libcli_a_SOURCES = \
 	%D%/submit/job_options.c %D%/submit/job_options.h \
 	%D%/submit/job_preview.c %D%/submit/job_preview.h \
 	%D%/submit/job_progress.c %D%/submit/job_progress.h \
+	%D%/submit/layer.c %D%/submit/layer.h \
+	%D%/submit/origin.c %D%/submit/origin.h \
 	%D%/submit/run.c \
 	%D%/submit/script.c %D%/submit/script.h \
 	%D%/submit/submit.c %D%/submit/submit.h \
@@ -76,10 +80,10 @@ libcli_a_SOURCES = \
 	%D%/task/status.c \
 	%D%/task/update.c \
 	%D%/task/wait.c %D%/task/wait.h \
-	%D%/yaml/convert.c %D%/yaml/convert.h \
-	%D%/yaml/definition.c %D%/yaml/definition.h \
 	%D%/yaml/describe.c %D%/yaml/describe.h \
-	%D%/yaml/document.c %D%/yaml/document.h
+	%D%/yaml/document.c %D%/yaml/document.h \
+	%D%/yaml/mapping.c %D%/yaml/mapping.h \
+	%D%/yaml/pipeline.c %D%/yaml/pipeline.h
 # Most functions here are callbacks that use only some of their parameters.
 libcli_a_CFLAGS = $(AM_CFLAGS) $(YAML_CFLAGS) -Wno-unused-parameter
 

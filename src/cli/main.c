@@ -62,7 +62,7 @@ print_help(FILE *out)
 	fputs("Usage: zkq COMMAND [OPTIONS] [ARGUMENTS]\n"
 	      "Run commands on many machines, with Apache ZooKeeper as the only service.\n"
 	      "\n"
-	      "Run:      run       run a command on a worker and show its output\n"
+	      "Run:      run       run a command or pipeline.yaml, and show its output\n"
 	      "          submit    submit a task or job, and print its id\n"
 	      "          cron      run commands on a schedule\n"
 	      "Inspect:  status    list tasks\n"

@@ -144,7 +144,6 @@
 	/* duration or null: The run time after which the task receives SIGTERM. Default: no limit. */ \
 	PLAIN(time_limit, (.neutral = true), DURATION, time_limit_ms, 1, TASK_DURATION_MAX, (), \
 	    .letter = 't', .name = "time-limit", .directive = DIRECTIVE_ALLOWED, .argument = "TIME", \
-	    .check = note_bare_number, \
 	    .help = "stop the task with SIGTERM after TIME") \
 	/* The time from SIGTERM to SIGKILL, for all processes of the task. */ \
 	PLAIN(kill_grace, (.neutral = true), DURATION, kill_grace_ms, 0, TASK_DURATION_MAX, (.absent = KILL_GRACE_MS), \
@@ -240,7 +239,7 @@
 	    .help = "number of GPUs: 2, 0.5; the same as --res=gpu=N") \
 	/* string or strings: An expression over the labels of a worker, or several that must all be true; see zkq- \
 	   submit(1). */ \
-	CUSTOM(where, (.merge = MERGE_ADD, .neutral = true), LIST, add_expression, (), \
+	CUSTOM(where, (.merge = MERGE_ADD, .neutral = true), LIST, add_word, (), \
 	    .name = "where", .directive = DIRECTIVE_ALLOWED, .argument = "EXPR", \
 	    .help = "required worker labels: 'zone==eu && ssd'") \
 	/* strings: At most 8 workers that must not run the task. */ \

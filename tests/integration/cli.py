@@ -1401,7 +1401,7 @@ def with_worker():
         expect("run: a file as input", live(["run", "-q", "sh"], stdin=file), 7, out="ran\n", err="")
     with start(["run", "-q", "cat"], tree, subprocess.PIPE) as process:
         notice = process.stderr.readline()
-        out, _ = process.communicate("late", timeout=60)
+        out, _ = process.communicate(b"late", timeout=60)
         expect("run: a slow pipe", subprocess.CompletedProcess([], process.returncode, out, notice), 0, out="late",
                err_has=["waiting for", "--no-stdin"])
     reader, writer = os.pipe()

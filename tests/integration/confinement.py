@@ -158,7 +158,7 @@ class Confinement(unittest.TestCase):
         client.write("../outside.sh", "#!/bin/sh\n#ZKQ --name s3cret\n")
         client.write("../p.yaml", "shell: echo s3cret")
         queue = self.set_schedule("reader", {"argv": ["./../../outside.sh"], "script": True, "files_base64": archive(("x", tarfile.REGTYPE, b""))})
-        done = client.zkq("cron", "export", queue, "s.yaml", code=66)
+        done = client.zkq("cron", "export", queue, "s.yaml", code=65)
         self.assertNotIn("s3cret", client.read("s.yaml") + done.stderr)
         client.write("s.yaml", "schedules: {s: {at: '@yearly', file: ../p.yaml}}")
         self.assertIn("--trust-file", client.zkq("cron", "apply", "--dry-run", queue, "s.yaml", code=65).stderr)

@@ -116,6 +116,13 @@ class Tasks(unittest.TestCase):
         site.desk.output("rm -r [1-6] && zkq cron run --wait etl && zkq get last && zkq cron remove etl")
         self.assertEqual(read(home + "/6/customers.txt"), "d\n")
 
+    @recipe("Fanning out over a computed list")
+    def test_shards(self, site):
+        site.workers("node07")
+        site.save()
+        site.run()
+        self.assertEqual([line.split(":")[0] for line in read(site.desk.home + "/factors").splitlines()], list(map(str, range(2, 12))))
+
     @recipe("A nightly backup with an alert")
     def test_backup(self, site):
         site.workers("node07")

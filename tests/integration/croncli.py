@@ -85,7 +85,8 @@ class Cron(unittest.TestCase):
             crontab = "@yearly true\nPATH=/bin\n@yearly true 'é'%input\n"
             self.assertRegex(apply(crontab), "(?s)^true: new.*true-2: new")
             self.assertEqual(apply(crontab), "")
-            self.assertEqual(apply(crontab.replace("'é'", "b")), "true-2: changed\n  - shell: true 'é'\n  + shell: true b\n")
+            self.assertEqual(apply(crontab.replace("'é'", "b")),
+                             "true-2: changed\n  - command: [/bin/sh, -c, true 'é']\n  + command: [/bin/sh, -c, true b]\n")
             # A task that waits for background processes keeps their output and the shell's exit code.
             apply("# background\n@yearly ( (while kill -0 $$; do sleep .05; done; echo late) 2>&- & ); exit 3\n")
             self.assertTrue(zkq("run", "-f", "background", code=3).stdout.endswith("late\n"))

@@ -96,11 +96,12 @@ class Files(unittest.TestCase):
         self.write("items", "no\n1.10\n")
         self.write("binary", "a\0\n b \n\n")
         self.write("tasks", '{"noop":true}\n{"argv":["./job.sh"],"stdout":"o","return":["o"],"on":"w1"}\n')
+        self.write("variables.yaml", "env: {A: $B$$C}\nstages: [{command: a $A, return: $A}, {shell: [a && b, c], args: $A}, {shell: a, after: []}]")
         (self.top / "lib/empty").mkdir()
         for number, options in enumerate((
                 "./lines.sh", "--commands=items -j1 --max-fails=0", "--file=tasks", "--array=5-9 -n x ./job.sh {}",
                 "-C / ./absent '' ' #' \udcff", "-i binary -eA= -eB='a: b\n' --at-most-once --umask=027 --shell='a\n  b\n'",
-                "--shell='set -e; a\nb'",
+                "--shell='set -e; a\nb'", "-n '$a' -e 'A=$B$$' --description='$c' echo '$d'", "variables.yaml",
                 "--mem=1500000 --gpus=0.5 --mutex=m --limit=l:2 --spread=zone:1 --where=a --where=b -t90s500ms --warn-signal=USR1@5s "
                 "-r2 --retry-on=1-3,timeout --secret=S -p0 --overlap=queue --start-within=1h --near=/eu --preemptible true")):
             self.cron("set s%d --every=300d %s" % (number, options))
@@ -127,7 +128,7 @@ class Files(unittest.TestCase):
                 self.write(name, text)
                 self.assertIn("would have no effect", self.cron("apply out/schedules.yaml", 65).stderr)
             self.write(name, script % "old" + "true\n")
-        self.write("out/p/job.sh", script % "added")
+        self.write("out/p/stage-3/job.sh", script % "added")
         self.assertIn("+ stages.3.env.A: added", self.cron("apply out/schedules.yaml").stdout)
 
     @stories.sanitized
@@ -171,10 +172,18 @@ class Files(unittest.TestCase):
             self.assertEqual(self.output("s"), "one %s\nlibrary\n" % output)
             self.assertIn("s: unchanged", self.cron("set s " + options).stderr)
         self.write("p.yaml", "stages:\n  a: {shell: echo $B, mem: 32M}\n  b: {shell: echo $A, after: a}\n")
-        self.cron("set s --file=p.yaml")
+        self.write("old.yaml", "env: {C: c}\nstages: [{shell: a}]")
+        self.cron("set s --file=old.yaml")
+        self.assertIn("changed", self.cron("set s p.yaml").stderr)
+        self.assertNotIn("C", self.records()["s"]["job"]["stages"][0]["task"]["env"])
         self.assertEqual(self.output("s -eA=d"), "b\nd\n")
-        self.assertRegex(self.cron("export").stdout, "(?s)Asia/Tokyo.*overlap: queue.*mailto:a@b.c.*max-running: 1.*32M.*256M")
-        self.cron("set s true", 65)
+        self.cron("export out/")
+        self.assertRegex((self.top / "out/schedules.yaml").read_text(),
+                         "(?s)Asia/Tokyo.*overlap: queue.*mailto:a@b.c.*max-running: 1.*32M.*256M.*lib")
+        for text in "D=file\n", "":
+            self.write("variables", text)
+            self.cron("set s --env-file=variables")
+            self.assertEqual("D" in self.records()["s"]["job"]["stages"][0]["task"]["env"], bool(text))
         self.cron("set s --replace --at=@yearly --tz=UTC ./job.sh")
         self.cron("set s --shell=pwd")
         self.assertEqual(self.cron("export").stdout, "queue: default\nschedules:\n  s:\n    at: '@yearly'\n    tz: UTC\n    shell: pwd\n")

@@ -161,11 +161,13 @@ class Files(unittest.TestCase):
             return found
 
         for options, code, member in (([], 0, ""), ([], 3, ""), (["--array=1"], 0, "[1]")):
-            done = client.zkq("run", *options, "--return=.asked", "./job.sh", str(code), code=code)
+            done = client.zkq("run", *options, "./job.sh", str(code), code=code)
             self.assertIn("leaves out hidden files", done.stderr)
-            self.assertEqual(take(), [".asked", "job.sh", "out", "out/a"])
+            self.assertEqual(take(), ["job.sh", "out", "out/a"])
             client.zkq("get", "--trust-file", "last" + member)
-            self.assertEqual(take(), [".asked", "job.sh", "out", "out/a"])
+            self.assertEqual(take(), ["job.sh", "out", "out/a"])
+        client.zkq("run", "--return=.asked", "./job.sh", "0")
+        self.assertEqual(take(), [".asked", "job.sh"])
 
     def test_get_writes_only_requested_files(self):
         """The worker's archive has a file that the patterns in the result do not match."""

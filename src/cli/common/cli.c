@@ -6,7 +6,6 @@
 
 #include "cli/common/cli.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
@@ -35,15 +34,8 @@ static struct options parsed;
 static struct option_list command_line; /* the words after the command's name, in their original order */
 static int64_t began_ms;
 static bool as_task;
-static bool accepted; /* tasks were accepted, so repeating the command would submit them twice */
-
-/* See cli_enter_definition(). */
-static struct {
-	const json_t *locations;
-	const char *location; /* the prefix of messages; NULL outside a definition */
-	struct options outer_options;
-	struct option_list outer_words;
-} definition;
+static bool accepted;        /* tasks were accepted, so repeating the command would submit them twice */
+static const char *location; /* see cli_set_location() */
 
 const struct option_row connection_options[] = {
 	{ .letter = 'z',
@@ -200,16 +192,25 @@ cli_program(void)
 	return parsed.program;
 }
 
+const char *
+cli_set_location(const char *new_location)
+{
+	const char *previous = location;
+
+	location = new_location;
+	return previous;
+}
+
 /* Prints one line on standard error. Returns the text without the prefix; the caller frees it. */
 static char *__attribute__((format(printf, 1, 0))) print_message(const char *format, va_list list)
 {
 	char *text = terminal_message(format, list);
 
-	if (definition.location) {
-		char *location = terminal_cut(definition.location, 0), *problem = text;
+	if (location) {
+		char *prefix = terminal_cut(location, 0), *problem = text;
 
-		text = xasprintf("%s: %s", location, problem);
-		free(location);
+		text = xasprintf("%s: %s", prefix, problem);
+		free(prefix);
 		free(problem);
 	}
 	wrap_message(parsed.program, text);
@@ -383,12 +384,12 @@ cli_usage(const char *format, ...)
 	va_start(list, format);
 	char *text = xvasprintf(format, list);
 	va_end(list);
-	if (definition.location)
+	if (location)
 		cli_fail(EXIT_DATA, "Invalid", NULL, true, "%s", text);
 	else
 		options_error(&parsed, "%s", text);
 	free(text);
-	return cli_error_exit_code(definition.location ? EXIT_DATA : EXIT_USAGE);
+	return cli_error_exit_code(location ? EXIT_DATA : EXIT_USAGE);
 }
 
 int
@@ -399,8 +400,7 @@ cli_option_error(const char *name, const char *format, ...)
 	va_start(list, format);
 	char *problem = xvasprintf(format, list);
 	va_end(list);
-	definition.location = get_string_or(definition.locations, name, definition.location);
-	const int code = cli_usage(definition.location ? "%s: %s" : "option '--%s': %s", name, problem);
+	const int code = cli_usage(location ? "%s: %s" : "option '--%s': %s", name, problem);
 	free(problem);
 	return code;
 }
@@ -537,85 +537,10 @@ report_operand_error(const char *wanted, char **operands)
 			   : cli_usage("the name of a %s is missing", wanted);
 }
 
-/* Parses the words of both lists. The parser reorders its arguments, so it gets a copy. */
-static int
-parse_words(const struct options *options, const struct option_list *first, const struct option_list *second)
-{
-	const char **argv = xcalloc((size_t)(first->count + second->count) + 2, sizeof *argv);
-	int argc = 0;
-
-	argv[argc++] = options->program;
-	for (int i = 0; i < first->count + second->count; i++)
-		argv[argc++] = i < first->count ? first->items[i] : second->items[i - first->count];
-	/* The parser appends to list options, so clear the values from any earlier parse. */
-	for (int table = 0; table < OPTION_TABLES_MAX && options->tables[table]; table++)
-		for (const struct option_row *row = options->tables[table]; row->name; row++)
-			if (row->kind == OPTION_LIST)
-				option_list_free(row->into);
-	int operand = options_parse(options, argc, (char **)argv);
-	if (operand > 0 && second->count == 0 && (operand < argc || strcmp(argv[argc - 1], "--") == 0))
-		operand = options_error(options, "'%s' is not an option", argv[operand < argc ? operand : argc - 1]);
-	free(argv);
-	return operand < 0 ? cli_error_exit_code(EXIT_USAGE) : 0;
-}
-
 const struct options *
 cli_options(void)
 {
 	return &parsed;
-}
-
-int
-cli_check_directive(const char *where, const struct option_list *words, option_screen_fn *screen, void *context)
-{
-	char *program = xasprintf("%s: %s", parsed.program, where);
-	struct options screened = parsed;
-
-	if (running->directives_of) {
-		const struct command *other = running->directives_of;
-		const struct option_row *tables[OPTION_TABLES_MAX] = { other->options, other->task_options,
-			other->task_starts, other->job_options };
-
-		memcpy(screened.tables, tables, sizeof tables);
-	}
-	screened.program = program;
-	screened.named = false;
-	screened.without_files = true;
-	screened.screen = screen;
-	screened.screen_context = context;
-	const int code = parse_words(&screened, words, &(struct option_list){ 0 });
-	free(program);
-	return code;
-}
-
-int
-cli_prepend_options(const struct option_list *words)
-{
-	return parse_words(&parsed, words, &command_line);
-}
-
-int
-cli_enter_definition(const struct options *options, const struct option_list *words, const json_t *locations)
-{
-	assert(!definition.location);
-	definition.locations = locations;
-	definition.location = get_string(locations, "");
-	definition.outer_options = parsed;
-	definition.outer_words = command_line;
-	memcpy(parsed.tables, options->tables, sizeof parsed.tables);
-	parsed.named = false;
-	command_line = *words;
-	options_save(&parsed);
-	return cli_prepend_options(&(struct option_list){ 0 });
-}
-
-void
-cli_leave_definition(void)
-{
-	options_restore(&parsed);
-	parsed = definition.outer_options;
-	command_line = definition.outer_words;
-	memset(&definition, 0, sizeof definition);
 }
 
 bool

@@ -28,10 +28,8 @@ struct command {
 	const struct option_row *task_options; /* options that describe a task; may be NULL */
 	const struct option_row *task_starts;  /* options for the start time and dependencies; may be NULL */
 	const struct option_row *job_options;  /* options that describe a job; may be NULL */
-	/* The command for which a script's directives are written; NULL = this one. Those that it lacks are ignored. */
-	const struct command *directives_of;
-	const struct option_hint *hints;      /* see struct options */
-	const struct option_hint *more_hints; /* see struct options */
+	const struct option_hint *hints;       /* see struct options */
+	const struct option_hint *more_hints;  /* see struct options */
 	bool runs;    /* The operands are the user's command, so option parsing stops at the first one. */
 	bool named;   /* The first operand is a name, such as that of a schedule, and options may follow it. */
 	bool as_task; /* The command exits with the task's exit code, so its own errors become EXIT_ZKQ_ERROR. */
@@ -69,24 +67,6 @@ void cli_set_command(const struct command *command);
 int cli_run(const struct command *command, int argc, char **argv);
 /* Returns the options of the running command. */
 const struct options *cli_options(void);
-/*
- * Checks that words are options that screen accepts; where starts the error message. This invalidates the values of all
- * options until cli_prepend_options() is called. Returns 0, or the exit code after printing an error.
- */
-int cli_check_directive(const char *where, const struct option_list *words, option_screen_fn *screen, void *context);
-/*
- * Parses the command line again with words prepended, which must stay valid. Returns 0, or the exit code after printing
- * an error.
- */
-int cli_prepend_options(const struct option_list *words);
-/*
- * Replaces the command line with words, which come from a YAML file and use the tables of options, until
- * cli_leave_definition(). Meanwhile, messages begin with a member of locations: that of the option, or else "". Returns
- * 0, or the exit code after printing an error.
- */
-int cli_enter_definition(const struct options *options, const struct option_list *words,
-    const struct json_t *locations);
-void cli_leave_definition(void);
 /* Returns whether "--" precedes operands, the NULL-terminated last words of the command line. */
 bool cli_has_separator(char *const *operands);
 void cli_help(const struct command *command);
@@ -108,6 +88,11 @@ const char *cli_daemon_options(char *text);
 
 /* Returns the prefix of the running command's messages, such as "zkq run". This is async-signal-safe. */
 const char *cli_program(void);
+/*
+ * Sets the place in a file, such as "p.yaml, line 3", with which messages begin from now on, and returns the previous
+ * one. Usage errors then become errors in the data. location is borrowed; NULL stands for the command line.
+ */
+const char *cli_set_location(const char *location);
 /* Prints a line on standard error, with the program name as a prefix and control characters escaped. */
 void cli_message(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Like cli_message(), unless this function has already printed the same text. */

@@ -20,7 +20,7 @@
 
 /* Permits a file or directory that the command line names. Has no effect after local_confine(). */
 void local_permit(const char *path);
-/* Starts the confinement. Call this before the current directory changes. */
+/* Starts the confinement. */
 void local_confine(void);
 /* Returns whether the confinement has started and applies. */
 bool local_is_confined(void);

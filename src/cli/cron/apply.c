@@ -16,8 +16,9 @@
 #include "base/words.h"
 #include "cli/common/local_files.h"
 #include "cli/submit/files.h"
-#include "cli/yaml/convert.h"
+#include "cli/submit/task_options.h"
 #include "cli/yaml/describe.h"
+#include "cli/yaml/mapping.h"
 #include "core/util/alloc.h"
 
 #define WORKER_CHECKS_MAX 20           /* each one reads all workers, which would make a large file slow */
@@ -103,11 +104,30 @@ summarize_files(json_t *mapping, const char *stage, const json_t *files, void *w
 	return code == FILES_INVALID ? 0 : code;
 }
 
+/* Returns a copy of a record in which each stage has its files, because it does not matter which of them share some. */
+static json_t *
+unshare_files(const json_t *record)
+{
+	json_t *copy = json_deep_copy(record), *job = json_object_get(copy, "job");
+	json_auto_t *files = copy_members(json_object(), json_object_get(job, "shared"), FILE_MEMBERS);
+
+	EACH_ITEM (stage, json_object_get(job, "stages")) {
+		json_t *task = json_object_get(stage, "task");
+
+		if (files_are_sent(task))
+			continue;
+		json_array_extend(json_object_get(task, "inputs"), json_object_get(files, "inputs"));
+		json_object_update_missing(task, files);
+	}
+	json_object_del(job, "shared");
+	return copy;
+}
+
 /* wanted has the fields with which a stored record will be compared. If it is NULL, no files are read. */
 static int
 list_fields(const char *name, const json_t *record, json_t *wanted, json_t *fields)
 {
-	json_auto_t *mapping = describe_schedule(name, record);
+	json_auto_t *unshared = unshare_files(record), *mapping = describe_schedule(name, unshared);
 	const int code = describe_each_files(mapping, summarize_files, wanted);
 	const char *label;
 	json_t *stage;
@@ -253,50 +273,44 @@ compare_records(const char *name, const json_t *stored, const json_t *wanted, js
 
 /* ---- planning ---- */
 
-/* Adds the pipeline of the field "file", which overrides the defaults but not the fields of the schedule itself. */
+/* Reads the top level of the pipeline that the field "file" of a schedule names. */
 static int
-read_pipeline(json_t *definition, const json_t *schedule)
+read_pipeline(const json_t *schedule, json_t **layer)
 {
-	const char *name = definition_text(schedule, "file", "value");
-	char *path = definition_join_path(definition_text(schedule, "file", "directory"), name);
+	char *path = layer_path(schedule, layer_text(schedule, "file"));
+	int code = layer_check_path(schedule, "file", layer_text(schedule, "file"));
 	json_t *root;
-	int code = document_load(path, &root);
 
-	if (code == 0)
-		code = convert_read_pipeline(definition, root, path, cron_options);
+	if (code == 0 && layer_values(schedule, "stages"))
+		code = layer_fail(schedule, "stages", "cannot be combined with 'file'");
+	if (code == 0 && (code = document_load(path, &root)) == 0)
+		code = mapping_read_pipeline(root, path, cron_options, layer);
 	if (code == 0 && get_string(root, "queue") && !has_string(root, "queue", cron_queue))
-		code = definition_fail(definition, "queue", "must be the queue of the schedule that runs this file");
+		code = layer_fail(*layer, "queue", "must be the queue of the schedule that runs this file");
+	json_object_del(json_object_get(schedule, "local"), "file");
 	free(path);
 	return code;
 }
 
 static int
-make_request(json_t *top, const char *name, json_t *request)
+make_request(json_t *top, const char *name, struct definition *definition, json_t *request)
 {
-	static const struct definition_kind kind = { cron_options, "file stages" };
-	json_t *schedules = definition_get(top, "schedules", "value"), *mapping = json_object_get(schedules, name);
-	const char *location = document_locate(schedules, name), *directory = definition_text(top, "", "directory");
-	json_auto_t *own = json_object(), *definition = json_copy(top);
-	int code = definition_read(own, mapping, location, directory, &kind);
-	const bool has_file = json_object_get(own, "file");
+	static const struct mapping_kind kind = { cron_options, "file stages", NULL };
+	json_t *schedules = json_array_get(layer_values(top, "schedules"), 0);
+	json_auto_t *own = NULL, *pipeline = NULL;
+	int code = mapping_read(json_object_get(schedules, name), document_locate(schedules, name), top, &kind, &own);
 
-	json_object_del(definition, "schedules");
-	if (code == 0 && has_file && json_object_get(own, "stages"))
-		code = definition_fail(own, "stages", "cannot be combined with 'file'");
-	if (code == 0 && has_file)
-		code = read_pipeline(definition, own);
-	/* The scripts of a pipeline must have the same names as when its file is run directly. */
-	json_auto_t *pipeline = has_file ? json_incref(json_object_get(definition, "")) : NULL;
-	if (code == 0)
-		code = definition_read(definition, mapping, location, directory, &kind);
-	if (code == 0 && !json_object_get(definition, "at") && !json_object_get(definition, "every"))
-		code = definition_fail(definition, "at", "missing; write the times to run, such as 'at: 02:30'");
-	json_object_set(definition, "", pipeline);
-	if (code == 0)
-		code = convert_definition(definition, cron_options, cron_add_options, request);
-	if (!json_object_get(definition, "name"))
-		json_object_del(json_object_get(request, "job"), "name");
-	return code;
+	if (code == 0 && layer_text(own, "file"))
+		code = read_pipeline(own, &pipeline);
+	if (code || (code = task_options_read_files(own)))
+		return code;
+	json_auto_t *weaker = json_pack("[OO*]", top, pipeline), *stack = stack_push(weaker, own);
+	if (!stack_find(stack, LAYER_TIMES))
+		return layer_fail(own, "at", "missing; write the times to run, such as 'at: 02:30'");
+	if ((code = cron_add_options(stack, request)) || (code = definition_from_stack(definition, stack, 1)))
+		return code;
+	cron_add_definition(definition, request);
+	return 0;
 }
 
 /* existing is the item of schedule.list, or NULL. */
@@ -309,11 +323,13 @@ plan_schedule(json_t *top, const char *name, const json_t *existing, json_t *ste
 	/* Otherwise, applying the file on a machine in another time zone would move every run. */
 	put_string(request, "zone", stored ? get_string(existing, "zone") : NULL);
 	json_decref(files_take_checksums()); /* those of the previous schedule */
-	int code = make_request(top, name, request);
+	struct definition definition = { .is_schedule = true };
+	int code = make_request(top, name, &definition, request);
+	if (code == 0 && cli_try("schedule.check", json_deep_copy(request), NULL, NULL, &reply) != ZKQ_OK)
+		code = definition_report(&definition, reply);
+	definition_free(&definition);
 	if (code)
 		return code;
-	if (cli_try("schedule.check", json_deep_copy(request), NULL, NULL, &reply) != ZKQ_OK)
-		return convert_report(reply);
 	put_string(step, "change", existing ? "changed" : "new");
 	json_auto_t *wanted = json_incref(json_object_get(reply, "schedule"));
 	code = compare_records(name, stored, wanted, ensure_array(step, "differences"));
@@ -323,38 +339,40 @@ plan_schedule(json_t *top, const char *name, const json_t *existing, json_t *ste
 }
 
 static int
-read_top_level(const char *path, json_t *top)
+read_top_level(const char *path, bool dry_run, json_t **top)
 {
-	static const struct definition_kind kind = { cron_options, "queue schedules" };
-	char *directory = definition_directory_of(path);
+	static const struct mapping_kind kind = { cron_options, "queue schedules", NULL };
 	json_t *root;
 	int code = document_load(path, &root);
 
-	definition_confine(path);
-	if (code == 0 && !json_is_object(json_object_get(root, "schedules")))
-		code = document_fail(document_locate(root, json_object_get(root, "schedules") ? "schedules" : ""), NULL,
-		    "expected 'schedules:', and below it each name with its fields; see zkq-yaml(5)");
-	if (code == 0)
-		code = definition_read(top, root, document_locate(root, ""), directory, &kind);
-	free(directory);
 	if (code)
 		return code;
+	mapping_permit_directory(path);
+	local_confine();
+	if (!json_is_object(json_object_get(root, "schedules")))
+		return document_fail(document_locate(root, json_object_get(root, "schedules") ? "schedules" : ""), NULL,
+		    "expected 'schedules:', and below it each name with its fields; see zkq-yaml(5)");
 	const char *queue = get_string(root, "queue");
 	if (queue && options_given("queue") && strcmp(queue, cron_queue) != 0)
-		return definition_fail(top, "queue", "differs from --queue; leave out one of them");
+		return document_fail(document_locate(root, "queue"), "queue",
+		    "differs from --queue; leave out one of them");
 	/* The default queue depends on the environment, and may hold the schedules of another file. */
 	if (prune && !queue && !options_given("queue"))
-		return definition_fail(top, "queue", "missing; --prune requires this field or --queue");
+		return document_fail(document_locate(root, ""), "queue",
+		    "missing; --prune requires this field or --queue");
 	cron_queue = queue ? queue : cron_queue;
-	return cron_select_queue();
+	if ((code = cron_select_queue()))
+		return code;
+	files_set_queue(cron_queue, dry_run);
+	return mapping_read_top(root, path, "schedules", &kind, top);
 }
 
 int
 apply_plan(const char *path, bool dry_run, json_t *plan)
 {
-	json_auto_t *top = json_object(), *existing = json_object();
-	int code = read_top_level(path, top);
-	json_t *schedules = definition_get(top, "schedules", "value"), *value;
+	json_auto_t *top = NULL, *existing = json_object();
+	int code = read_top_level(path, dry_run, &top);
+	json_t *schedules = json_array_get(layer_values(top, "schedules"), 0), *value;
 	const char *name;
 
 	if (code || (code = cron_list_existing(existing)))
@@ -363,13 +381,11 @@ apply_plan(const char *path, bool dry_run, json_t *plan)
 		if (!json_object_get(schedules, name))
 			add_value(plan, json_pack("{ss ss}", "name", name, "change", "removed"));
 	if (json_object_size(schedules) + (prune ? 0 : json_array_size(plan)) > CRON_SCHEDULES_MAX)
-		return definition_fail(top, "schedules", "a queue can have at most 1000; use several queues");
-	json_object_foreach (schedules, name, value) {
-		files_set_queue(cron_queue, dry_run);
+		return layer_fail(top, "schedules", "a queue can have at most 1000; use several queues");
+	json_object_foreach (schedules, name, value)
 		if (code == 0)
 			code = plan_schedule(top, name, json_object_get(existing, name),
 			    add_value(plan, cli_request("name", name)));
-	}
 	return code;
 }
 

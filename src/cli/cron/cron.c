@@ -14,12 +14,11 @@
 #include "base/duration.h"
 #include "base/exit_codes.h"
 #include "cli/cron/times.h"
+#include "cli/submit/layer.h"
 #include "cli/submit/task_options.h"
 #include "core/util/keywords.h"
 
 const char *cron_queue;
-static const char *times, *zone, *overlap, *catch_up;
-static int64_t every_ms, start_within_ms;
 
 static const char *
 check_overlap(const char *text)
@@ -35,41 +34,32 @@ check_catch_up(const char *text)
 }
 
 const struct option_row cron_options[] = {
-	{ .name = "at",
-	    .argument = "TIMES",
-	    .kind = OPTION_TEXT,
-	    .into = &times,
-	    .help = "when to run: '30 2 * * *', daily or 02:30" },
+	{ .name = "at", .argument = "TIMES", .kind = OPTION_TEXT, .help = "when to run: '30 2 * * *', daily or 02:30" },
 	{ .name = "every",
 	    .argument = "TIME",
 	    .kind = OPTION_TIME,
-	    .into = &every_ms,
 	    .min = 1000,
 	    .max = 366 * 86400000LL,
 	    .help = "run at this interval instead: 5m, 1h30m" },
 	{ .name = "tz",
 	    .argument = "ZONE",
 	    .kind = OPTION_TEXT,
-	    .into = &zone,
 	    .help = "time zone, such as Europe/Berlin (default: local)" },
 	{ .name = "overlap",
 	    .argument = "WHAT",
 	    .words = OVERLAP_KEYWORDS(KEYWORD_TEXT),
 	    .kind = OPTION_TEXT,
-	    .into = &overlap,
 	    .check = check_overlap,
 	    .help = "if the previous run is still active: skip, allow, queue or replace (default: skip)" },
 	{ .name = "catch-up",
 	    .argument = "WHICH",
 	    .words = CATCH_UP_KEYWORDS(KEYWORD_TEXT),
 	    .kind = OPTION_TEXT,
-	    .into = &catch_up,
 	    .check = check_catch_up,
 	    .help = "which runs to catch up on after an outage: last, all or none (default: last)" },
 	{ .name = "start-within",
 	    .argument = "TIME",
 	    .kind = OPTION_TIME,
-	    .into = &start_within_ms,
 	    .min = 1,
 	    .max = 1000000000000,
 	    .help = "do not start a task more than TIME late" },
@@ -84,29 +74,50 @@ const struct option_hint cron_hints[] = {
 	{ 0 },
 };
 
-int
-cron_add_options(json_t *request)
+static int64_t
+find_duration(const json_t *stack, const char *name)
 {
-	const char *mistake = times ? times_find_mistake(times) : NULL;
+	const char *text = stack_text(stack, name);
+	int64_t ms = 0;
+
+	if (text)
+		duration_parse(text, &ms);
+	return ms;
+}
+
+int
+cron_add_options(const json_t *stack, json_t *request)
+{
+	const json_t *layer = stack_find(stack, LAYER_TIMES);
+	const char *times = layer_text(layer, "at"), *mistake = times ? times_find_mistake(times) : NULL;
+	const int64_t every_ms = find_duration(stack, "every"), start_within_ms = find_duration(stack, "start-within");
 	char interval[DURATION_SIZE];
 
 	if (every_ms && times)
 		return cli_usage("--at and --every cannot be combined; use one of them");
 	if (mistake)
-		return cli_option_error("at", "%s", mistake);
+		return layer_fail(layer, "at", "%s", mistake);
 	if (every_ms % 1000)
-		return cli_option_error("every", "must be a whole number of seconds");
+		return layer_fail(layer, "every", "must be a whole number of seconds");
 	if (every_ms)
 		put_format(request, "times", "@every %s", duration_exact(every_ms, interval));
 	char *translated = times ? times_translate(times) : NULL;
 	put_string(request, "times", translated);
-	put_string(request, "zone", zone);
-	put_string(request, "overlap", overlap);
-	put_string(request, "catch_up", catch_up);
+	put_string(request, "zone", stack_text(stack, "tz"));
+	put_string(request, "overlap", stack_text(stack, "overlap"));
+	put_string(request, "catch_up", stack_text(stack, "catch-up"));
 	if (start_within_ms)
 		put_ms(request, "start_within_seconds", start_within_ms);
 	free(translated);
 	return EXIT_OK;
+}
+
+void
+cron_add_definition(const struct definition *definition, json_t *request)
+{
+	json_object_set(request, "task", definition->task);
+	json_object_set(request, "job", definition->job);
+	json_object_set(request, "options", definition->options);
 }
 
 json_t *

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "cli/common/call.h"
+#include "cli/submit/definition.h"
 
 #define CRON_TEXT 40
 /* The number of past runs that a schedule records. */
@@ -34,8 +34,10 @@ extern const struct option_hint cron_hints[];
 
 /* Returns a new request with cron_queue and the name, which may be NULL. */
 json_t *cron_request(const char *name);
-/* Adds the given cron_options to a request for schedule.set. */
-int cron_add_options(json_t *request);
+/* Adds the cron_options of a stack of layers to a request for schedule.set. */
+int cron_add_options(const json_t *stack, json_t *request);
+/* Adds the task or job, and the options, to such a request. */
+void cron_add_definition(const struct definition *definition, json_t *request);
 /* Validates cron_queue, or sets it to the default queue. */
 int cron_select_queue(void);
 /* Adds the items of schedule.list for cron_queue to an object, by name. */

@@ -137,7 +137,7 @@ keep_line(int number, const struct crontab_entry *entry)
 	put_string(request, "overlap", overlap);
 	put_string(request, "catch_up", catch_up);
 	const json_t *task = put_value(request, "task", make_task(entry));
-	const int code = script_check_command(task, get_string(task, "cwd"));
+	const int code = script_check_command(task, get_string(task, "cwd"), NULL);
 	if (code)
 		return code;
 	const int error = cli_try("schedule.check", json_incref(request), NULL, NULL, &reply);
@@ -315,10 +315,18 @@ read_options(void)
 		if (options_given(per_line[i]))
 			return cli_usage("option '--%s' describes a single task and cannot apply to a crontab",
 			    per_line[i]);
+	struct definition definition = { .dry_run = true };
+	int code = definition_build(&definition, command);
+	json_t *reply;
+
 	queue = task_options_queue();
-	common_task = json_object();
-	const int code = task_options_make(command, common_task);
-	return code ? code : task_options_check(common_task);
+	common_task = json_incref(definition.merged);
+	if (code == 0 &&
+	    cli_try("task.submit", json_pack("{s[O] sb}", "tasks", common_task, "dry_run", true), NULL, NULL, &reply) !=
+		ZKQ_OK)
+		code = definition_report(&definition, reply);
+	definition_free(&definition);
+	return code;
 }
 
 static int

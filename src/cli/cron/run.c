@@ -17,11 +17,11 @@
 #include "cli/cron/cron.h"
 #include "cli/submit/follow.h"
 #include "cli/submit/follow_job.h"
+#include "cli/submit/layer.h"
 #include "cli/submit/task_options.h"
 
 static bool wait_for, follow;
 static const char *date;
-static struct option_list variables;
 
 static const struct option_row options[] = {
 	{ .letter = 'w',
@@ -39,7 +39,6 @@ static const struct option_row options[] = {
 	    .name = "env",
 	    .argument = "VARIABLE[=VALUE]",
 	    .kind = OPTION_LIST,
-	    .into = &variables,
 	    .help = "set an environment variable for this run" },
 	TRUST_FILE_ROW,
 	CRON_QUEUE_ROW,
@@ -68,8 +67,13 @@ add_date(json_t *request, const json_t *schedule)
 static int
 add_options(json_t *request, char **arguments)
 {
-	int code = task_add_variables(request, &variables);
+	json_auto_t *layer = layer_new(NULL);
+	int count, code = 0;
+	const struct option_use *variables = options_uses(&count);
 
+	for (int i = 0; code == 0 && i < count; i++)
+		code = task_options_set(layer, task_options_find_field("env"), variables[i].argument);
+	copy_members(request, json_object_get(layer, "fields"), "env");
 	for (; code == 0 && *arguments; arguments++)
 		if (json_array_append_new(ensure_array(request, "args"), json_string(*arguments)) != 0)
 			code = cli_usage("the argument '%s' is not UTF-8", *arguments);

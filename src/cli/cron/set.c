@@ -11,15 +11,23 @@
 #include "base/words.h"
 #include "cli/common/local_files.h"
 #include "cli/cron/cron.h"
-#include "cli/submit/files.h"
 #include "cli/submit/job_options.h"
+#include "cli/submit/layer.h"
 #include "cli/submit/script.h"
 #include "cli/submit/task_options.h"
-#include "cli/yaml/convert.h"
 #include "core/util/alloc.h"
 
 static bool dry, replace;
 static bool has_command; /* the command line says what to run */
+
+struct change {
+	struct definition definition; /* the first member, so that on_queue() can reach the others */
+	const char *name;
+	json_t *existing;     /* the item of schedule.list, or NULL */
+	const json_t *record; /* its schedule, unless that is replaced as a whole */
+	json_t *request;
+	json_t *origin;
+};
 
 static const struct option_row options[] = {
 	{ .name = "replace", .kind = OPTION_FLAG, .into = &replace, .help = "reset all settings that are not given" },
@@ -28,19 +36,16 @@ static const struct option_row options[] = {
 	{ 0 },
 };
 
-/* Reports invalid times or an invalid zone as a mistake in their option. */
 static int
-report_error(json_t *reply, const char *times)
+report_error(const struct definition *definition, json_t *reply, const char *times)
 {
-	const json_t *error = json_object_get(reply, "error");
-	const char *problem = strchrnul(get_string(error, "message"), ':');
-	const bool unquoted = times && times[0] != '@' && !strchr(times, ' ');
+	json_t *error = json_object_get(reply, "error");
 
-	if (has_string(error, "field", "times"))
-		return cli_usage("option '--at'%s%s", problem, unquoted ? "; put the whole expression in quotes" : "");
+	if (has_string(error, "field", "times") && times && times[0] != '@' && !strchr(times, ' '))
+		put_format(error, "message", "%s; put the whole expression in quotes", get_string(error, "message"));
 	if (has_string(error, "field", "zone"))
-		return cli_usage("option '--tz'%s", problem);
-	return convert_report(reply);
+		return cli_usage("option '--tz'%s", strchrnul(get_string(error, "message"), ':'));
+	return definition_report(definition, reply);
 }
 
 /* Prints the prefix and the names of fields, unless there are none. */
@@ -79,7 +84,7 @@ print_outcome(const char *name, const json_t *reply)
 }
 
 static void
-print_warnings(const char *name, const json_t *reply)
+print_warnings(const char *name, const char *script, const json_t *reply)
 {
 	const char *used = get_string(reply, "zone");
 	char time[CRON_TEXT];
@@ -94,91 +99,123 @@ print_warnings(const char *name, const json_t *reply)
 		    "%s: the runs of the old schedule from %s (%s) until now %s caught up: there was no leader at "
 		    "that time",
 		    name, time, get_string(reply, "dropped_zone"), dry ? "would not be" : "are not");
-	if (task_options_sent_script() && get_bool(reply, "changed"))
+	if (script && get_bool(reply, "changed"))
 		cli_message("%s: the schedule keeps a copy of %s; repeat this command after you change the script",
-		    name, task_options_sent_script());
+		    name, script);
 	if (get_bool(reply, "paused"))
 		cli_message("%s: the schedule is paused; to resume it: zkq cron resume %s", name, name);
 	if (!get_bool(reply, "has_leader"))
 		cli_message("%s: no dispatcher is the leader; tasks will be created once there is one", name);
 }
 
-static int
-add_job(json_t *request, char **command)
+/* Returns whether the command line changes the members or the files, which are a part of the task or job. */
+static bool
+changes_inputs(void)
 {
-	json_t *job = put_value(request, "job", json_object());
-	const int code = convert_job_options(command, job);
-
-	if (!options_given("name") && !get_string(job_options_input()->document, "name"))
-		json_object_del(job, "name");
-	return code;
+	return options_given("send") || options_given("array") || options_given("each") || options_given("colsep") ||
+	    options_given("null") || options_given("all-workers") || options_given("env-file");
 }
 
-/* Adds the task or job, or the part of it that the options describe. */
-static int
-add_definition(json_t *request, char **command)
+/*
+ * Returns the new origin of what the command line leaves of a schedule's task or job. The library keeps the other
+ * options, and the items stay as they were read.
+ */
+static json_t *
+keep_origin(const json_t *given, struct definition *definition)
 {
-	json_auto_t *job = json_object();
+	json_t *origin = json_object(), *local = ensure_object(origin, "local");
+
+	json_object_update(local, json_object_get(given, "local"));
+	json_object_del(local, "stdin");
+	if (has_command)
+		delete_members(local, LAYER_COMMANDS " args commands file");
+	if (options_given("send"))
+		json_object_del(local, "send");
+	if (json_object_get(local, "each") && !options_given("colsep") && !options_given("null")) {
+		put_value(local, "each", json_pack("[s]", "-"));
+		definition->items = json_object_get(get_element(json_object_get(given, "job"), "tasks", 0), "items");
+	}
+	return origin;
+}
+
+/* A pipeline file can choose the queue. Without a command, that is the queue of the existing schedule. */
+static int
+find_schedule(struct change *change)
+{
+	struct definition *definition = &change->definition;
+
+	cron_queue = has_command || options_given("queue") ? task_options_queue() : NULL;
+	const int code = cron_find(change->name, &change->existing);
+	const json_t *existing = change->existing;
+	if (code || replace || !existing || get_bool(existing, "removed") || get_string(existing, "invalid_reason"))
+		return code;
+	change->record = json_object_get(existing, "schedule");
+	definition->queue = get_string(existing, "queue");
+	if (!has_command && !changes_inputs())
+		return 0;
+	const json_t *given = json_object_get(change->record, "given");
+	if (!has_command && !json_object_get(given, "local"))
+		return cli_usage("%s was not set from a command line, so its files and members cannot change alone; "
+				 "give its command or --file, too",
+		    change->name);
+	definition->stored = change->origin = keep_origin(given, definition);
+	return 0;
+}
+
+/* As options, which are kept by name, the variables of --env-file would stay after they are deleted from the file. */
+static void
+move_file_variables(const struct definition *definition)
+{
+	json_t *defaults = json_object_get(definition->job, "defaults");
+
+	if (!layer_text(definition->origin, "env-file"))
+		return;
+	json_object_set(defaults ? json_array_get(defaults, json_array_size(defaults) - 1) : definition->task,
+	    "override_env", json_object_get(definition->options, "env"));
+	json_object_del(definition->options, "env");
+	copy_members(definition->options, json_object_get(definition->origin, "fields"), "env");
+}
+
+/* Mistakes in the times are reported without connecting. */
+static int
+on_queue(struct definition *definition, json_t *layer)
+{
+	struct change *change = (struct change *)definition;
+	json_auto_t *stack = json_pack("[O]", layer);
+	const int code = cron_add_options(stack, change->request);
+
+	if (code == 0 && !has_command && !task_options_used() && !job_options_used() &&
+	    !json_object_size(change->request))
+		return cli_usage(
+		    "--at and a command are missing, as in zkq cron set %s --at '30 2 * * *' -- ./backup.sh",
+		    change->name);
+	return code ? code : find_schedule(change);
+}
+
+static int
+make_request(struct change *change, char **command)
+{
+	struct definition *definition = &change->definition;
+	json_t *request = change->request;
 
 	task_options_warn_unsent_input(false);
-	task_options_allow_no_command();
-	if (job_options_have_source())
-		return add_job(request, command);
-	/* Options such as -j alone change an existing job. */
-	const int code = job_options_from_command(command, job);
-	json_t *task = put_value(request, "task", json_incref(json_object_get(job, "defaults")));
-	json_object_del(job, "defaults");
-	json_object_update(task, job);
-	return code == 0 && has_command && !job_options_used() ? task_options_check(task) : code;
-}
-
-/* A new command keeps the sent files, unless it names its own, or the only file is the script that it replaces. */
-static bool
-keeps_files(const json_t *record)
-{
-	const json_t *job = json_object_get(record, "job");
-	const json_t *task = json_object_get(job ? get_element(job, "stages", 0) : record, "task");
-	const json_t *holder = job ? json_object_get(job, "shared") : task;
-
-	if (!has_command)
-		return true;
-	if (options_given("send") || job_options_input()->document)
-		return false;
-	json_auto_t *names = files_list_sent(holder);
-	return !get_bool(task, "script") || json_array_size(names) != 1 || json_object_get(holder, "inputs");
-}
-
-static int
-make_request(const char *name, char **command, json_t *request)
-{
-	json_auto_t *existing = NULL;
-	const bool changes_task = task_options_used() || job_options_used();
-	int code = cron_add_options(request);
-
-	if (code == 0 && !has_command && !changes_task && json_object_size(request) == 0)
-		return cli_usage(
-		    "--at and a command are missing, as in zkq cron set %s --at '30 2 * * *' -- ./backup.sh", name);
-	/* A pipeline file can name the queue. Without a command, it is that of the existing schedule. */
-	if (code == 0 && has_command)
-		code = add_definition(request, command);
-	cron_queue = has_command || options_given("queue") ? task_options_queue() : NULL;
-	if (code || (code = cron_find(name, &existing)))
+	const int code = definition_build(definition, command);
+	if (code)
 		return code;
-	const bool is_new =
-	    replace || !existing || get_bool(existing, "removed") || get_string(existing, "invalid_reason");
-	const json_t *record = is_new ? NULL : json_object_get(existing, "schedule");
-	if (is_new && has_command && !get_string(request, "times"))
+	if (!change->record && has_command && !get_string(request, "times"))
 		return cli_usage("--at is missing; give the times to run, such as --at='30 2 * * *' or --at=@daily");
-	if (job_options_used() && !job_options_have_source() && !json_object_get(record, "job"))
+	if (job_options_used() && !definition->job && (has_command || !json_object_get(change->record, "job")))
 		return cli_usage("--%s requires a job: add --array, --each, --commands or --file", job_options_used());
-	if (!is_new)
-		put_string(request, "keep", keeps_files(record) ? "all" : "settings");
-	if (!is_new && !has_command && changes_task) {
-		files_set_queue(get_string(existing, "queue"), dry);
-		code = add_definition(request, command);
+	if (has_command || definition->stored) {
+		move_file_variables(definition);
+		cron_add_definition(definition, request);
+		json_object_set(request, "local", json_object_get(definition->origin, "local"));
+	} else if (task_options_used() || job_options_used()) {
+		json_object_set(request, "options", definition->options);
 	}
-	json_object_update_new(request, cron_request(name));
-	return code;
+	put_bool(request, "keep", change->record);
+	json_object_update_new(request, cron_request(change->name));
+	return 0;
 }
 
 /* The default queue can differ between two shells, so a command that was meant to replace a schedule may add one. */
@@ -194,19 +231,19 @@ warn_of_namesake(void *context, json_t *schedule)
 }
 
 static int
-store(const char *name, json_t *request)
+store(const char *name, const struct definition *definition, json_t *request)
 {
 	json_t *reply;
 
 	put_bool(request, "dry_run", dry);
 	put_bool(request, "check_workers", true);
 	if (cli_try("schedule.set", json_incref(request), NULL, NULL, &reply) != ZKQ_OK)
-		return report_error(reply, get_string(request, "times"));
+		return report_error(definition, reply, get_string(request, "times"));
 	if (settings.json) {
 		cli_print_json(reply);
 	} else if (!settings.quiet) {
 		print_outcome(name, reply);
-		print_warnings(name, reply);
+		print_warnings(name, definition->script, reply);
 	}
 	if (!settings.json && get_string(reply, "no_worker"))
 		cli_message("warning: no worker can run the tasks of %s now: %s", name, get_string(reply, "no_worker"));
@@ -225,9 +262,6 @@ cmd_cron_set(int argc, char **argv)
 		return cli_usage("the name of the schedule is missing, as in "
 				 "zkq cron set nightly --at '30 2 * * *' -- ./backup.sh");
 	char **command = argv[1] && strcmp(argv[1], "--") == 0 ? argv + 2 : argv + 1;
-	int code = task_options_load_script(command);
-	if (code != EXIT_OK)
-		return code;
 	has_command = command[0] || options_given("shell") || options_given("script") || options_given("file") ||
 	    options_given("commands");
 	if (command[0] && !options_name_is_certain() && (strchr(argv[0], '/') || cli_in_path(argv[0], path)))
@@ -237,11 +271,17 @@ cmd_cron_set(int argc, char **argv)
 	if (replace && !has_command)
 		return cli_usage("--replace requires the whole definition, with the times and the command");
 	json_auto_t *request = json_object();
-	code = make_request(argv[0], command, request);
-	if (code == EXIT_OK)
+	struct change change = { .name = argv[0],
+		.request = request,
+		.definition = { .dry_run = dry, .partial = !has_command, .is_schedule = true, .on_queue = on_queue } };
+	int code = make_request(&change, command);
+	if (code == EXIT_OK) {
 		script_note_in_place();
-	if (code == EXIT_OK)
-		code = store(argv[0], request);
+		code = store(argv[0], &change.definition, request);
+	}
+	definition_free(&change.definition);
+	json_decref(change.existing);
+	json_decref(change.origin);
 	return code;
 }
 
@@ -250,7 +290,7 @@ const struct command command_cron_set = {
 	.about = "create or change a schedule",
 	.usage = "zkq cron set SCHEDULE --at=TIMES [OPTIONS] [--] COMMAND [ARG]...\n"
 		 "zkq cron set SCHEDULE --every=TIME [OPTIONS] [--] COMMAND [ARG]...\n"
-		 "zkq cron set SCHEDULE --at=TIMES [OPTIONS] --commands=FILE|--file=FILE\n"
+		 "zkq cron set SCHEDULE --at=TIMES [OPTIONS] PIPELINE.yaml|--commands=FILE|--file=FILE\n"
 		 "zkq cron set SCHEDULE OPTIONS",
 	.everyday = "Schedule: at every tz overlap dry-run\n"
 		    "Task: queue time-limit retries where notify",

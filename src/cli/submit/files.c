@@ -36,7 +36,6 @@ static struct {
 static struct {
 	char *queue;
 	bool dry_run;
-	bool is_set; /* by files_set_queue() */
 } destination;
 static json_t *sent_checksums;           /* of the files that this command has sent, by their names */
 static struct option_list named_returns; /* see files_set_returns(); ends with NULL */
@@ -122,16 +121,6 @@ files_set_queue(const char *queue, bool dry_run)
 	free(destination.queue);
 	destination.queue = xstrdup(queue);
 	destination.dry_run = dry_run;
-	destination.is_set = true;
-}
-
-void
-files_set_default_queue(const char *queue, bool dry_run)
-{
-	if (destination.is_set)
-		return;
-	files_set_queue(queue, dry_run);
-	destination.is_set = false;
 }
 
 static void
@@ -173,7 +162,7 @@ attach(json_t *task, json_t *request)
 }
 
 int
-files_send(json_t *task, const struct script *script, const struct option_list *paths)
+files_send(json_t *task, const struct script *script, const json_t *sent)
 {
 	json_auto_t *files = json_array();
 
@@ -190,13 +179,7 @@ files_send(json_t *task, const struct script *script, const struct option_list *
 		else
 			put_bytes(file, "data", each->data, each->len);
 	}
-	for (int i = 0; i < paths->count; i++) {
-		const bool from_script = script && i < script->send_count;
-
-		put_string(add_value(files, json_pack("{sb}", "confined", from_script)), "path", paths->items[i]);
-		if (!from_script)
-			local_permit(paths->items[i]);
-	}
+	json_array_extend(files, (json_t *)sent);
 	if (json_array_size(files) == 0)
 		return 0;
 	return attach(task, json_pack("{sO sO sb}", "files", files, "within", local_roots(), "checksums", true));
@@ -224,18 +207,6 @@ files_are_sent(const json_t *task)
 		if (has_string(input, "as", "archive"))
 			return true;
 	return json_object_get(task, "files_base64") != NULL;
-}
-
-void
-files_remove_sent(json_t *task)
-{
-	json_t *inputs = json_object_get(task, "inputs");
-
-	json_object_del(task, "files_base64");
-	json_object_del(task, "files_digest");
-	for (size_t i = json_array_size(inputs); i-- > 0;)
-		if (has_string(json_array_get(inputs, i), "as", "archive"))
-			json_array_remove(inputs, i);
 }
 
 /* Returns a descriptor of the archive that is sent with a task, or -1 if there is none. task may be NULL. */
@@ -308,11 +279,21 @@ warn_about_received(const json_t *task)
 	warned = true;
 }
 
-void
-files_warn_if_unsent(const json_t *task, char *const *arguments)
+/* Returns whether a path is relative, and names a regular file. directory may be NULL. */
+static bool
+is_local_file(const char *directory, const char *path)
 {
+	char *joined = xasprintf("%s/%s", directory ? directory : ".", path);
 	struct stat file;
+	const bool found = path[0] != '/' && stat(joined, &file) == 0 && S_ISREG(file.st_mode);
 
+	free(joined);
+	return found;
+}
+
+void
+files_warn_if_unsent(const json_t *task, const char *directory, char *const *arguments)
+{
 	/* The names of received files are not known yet. */
 	if (json_object_get(task, "receive") || json_object_get(task, "receive_each")) {
 		warn_about_received(task);
@@ -321,7 +302,7 @@ files_warn_if_unsent(const json_t *task, char *const *arguments)
 	for (; *arguments && !settings.quiet && !json_object_get(task, "cwd"); arguments++) {
 		const char *path = *arguments;
 
-		if (path[0] == '/' || stat(path, &file) != 0 || !S_ISREG(file.st_mode))
+		if (!is_local_file(directory, path))
 			continue;
 		char *name = tarball_name_of(path);
 		const bool sent = tarball_path_is_below(path) && files_are_sent(task) && has_sent_file(name);
@@ -338,25 +319,23 @@ files_warn_if_unsent(const json_t *task, char *const *arguments)
 
 /* Returns a copy of the first word of a shell command if it is a relative path to a local file, else NULL. */
 static char *
-find_local_program(const char *command)
+find_local_program(const char *directory, const char *command)
 {
-	struct stat file;
-
 	if (!command || settings.quiet)
 		return NULL;
 	char *word = xasprintf("%.*s", (int)strcspn(command, " \t\n;|&<>"), command);
-	if (word[0] != '/' && strchr(word, '/') && stat(word, &file) == 0 && S_ISREG(file.st_mode))
+	if (strchr(word, '/') && is_local_file(directory, word))
 		return word;
 	free(word);
 	return NULL;
 }
 
 void
-files_warn_of_shell(const json_t *task, const char *command)
+files_warn_of_shell(const json_t *task, const char *directory, const char *command)
 {
-	char *program = find_local_program(command);
+	char *program = find_local_program(directory, command);
 
-	files_warn_if_unsent(task, (char *[]){ program, NULL });
+	files_warn_if_unsent(task, directory, (char *[]){ program, NULL });
 	free(program);
 }
 
@@ -366,7 +345,7 @@ files_warn_of_hooks(const json_t *object)
 	static const char *const keys[] = { "on_fail", "on_done", "on_end" };
 
 	for (size_t i = 0; i < sizeof keys / sizeof *keys; i++) {
-		char *program = find_local_program(get_string(object, keys[i]));
+		char *program = find_local_program(NULL, get_string(object, keys[i]));
 
 		if (program)
 			cli_message(

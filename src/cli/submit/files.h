@@ -10,20 +10,23 @@
 
 /* Sets where large input is uploaded from now on. With dry_run, nothing is. */
 void files_set_queue(const char *queue, bool dry_run);
-/* Like files_set_queue(), unless that has been called. */
-void files_set_default_queue(const char *queue, bool dry_run);
-/* Adds the paths and the list of scripts, which may be NULL, to the files of the task. */
-int files_send(json_t *task, const struct script *script, const struct option_list *paths);
+/*
+ * Sets the files of a task to the list of scripts and the array sent, whose elements are those of "files" in
+ * task.attach. Both may be NULL. The paths must be permitted; see local_files.h.
+ */
+int files_send(json_t *task, const struct script *script, const json_t *sent);
 /* Returns the checksums, by name, of the files that were packed since the last call, or NULL. The caller owns them. */
 json_t *files_take_checksums(void);
 /* Appends the rest of fd to the standard input of the task. */
 int files_send_stdin(json_t *task, int fd);
 bool files_are_sent(const json_t *task);
-void files_remove_sent(json_t *task);
-/* Warns if one of the NULL-terminated arguments names a local file that the task will not find. */
-void files_warn_if_unsent(const json_t *task, char *const *arguments);
+/*
+ * Warns if one of the NULL-terminated arguments names a local file that the task will not find.
+ * They are relative to directory, or if that is NULL, to the current one.
+ */
+void files_warn_if_unsent(const json_t *task, const char *directory, char *const *arguments);
 /* Like files_warn_if_unsent(), for the program at the start of a shell command. command may be NULL. */
-void files_warn_of_shell(const json_t *task, const char *command);
+void files_warn_of_shell(const json_t *task, const char *directory, const char *command);
 /* Warns if a hook of a task or of a queue's settings begins with a relative path to a local file. */
 void files_warn_of_hooks(const json_t *object);
 /* Returns a new array of the names of the files that are sent with a task. A stored input has one name. */

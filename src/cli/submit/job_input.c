@@ -35,6 +35,14 @@ job_input_is_stdin(const char *path)
 	return path && has_word("- /dev/stdin", path);
 }
 
+bool
+job_input_has_yaml_name(const char *path)
+{
+	const char *extension = strrchr(path, '.');
+
+	return extension && has_word(".yaml .yml", extension);
+}
+
 static int
 reject_line(const struct reading *reading, const char *problem, const char *detail)
 {
@@ -143,10 +151,8 @@ parse_line(const struct reading *reading, char *line, size_t len, json_t **value
 static bool
 is_yaml(const char *path, const char *line)
 {
-	const char *extension = strrchr(path, '.');
-
 	line += strspn(line, " \t\r");
-	return (extension && has_word(".yaml .yml", extension)) || has_prefix(line, "---") ||
+	return job_input_has_yaml_name(path) || has_prefix(line, "---") ||
 	    (!strchr("{[#", line[0]) && strchr(line, ':'));
 }
 

@@ -28,23 +28,18 @@ static const struct option_row options[] = {
 static int
 cmd_run(int argc, char **argv)
 {
-	const int code = task_options_load_script(argv);
-
-	if (code)
-		return code;
 	if (no_stdin && options_given("stdin"))
 		return cli_usage("--stdin and --no-stdin contradict each other: use one of them");
-	if ((tag || keep_order) && !job_options_used())
-		return cli_usage("--%s requires a job: add --array, --each, --commands or --file",
-		    tag ? "tag" : "keep-order");
 	return submit_command(argv, SUBMIT_RUN, !no_stdin);
 }
 
 const struct command command_run = {
 	.name = "run",
-	.about = "run a command on a worker and show its output",
-	.usage = "zkq run [OPTIONS] [--] COMMAND [ARG]...\nzkq run [OPTIONS] --script=FILE [--] "
-		 "[ARG]...\nzkq run [OPTIONS] --shell=TEXT\n"
+	.about = "run a command or a YAML pipeline, and show its output",
+	.usage = "zkq run [OPTIONS] [--] COMMAND [ARG]...\n"
+		 "zkq run [OPTIONS] PIPELINE.yaml\n"
+		 "zkq run [OPTIONS] --script=FILE [--] [ARG]...\n"
+		 "zkq run [OPTIONS] --shell=TEXT\n"
 		 "zkq run [OPTIONS] --array=RANGES|--each=FILE|--all-workers [--] COMMAND [ARG]...\n"
 		 "zkq run [OPTIONS] --commands=FILE|--file=FILE",
 	.everyday = "Task: queue time-limit cpus mem where\n"
@@ -52,6 +47,7 @@ const struct command command_run = {
 		    "Job: array each max-running keep-order all-workers",
 	.examples = "zkq run -- uname -a\n"
 		    "zkq run --send in.csv --return 'out/*' ./job.py in.csv\n"
+		    "zkq run -e DAY=2026-12-01 pipeline.yaml\n"
 		    "ls *.log | zkq run --here --each - -j 4 -- gzip -kf {}",
 	.notes = "Prints the id on standard error. A file or pipe on standard input is sent with the task. "
 		 "Ctrl-C cancels the task. --timeout limits how long to wait for it. Exit status: that of "

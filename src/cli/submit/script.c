@@ -11,6 +11,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -24,6 +25,9 @@
 #include "cli/common/cli.h"
 #include "cli/common/local_files.h"
 #include "cli/submit/files.h"
+#include "cli/submit/job_options.h"
+#include "cli/submit/layer.h"
+#include "cli/submit/task_options.h"
 #include "core/util/alloc.h"
 
 #define BLANK " \t\r"
@@ -88,142 +92,85 @@ script_split_words(char *line, struct option_list *words)
 
 /* The state of reading the directives of a script. */
 struct directives {
-	struct script *script;
-	json_t *overridden;       /* the set of options that yield to the command line, as NAME or NAME=KEY */
-	struct option_list words; /* the other options, as --NAME=ARGUMENT */
-	int code;                 /* the exit code after an error that screen_option() has printed */
+	const char *path;
+	json_t *layer;
+	char *location; /* of the current line */
+	int code;       /* the exit code after an error that screen_option() has printed */
 };
 
-/* Returns the new string NAME=KEY, where the key is the name in an argument such as "gpu=2" or "db:3". */
-static char *
-format_key(const char *name, const char *argument)
+/* Returns NULL, or why a directive must not read a file. */
+static const char *
+check_read(struct directives *directives, const char *name, const char *argument)
 {
-	return xasprintf("%s=%.*s", name, (int)strcspn(argument, "=:"), argument);
+	if (strcmp(argument, "-") == 0)
+		return "it reads your standard input";
+	const char *problem = tarball_check_confined(get_string(directives->layer, "directory"), argument);
+	char *path = layer_path(directives->layer, argument);
+
+	if (!problem && !strchr(argument, '{') && access(path, F_OK) != 0)
+		directives->code = cli_fail(EXIT_NO_INPUT, "NoInput", NULL, false,
+		    "%s: --%s %s: %s; paths in a script are relative to your current directory", directives->path, name,
+		    argument, strerror(errno));
+	free(path);
+	return problem;
 }
 
-/* Adds the options that yield to this option of the command line. argument is "" if it does not matter. */
-static void
-add_overridden(json_t *overridden, const char *name, const char *argument)
-{
-	/* The option of the command line, and those that it overrides. "NAME=" stands for the same key. */
-	static const char *const conflicts[][10] = {
-		{ "affinity", "near" },
-		{ "array=%", "max-running" },
-		{ "at-most-once", "non-exclusive", "restart", "retries", "retry-on", "no-retry-on", "retry-delay",
-		    "retry-max-delay", "on-lost", "preemptible" },
-		{ "gpus", "res=gpu" },
-		{ "limit", "mutex=" },
-		{ "mem", "res=mem" },
-		{ "mutex", "limit=" },
-		{ "near", "affinity" },
-		{ "no-retry-on", "retry-on=" },
-		{ "no-stdin", "stdin" },
-		{ "non-exclusive", "at-most-once" },
-		{ "res=gpu", "gpus" },
-		{ "res=mem", "mem" },
-		{ "restart", "retries", "retry-on", "no-retry-on", "on-lost" },
-		{ "retries", "restart" },
-		{ "retries=0", "retry-on", "no-retry-on", "retry-delay", "retry-max-delay" },
-		{ "retry-on", "no-retry-on=" },
-		{ "rolling", "max-running" },
-	};
-	char *key = format_key(name, argument);
-
-	for (size_t i = 0; i < sizeof conflicts / sizeof *conflicts; i++) {
-		if (strcmp(conflicts[i][0], name) != 0 && strcmp(conflicts[i][0], key) != 0)
-			continue;
-		for (size_t k = 1; k < sizeof *conflicts / sizeof **conflicts && conflicts[i][k]; k++) {
-			const char *other = conflicts[i][k];
-			char *entry =
-			    xasprintf("%s%s", other, other[strlen(other) - 1] == '=' ? strchr(key, '=') + 1 : "");
-
-			json_object_set_new_nocheck(overridden, entry, json_true());
-			free(entry);
-		}
-	}
-	free(key);
-}
-
-/* Returns the set for directives.overridden. The command line must be what was parsed last. */
-static json_t *
-find_overridden(void)
-{
-	const struct options *options = cli_options();
-	json_t *overridden = json_object();
-
-	for (int table = 0; table < OPTION_TABLES_MAX && options->tables[table]; table++)
-		for (const struct option_row *row = options->tables[table]; row->name; row++) {
-			const struct option_list *list = row->into;
-
-			if (!options_given(row->name))
-				continue;
-			if (row->kind == OPTION_LIST) {
-				for (int i = 0; i < list->count; i++)
-					add_overridden(overridden, row->name, list->items[i]);
-				continue;
-			}
-			put_bool(overridden, row->name, true);
-			add_overridden(overridden, row->name, "");
-			if (row->kind == OPTION_NUMBER && *(int *)row->into == 0)
-				add_overridden(overridden, row->name, "0");
-			if (row->kind == OPTION_TEXT && strchr(*(const char **)row->into, '%'))
-				add_overridden(overridden, row->name, "%");
-		}
-	return overridden;
-}
-
-/* Returns NULL, or why a directive must not use the option. Collects the option unless it is overridden. */
+/* Returns NULL, or why a directive must not use the option. Otherwise adds it to the layer. */
 static const char *
 screen_option(void *context, const struct option_row *row, const char *argument)
 {
 	struct directives *directives = context;
-	struct script *script = directives->script;
-	char *key = format_key(row->name, argument ? argument : "");
-	const bool overridden = get_bool(directives->overridden, row->name) || get_bool(directives->overridden, key);
+	const char *problem = NULL;
 
-	free(key);
-	if ((overridden || options_find(cli_options(), row->name) != row) && row->directive != DIRECTIVE_REFUSED)
+	if (directives->code || (strcmp(row->name, "stdin") == 0 && options_given("no-stdin")))
 		return NULL;
-	option_list_add(&directives->words,
-	    xasprintf("--%s%s%s", row->name, argument ? "=" : "", argument ? argument : ""));
-	script->send_count += strcmp(row->name, "send") == 0;
-	script->return_count += strcmp(row->name, "return") == 0;
-	script->overridden_env_count += strcmp(row->name, "env") == 0 && get_bool(directives->overridden, "env-file");
-	switch (row->directive) {
-	case DIRECTIVE_REFUSED:
+	if (row->directive == DIRECTIVE_REFUSED)
 		return "it does more than describe the task";
-	case DIRECTIVE_ALLOWED:
-		break;
-	case DIRECTIVE_READS:
-		if (strcmp(argument, "-") == 0)
-			return "it reads your standard input";
-		if (tarball_check_confined(argument) || access(argument, F_OK) == 0)
-			return tarball_check_confined(argument);
-		directives->code = cli_fail(EXIT_NO_INPUT, "NoInput", NULL, false,
-		    "%s: --%s %s: %s; paths in a script are relative to your current directory", script->path,
-		    row->name, argument, strerror(errno));
-		break;
-	case DIRECTIVE_WRITES:
-		return tarball_path_is_hidden(argument) ? "the path is hidden, or outside the current directory" : NULL;
-	case DIRECTIVE_ASSIGNS:
-		return strchr(argument, '=') ? NULL : "without a value, it copies your environment";
-	}
+	if (row->directive == DIRECTIVE_WRITES && tarball_path_is_hidden(argument))
+		return "the path is hidden, or outside the current directory";
+	if (row->directive == DIRECTIVE_ASSIGNS && !strchr(argument, '='))
+		return "without a value, it copies your environment";
+	if (row->directive == DIRECTIVE_READS &&
+	    ((problem = check_read(directives, row->name, argument)) || directives->code))
+		return problem;
+	if (!layer_locate(directives->layer, row->name, directives->location) && row->once)
+		directives->code = layer_fail(directives->layer, row->name, "may be given only once");
+	else
+		directives->code = task_options_set(directives->layer, row, argument);
 	return NULL;
 }
 
+/* A script has the same options in every command. The others are listed only to be refused with the reason. */
 static int
 read_directive(struct directives *directives, int number, char *line)
 {
-	char *where = xasprintf("%s, line %d", directives->script->path, number);
+	struct options options = *cli_options();
+	const struct option_row *tables[OPTION_TABLES_MAX] = { task_options, task_starts, job_options,
+		options.tables[0], connection_options, common_options };
+	char *location = xasprintf("%s, line %d", directives->path, number);
+	char *program = xasprintf("%s: %s", options.program, location);
 	struct option_list words = { 0 };
-	const int code = script_split_words(line + strlen(DIRECTIVE_MARKER), &words)
-	    ? cli_check_directive(where, &words, screen_option, directives)
-	    : cli_usage("%s: a quote is not closed", where);
+	int operand;
 
+	memcpy(options.tables, tables, sizeof tables);
+	options.program = program;
+	options.named = false;
+	options.screen = screen_option;
+	options.screen_context = directives;
+	directives->location = location;
+	option_list_add(&words, program);
+	if (script_split_words(line + strlen(DIRECTIVE_MARKER), &words)) {
+		option_list_add(&words, NULL);
+		operand = options_parse(&options, --words.count, (char **)words.items);
+	} else {
+		operand = options_error(&options, "a quote is not closed");
+	}
+	if (operand > 0 && (operand < words.count || strcmp(words.items[operand - 1], "--") == 0))
+		operand = options_error(&options, "'%s' is not an option", words.items[MIN(operand, words.count - 1)]);
 	option_list_free(&words);
-	free(where);
-	directives->script->has_options = true;
-	return code ? code : directives->code;
+	free(program);
+	free(location);
+	return operand < 0 ? cli_error_exit_code(EXIT_USAGE) : directives->code;
 }
 
 /*
@@ -297,8 +244,8 @@ script_list_directives(const char *path)
 	return lines;
 }
 
-static bool
-is_script(const char *path)
+bool
+script_has_interpreter(const char *path)
 {
 	return has_prefix(peek_file(path, 2), "#!");
 }
@@ -330,8 +277,8 @@ choose_script(const char *program, const char *directory, char **path)
 	struct stat ours, theirs;
 	int code = 0;
 
-	if (!is_script(program))
-		*path = is_script(other) ? xstrdup(other) : NULL;
+	if (!script_has_interpreter(program))
+		*path = script_has_interpreter(other) ? xstrdup(other) : NULL;
 	else if (stat(program, &ours) == 0 && stat(other, &theirs) == 0 &&
 	    (ours.st_dev != theirs.st_dev || ours.st_ino != theirs.st_ino))
 		code = cli_usage("%s exists both here and in %s; give the absolute path of one", program, directory);
@@ -349,9 +296,9 @@ find_script(const char *program, const char *directory, char **path)
 	bool is_local;
 
 	if (program[0] == '/')
-		is_local = !is_installed(program) && is_script(program);
+		is_local = !is_installed(program) && script_has_interpreter(program);
 	else if (!strchr(program, '/'))
-		is_local = is_script(program) && !cli_in_path(program, found);
+		is_local = script_has_interpreter(program) && !cli_in_path(program, found);
 	else if (!directory)
 		is_local = is_regular(program);
 	else
@@ -376,10 +323,11 @@ spool_script(struct script *script, FILE *in)
 	return fflush(copy) != 0 || ferror(copy) ? cli_fail_file(EXIT_IO, "write", "a temporary file") : 0;
 }
 
+/* written is the path as the user gave it, which decides the name of the copy. */
 static int
-read_script(struct script *script)
+read_script(struct script *script, const char *written)
 {
-	const bool from_stdin = strcmp(script->path, "-") == 0 && script->explicit;
+	const bool from_stdin = strcmp(script->path, "-") == 0;
 	FILE *in = local_fopen(from_stdin ? NULL : script->path);
 
 	if (!in)
@@ -388,14 +336,14 @@ read_script(struct script *script)
 	script->len = fread(data, 1, LOADED_BYTES, in);
 	script->data = xrealloc(data, script->len + 1);
 	script->data[script->len] = '\0';
-	script->name = from_stdin ? xstrdup("script") : tarball_name_of(script->path);
+	script->name = from_stdin ? xstrdup("script") : tarball_name_of(written);
 	if (from_stdin) {
 		free(script->path);
 		script->path = xstrdup("standard input");
 	}
 	int code = 0;
 	if (!from_stdin && is_regular(script->path))
-		script->source = realpath(script->path, NULL); /* the directory may change before it is sent */
+		script->source = realpath(script->path, NULL);
 	if (!script->source && script->len == LOADED_BYTES &&
 	    (has_prefix(script->data, "#!") || has_prefix(script->data, "\177ELF")))
 		code = spool_script(script, in);
@@ -407,36 +355,39 @@ read_script(struct script *script)
 }
 
 int
-script_load(const char *option, const char *program, const char *directory, struct script *script)
+script_find(const char *program, const char *directory, char **path)
 {
 	char found[PATH_MAX];
-	int code = 0;
 
-	*script = (struct script){ .path = xstrdup(option), .explicit = option != NULL };
-	if (!option && program)
-		code = find_script(program, directory, &script->path);
+	*path = NULL;
+	const int code = find_script(program, directory, path);
 	/* Directives show that even an installed script is meant to be submitted. */
-	if (code == 0 && !script->path && program && has_directives(program, found))
-		script->path = xstrdup(found);
-	return code || !script->path ? code : read_script(script);
+	if (code == 0 && !*path && has_directives(program, found))
+		*path = xstrdup(found);
+	return code;
 }
 
 int
-script_apply_directives(struct script *script)
+script_load(const json_t *layer, const char *path, struct script *script)
 {
-	static struct directives directives; /* the options keep pointing to its words */
+	*script = (struct script){ .path = layer_path(layer, path) };
+	return read_script(script, path);
+}
 
-	if (!script->path || !has_prefix(script->data, "#!"))
+int
+script_read_directives(const struct script *script, json_t *layer)
+{
+	struct directives directives = { .path = script->path, .layer = layer };
+	json_t *fields = json_object_get(layer, "fields");
+
+	if (!has_prefix(script->data, "#!"))
 		return 0;
-	for (int i = 0; i < directives.words.count; i++)
-		free((char *)directives.words.items[i]);
-	option_list_free(&directives.words);
 	char *text = xstrdup(script->data);
-	directives = (struct directives){ .script = script, .overridden = find_overridden() };
 	const int code = scan_script(script->path, text, &directives);
-	json_decref(directives.overridden);
 	free(text);
-	return code == 0 && script->has_options ? cli_prepend_options(&directives.words) : code;
+	if (json_object_get(fields, "return"))
+		put_int(fields, "script_returns", (int64_t)json_array_size(json_object_get(fields, "return")));
+	return code;
 }
 
 /* ---- scripts whose directives cannot be applied ---- */
@@ -471,27 +422,38 @@ script_note_in_place(void)
 		    in_place);
 }
 
+/* Where a relative program is looked for. */
+struct places {
+	const char *cwd;     /* the working directory of the task, or NULL */
+	const json_t *layer; /* has the local directory; may be NULL */
+};
+
 /* Prints the warnings about a program that is not sent, and returns whether it has directives. */
 static bool
-inspect_program(void *directory, const char *program, bool is_first)
+inspect_program(void *context, const char *program, bool is_first)
 {
 	static json_t *checked; /* the set of accepted paths; many lines repeat one program */
+	const struct places *places = context;
+	const char *directory = places->cwd, *local = get_string_or(places->layer, "directory", ".");
 	char path[PATH_MAX];
 	const bool is_installed_name = is_first && !strchr(program, '/') && cli_in_path(program, path);
 
 	if (!is_installed_name)
-		snprintf(path, sizeof path, "%s/%s", directory ? (char *)directory : ".", program);
+		snprintf(path, sizeof path, "%s/%s", directory ? directory : local, program);
 	if (!checked)
 		checked = json_object();
 	if (json_object_get(checked, path))
 		return false;
 	json_object_set_new_nocheck(checked, path, json_true());
 	/* The name of an installed program may also be that of a directory. */
+	char *beside = layer_path(places->layer, program);
 	if ((program[0] == '/' || !is_regular(path)) &&
-	    (strchr(program, '/') || is_regular(program) || !cli_in_path(program, path)))
-		snprintf(path, sizeof path, "%s", program);
+	    (strchr(program, '/') || is_regular(beside) || !cli_in_path(program, path)))
+		snprintf(path, sizeof path, "%s", beside);
+	free(beside);
 	char *text = xstrdup(peek_file(path, PEEK_BYTES));
-	const bool refused = directive_in_text(text), is_own = path[0] != '/' || !is_installed(path);
+	const bool refused = directive_in_text(text),
+		   is_own = path[0] != '/' || has_prefix(path, local) || !is_installed(path);
 
 	if (local_is_confined() && is_own && strchr(program, '/') && is_regular(path) && !local_is_permitted(path)) {
 		cli_message_once("warning: %s is " CONFINE_OUTSIDE ", so it runs as a program on the worker, and any "
@@ -500,7 +462,7 @@ inspect_program(void *directory, const char *program, bool is_first)
 	} else if (refused) {
 		json_object_clear(checked);
 	} else if (*text && !has_prefix(text, "\177ELF") && is_own) {
-		if (directory || path[0] == '/')
+		if (directory || is_installed_name || program[0] == '/')
 			remember_in_place(path);
 		scan_script(path, text, NULL);
 	}
@@ -509,16 +471,18 @@ inspect_program(void *directory, const char *program, bool is_first)
 }
 
 int
-script_check_command(const json_t *task, const char *directory)
+script_check_command(const json_t *task, const char *directory, const json_t *layer)
 {
+	struct places places = { directory, layer };
 	const json_t *argv = json_object_get(task, "argv");
-	char *name = get_bool(task, "script") ? NULL : directive_find_script(task, inspect_program, (void *)directory);
+	char *name = get_bool(task, "script") ? NULL : directive_find_script(task, inspect_program, &places);
 	const int code = name ? refuse_directives(name) : 0;
 	const char *word;
 
 	free(name);
 	for (size_t i = 0; (word = json_string_value(json_array_get(argv, i))); i++)
 		warn_about_variables("the command", word);
+	warn_about_variables("the command", get_string_or(task, "shell", ""));
 	return code;
 }
 
@@ -529,7 +493,7 @@ add_script(struct script **end, char *path, int position)
 	struct script *script = *end = xcalloc(1, sizeof *script);
 
 	script->path = path;
-	const int code = read_script(script);
+	const int code = read_script(script, path);
 	if (code)
 		return code;
 	if (directive_in_text(script->data))
@@ -568,14 +532,7 @@ script_load_line(json_t *task, const char *directory, struct script **scripts)
 		put_bool(task, "script", true);
 	}
 	free(path);
-	return code ? code : script_check_command(task, directory);
-}
-
-void
-script_clear(struct script *script)
-{
-	script_free_list(memcpy(xmalloc(sizeof *script), script, sizeof *script));
-	*script = (struct script){ 0 };
+	return code ? code : script_check_command(task, directory, NULL);
 }
 
 void

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * script.h: finds the local scripts that tasks run, and applies the options in their directives ("#ZKQ" lines).
+ * script.h: finds the local scripts that tasks run, and reads the options in their directives ("#ZKQ" lines).
  * Functions that return an int return 0, or the exit code after printing an error. Their argument directory is the
  * task's working directory, or NULL if it has none.
  */
@@ -18,24 +18,19 @@ struct script {
 	char *source; /* the regular file that is sent, of which data may be only the start; NULL = data is sent */
 	char *data;
 	size_t len;
-	bool explicit;    /* named by --script, so the operands are only its arguments */
-	bool has_options; /* the script has directives */
-	/* How many arguments of --send and of --return come from directives. They precede those of the command line. */
-	int send_count, return_count;
-	int overridden_env_count; /* how many arguments of --env come from directives, and yield to --env-file */
-	struct script *next;      /* another script that is sent in the same archive, or NULL */
+	struct script *next; /* another script that is sent in the same archive, or NULL */
 };
 
-/*
- * Loads the script that option (the value of --script, or NULL) or program (the first operand, or NULL) names, if any.
- */
-int script_load(const char *option, const char *program, const char *directory, struct script *script);
-/* Parses the command line again with the directives of a loaded script, so call this before using any other option. */
-int script_apply_directives(struct script *script);
+/* Sets *path to a new string if the program of a command line is a local file that must be sent, else to NULL. */
+int script_find(const char *program, const char *directory, char **path);
+/* Returns whether a local file begins with "#!". */
+bool script_has_interpreter(const char *path);
+/* Loads a script that a layer (layer.h) names. On the command line, the path "-" is standard input. */
+int script_load(const json_t *layer, const char *path, struct script *script);
+/* Adds the directives of a loaded script to a layer. */
+int script_read_directives(const struct script *script, json_t *layer);
 /* Returns a new array of the directive lines that apply to a file. It is empty if the file cannot be read. */
 json_t *script_list_directives(const char *path);
-/* Frees what a loaded script owns, and zeroes it. */
-void script_clear(struct script *script);
 /*
  * Splits a line into words in place. Quotes, backslashes and comments work as in a shell, but nothing is expanded.
  * Returns false if a quote is not closed.
@@ -47,7 +42,10 @@ bool script_split_words(char *line, struct option_list *words);
  */
 int script_load_line(json_t *task, const char *directory, struct script **scripts);
 void script_free_list(struct script *scripts);
-/* Refuses a task whose program is a script with directives that were not applied. Warns about remains of Slurm. */
-int script_check_command(const json_t *task, const char *directory);
+/*
+ * Refuses a task whose program is a script with directives that were not applied. Warns about remains of Slurm. Local
+ * paths are relative to the directory of the layer, which may be NULL.
+ */
+int script_check_command(const json_t *task, const char *directory, const json_t *layer);
 /* Prints a note if a checked command runs a script below the current directory that was not copied. */
 void script_note_in_place(void);

@@ -15,15 +15,16 @@
 #include "cli/common/local_files.h"
 #include "cli/common/number.h"
 #include "cli/common/task_view.h"
+#include "cli/submit/definition.h"
 #include "cli/submit/follow.h"
 #include "cli/submit/follow_job.h"
 #include "cli/submit/job_options.h"
 #include "cli/submit/job_preview.h"
 #include "cli/submit/script.h"
 #include "cli/submit/task_options.h"
-#include "cli/yaml/convert.h"
 
 #define DRY_RUN_FORMATS "text dot"
+#define DOT_USAGE "--dry-run=dot prints the graph of a job: use it with --file, and without --json"
 
 #define LONG_TIMEOUT_MS 300000 /* a --timeout this long was probably meant as the task's time limit */
 /* The link to the console is not worth a longer wait. */
@@ -134,12 +135,9 @@ shows_output(enum submit_then then)
 	return then == SUBMIT_FOLLOW || then == SUBMIT_RUN;
 }
 
-/*
- * Prints why a task or job was not accepted, and returns the exit code. report prints the errors that concern its
- * definition.
- */
+/* Prints why a task or job was not accepted, and returns the exit code. */
 static int
-report_failure(const json_t *task, json_t *reply, int report(json_t *reply))
+report_failure(const struct definition *definition, json_t *reply)
 {
 	json_t *error = json_object_get(reply, "error");
 	const char *id = get_string(error, "id"), *hint = get_string(error, "hint");
@@ -148,7 +146,7 @@ report_failure(const json_t *task, json_t *reply, int report(json_t *reply))
 	if (has_string(error, "code", "NoQueue"))
 		return cli_fail(EXIT_DATA, "NoQueue", NULL, true, "%s%s%s", get_string(error, "message"),
 		    hint ? "; " : "", hint ? hint : "");
-	if (has_string(error, "code", "OutcomeUnknown") && get_string(task, "idempotency_key"))
+	if (has_string(error, "code", "OutcomeUnknown") && get_string(definition->merged, "idempotency_key"))
 		put_string(error, "hint", "submit it again with the same --idempotency-key: it cannot be added twice");
 	else if (has_string(error, "code", "OutcomeUnknown") && id)
 		put_format(error, "hint",
@@ -156,7 +154,7 @@ report_failure(const json_t *task, json_t *reply, int report(json_t *reply))
 		    strrchr(id, '.') + 1);
 	else if (has_string(error, "missing_key", task_options_queue()) && hint && !options_given("queue"))
 		put_format(error, "hint", "%s; to submit to another queue, use -Q QUEUE", hint);
-	return report(reply);
+	return definition_report(definition, reply);
 }
 
 static void
@@ -219,13 +217,14 @@ announce(const json_t *task, const json_t *reply, const json_t *item, enum submi
 	if (!shows_output(then))
 		print_console_link(item == reply ? "job" : "task", id);
 	submit_warn_if_stuck(id);
-	if (hold && !settings.quiet && then != SUBMIT_ONLY)
+	if ((hold || get_bool(task, "hold")) && !settings.quiet && then != SUBMIT_ONLY)
 		cli_message("it is held until it is released: zkq release %s", id);
 }
 
 static int
-submit_task(json_t *task, enum submit_then then)
+submit_task(const struct definition *definition, enum submit_then then)
 {
+	json_t *task = definition->merged;
 	const struct follow_options watch = { .output = shows_output(then), .owner = then == SUBMIT_RUN };
 	char id[ZKQ_ID_SIZE];
 	json_t *reply;
@@ -235,7 +234,7 @@ submit_task(json_t *task, enum submit_then then)
 	if (then == SUBMIT_RUN)
 		follow_defer_signals();
 	if (cli_try("task.submit", request, NULL, NULL, &reply) != ZKQ_OK)
-		return report_failure(task, reply, task_options_report);
+		return report_failure(definition, reply);
 	submit_print_warnings(reply);
 	const json_t *item = get_element(reply, "items", 0);
 	if (then == SUBMIT_DRY) {
@@ -262,20 +261,20 @@ warn_if_job_failed(const char *id)
 }
 
 static int
-preview_job(json_t *job)
+preview_job(const struct definition *definition, const json_t *view)
 {
 	const bool dot = strcmp(dry, "dot") == 0;
 	char number[NUMBER_SIZE];
 	json_t *reply;
-	json_t *request = json_pack("{ss sO sb sb}", "queue", task_options_queue(), "job", job, "dry_run", true,
-	    "members", !dot && !settings.quiet);
+	json_t *request = json_pack("{ss sO sb sb}", "queue", task_options_queue(), "job", definition->job, "dry_run",
+	    true, "members", !dot && !settings.quiet);
 
 	if (cli_try("job.submit", request, job_preview_member, NULL, &reply) != ZKQ_OK)
-		return convert_report(reply);
+		return definition_report(definition, reply);
 	submit_print_warnings(reply);
 	job_options_warn_left_out(reply);
 	if (dot)
-		job_preview_dot(job);
+		job_preview_dot(view);
 	fflush(stdout);
 	const int64_t size = get_count(reply, "size");
 	if (!settings.quiet)
@@ -283,12 +282,13 @@ preview_job(json_t *job)
 	return EXIT_OK;
 }
 
-int
-submit_job(json_t *job, enum submit_then then)
+static int
+submit_job(const struct definition *definition, enum submit_then then)
 {
+	json_auto_t *job = definition_view_job(definition);
 	const struct follow_options watch = { .output = shows_output(then),
 		.owner = then == SUBMIT_RUN,
-		.tag = options_given("tag") || get_bool(job, "all_workers"),
+		.tag = options_given("tag") || get_bool(definition->merged, "all_workers"),
 		.keep_order = options_given("keep-order") };
 	const json_t *tasks = json_object_get(job, "tasks");
 	static char id[ZKQ_ID_SIZE];
@@ -300,45 +300,55 @@ submit_job(json_t *job, enum submit_then then)
 			cli_message("the input is empty, so no job was submitted");
 		return EXIT_OK;
 	}
+	json_object_set(definition->job, "options", definition->options);
 	if (then == SUBMIT_DRY)
-		return preview_job(job);
+		return preview_job(definition, job);
 	if (watch.output && get_string(json_object_get(job, "defaults"), "restart"))
 		return cli_usage("the output of a member is shown when it ends, but a service never ends; use zkq "
 				 "submit, and then zkq logs -f");
-	json_t *request = json_pack("{ss sO sb sb}", "queue", task_options_queue(), "job", job, "hold", hold, "members",
-	    follow_job_needs_members(job, &watch));
+	json_t *request = json_pack("{ss sO sb sb}", "queue", task_options_queue(), "job", definition->job, "hold",
+	    hold, "members", follow_job_needs_members(job, &watch));
 	if (cli_try("job.submit", request, follow_job_add_member, NULL, &reply) != ZKQ_OK)
-		return report_failure(job, reply, convert_report);
+		return report_failure(definition, reply);
 	submit_print_warnings(reply);
 	job_options_warn_left_out(reply);
 	snprintf(id, sizeof id, "%s", get_string(reply, "id"));
 	const bool existed = get_bool(reply, "existed");
-	announce(job, reply, reply, then);
+	announce(definition->merged, reply, reply, then);
 	if (existed)
 		warn_if_job_failed(id);
 	return then == SUBMIT_ONLY ? EXIT_OK : follow_job(id, job, &watch);
 }
 
+/* Refuses the options that only a job can have. */
+static int
+check_single_task(void)
+{
+	if (dry && strcmp(dry, "dot") == 0)
+		return cli_usage(DOT_USAGE);
+	if (options_given("tag") || options_given("keep-order"))
+		return cli_usage("--%s requires a job: add --array, --each, --commands or --file",
+		    options_given("tag") ? "tag" : "keep-order");
+	return 0;
+}
+
 int
 submit_command(char **operands, enum submit_then then, bool pass_stdin)
 {
-	const bool is_job = job_options_used() != NULL;
-	json_auto_t *definition = json_object();
-	int code = (is_job ? convert_job_options : task_options_make)(operands, definition);
-	json_t *task = is_job ? json_object_get(definition, "defaults") : definition;
+	struct definition definition = { .dry_run = then == SUBMIT_DRY, .pass_stdin = pass_stdin };
+	int code = definition_build(&definition, operands);
 
-	if (is_job && then != SUBMIT_DRY)
-		job_options_add_source(definition);
-	if (code == 0 && pass_stdin)
-		code = task_options_pass_stdin(task);
+	if (code == 0 && !definition.job)
+		code = check_single_task();
 	if (code == 0)
-		warn_about_usage(task, then);
-	if (code == 0 && then != SUBMIT_DRY && !task_options_sent_script())
+		warn_about_usage(definition.merged, then);
+	if (code == 0 && then != SUBMIT_DRY && !definition.script)
 		code = check_program(operands, then);
-	if (code == 0 && (is_job || !shows_output(then)))
+	if (code == 0 && (definition.job || !shows_output(then)))
 		script_note_in_place();
 	if (code == 0)
-		code = (is_job ? submit_job : submit_task)(definition, then);
+		code = (definition.job ? submit_job : submit_task)(&definition, then);
+	definition_free(&definition);
 	return code;
 }
 
@@ -395,11 +405,8 @@ cmd_submit(int argc, char **argv)
 		return cli_usage("--dry-run sends nothing: there is nothing to wait for");
 	if (waits && !stream)
 		cli_set_as_task();
-	const int code = stream ? 0 : task_options_load_script(argv);
-	if (code)
-		return code;
-	if (dry && strcmp(dry, "dot") == 0 && (!job_options_used() || settings.json))
-		return cli_usage("--dry-run=dot prints the graph of a job: use it with --file, and without --json");
+	if (dry && strcmp(dry, "dot") == 0 && (stream || settings.json))
+		return cli_usage(DOT_USAGE);
 	if (stream)
 		return run_stream(argv);
 	enum submit_then then = dry ? SUBMIT_DRY : SUBMIT_ONLY;
@@ -412,6 +419,7 @@ const struct command command_submit = {
 	.name = "submit",
 	.about = "submit a task or job, and print its id",
 	.usage = "zkq submit [OPTIONS] [--] COMMAND [ARG]...\n"
+		 "zkq submit [OPTIONS] PIPELINE.yaml\n"
 		 "zkq submit [OPTIONS] --script=FILE [--] [ARG]...\n"
 		 "zkq submit [OPTIONS] --shell=TEXT\n"
 		 "zkq submit [OPTIONS] --array=RANGES|--each=FILE|--all-workers [--] COMMAND [ARG]...\n"

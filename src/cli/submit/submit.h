@@ -16,11 +16,9 @@ enum submit_then {
 
 /*
  * Submits the task or job that the options and the NULL-terminated operands describe. pass_stdin: send a file or pipe
- * on standard input with it. These three functions return the exit code.
+ * on standard input with it. These two functions return the exit code.
  */
 int submit_command(char **operands, enum submit_then then, bool pass_stdin);
-/* Submits a job that was made with job_options.h. */
-int submit_job(json_t *job, enum submit_then then);
 /* Submits each line of file ("-" = standard input) as a separate task in JSON. dry: only checks. */
 int submit_stream(const char *file, const char *queue, bool hold, bool dry);
 

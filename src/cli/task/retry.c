@@ -14,21 +14,18 @@
 #include "cli/common/local_files.h"
 #include "cli/common/request.h"
 #include "cli/common/task_view.h"
+#include "cli/submit/definition.h"
 #include "cli/submit/files.h"
 #include "cli/submit/follow_job.h"
 #include "cli/submit/job_options.h"
 #include "cli/submit/task_options.h"
 #include "cli/task/wait.h"
-#include "cli/yaml/convert.h"
 #include "core/util/alloc.h"
 
 #define STAGES_TEXT_SIZE 200 /* the list of the stages that run is cut after a few lines */
 
-extern const struct command command_submit;
-
 static bool again, all_runs, dry_run, no_deps, allow_unsigned, wait_for, follow;
 static struct option_list from;
-static const char *file;
 
 static const struct option_row options[] = {
 	{ .name = "failed",
@@ -49,7 +46,6 @@ static const struct option_row options[] = {
 	{ .name = "file",
 	    .argument = "FILE",
 	    .kind = OPTION_TEXT,
-	    .into = &file,
 	    .once = true,
 	    .help = "take the stages of the job and their scripts from this corrected file" },
 	{ .name = "dry-run", .kind = OPTION_FLAG, .into = &dry_run, .help = "show what would run, and change nothing" },
@@ -98,6 +94,7 @@ returns_files(const json_t *item)
 static int
 add_corrections(json_t *request)
 {
+	const bool file = options_given("file");
 	json_auto_t *items = json_array();
 	json_t *reply;
 
@@ -110,20 +107,21 @@ add_corrections(json_t *request)
 			return cli_report(reply);
 		json_array_extend(items, json_object_get(reply, "items"));
 	}
-	files_set_queue(task_options_queue(), true);
+	struct definition definition = { .dry_run = true, .partial = !file };
 	EACH_ITEM (item, items)
-		if (get_string(item, "queue"))
-			files_set_queue(get_string(item, "queue"), dry_run);
-	json_t *definition = put_value(request, file ? "job" : "changes", json_object());
+		if (get_string(item, "queue")) {
+			definition.queue = get_string(item, "queue");
+			definition.dry_run = dry_run;
+		}
+	const int code = definition_build(&definition, (char *[]){ NULL });
 
-	job_options_set_file(file);
-	job_options_add_source(definition);
-	int code = file ? convert_job_options((char *[]){ NULL }, definition) : task_options_make_changes(definition);
-
+	json_object_set(definition.job, "options", definition.options);
+	json_object_set(request, file ? "job" : "changes", file ? definition.job : definition.merged);
 	EACH_ITEM (item, items)
 		state.returns |= returns_files(item);
-	state.new_stages = json_incref(json_object_get(definition, "tasks"));
-	state.new_files = file || files_are_sent(definition);
+	state.new_stages = json_incref(json_object_get(definition.job, "tasks"));
+	state.new_files = file || files_are_sent(definition.merged);
+	definition_free(&definition);
 	return code;
 }
 
@@ -361,10 +359,6 @@ cmd_retry(int argc, char **argv)
 	wait_for |= follow;
 	if (wait_for)
 		cli_set_as_task();
-	int code = task_options_load_script((char *[]){ NULL });
-
-	if (code != EXIT_OK)
-		return code;
 	if (choice.failed && argc > 0)
 		return cli_usage("--failed selects all failed tasks; unexpected argument '%s'", argv[0]);
 	if (allow_unsigned && argc == 0)
@@ -382,7 +376,7 @@ cmd_retry(int argc, char **argv)
 	state.by_options = argc == 0;
 	state.created = json_array();
 	state.preview = json_object();
-	code = request_run(&command, argv, request);
+	int code = request_run(&command, argv, request);
 	keep_new_ids();
 	if (!settings.json && !settings.quiet && state.items > (state.by_options ? 0 : 1))
 		print_summary();
@@ -413,7 +407,6 @@ const struct command command_retry = {
 		 "is unknown; with --wait, that of zkq wait.",
 	.options = options,
 	.task_options = task_options,
-	.directives_of = &command_submit,
 	.states = FAILED_STATES ",cancelled,skipped",
 	.run = cmd_retry,
 };

@@ -12,13 +12,36 @@
 #include "base/conf.h"
 #include "base/duration.h"
 #include "base/words.h"
+#include "cli/common/task_text.h"
 #include "cli/submit/task_options.h"
+#include "cli/yaml/mapping.h"
 #include "core/util/alloc.h"
 
 /* The members that zkq derives from others, or that describe_task() handles before the rest. */
 #define DERIVED_MEMBERS \
 	"v by at sig schedule job_files job_size argv argv_base64 script script_returns " \
+	"shell shell_base64 shell_args expand_variables " \
 	"stdin stdin_base64 warn_before " FILE_MEMBERS
+
+/* Returns a copy of a value in which the texts are as YAML must have them. task has the value, or is NULL. */
+static json_t *
+escape_dollars(const json_t *task, json_t *value)
+{
+	json_t *copy = json_copy(value), *member;
+	const char *key;
+
+	if (json_is_string(value)) {
+		char *text = task_text_to_yaml(task, json_string_value(value));
+
+		json_string_set_nocheck(copy, text);
+		free(text);
+	}
+	EACH_ITEM (element, value)
+		json_array_set_new(copy, element_index, escape_dollars(task, element));
+	json_object_foreach (value, key, member)
+		put_value(copy, key, escape_dollars(task, member));
+	return copy;
+}
 
 /* Returns a copy in which numbers are strings, and an array of one element is that element. */
 static json_t *
@@ -61,28 +84,6 @@ decode_member(const json_t *object, const char *key)
 	return text;
 }
 
-bool
-describe_is_shell_block(const char *text)
-{
-	const char *newline = strchr(text, '\n');
-
-	return newline && newline[1];
-}
-
-/* Returns the value of the field "shell" that yields these arguments, or NULL. */
-static const char *
-find_shell_field(json_t *argv)
-{
-	const char *program, *option, *text;
-
-	if (json_unpack(argv, "[sss!]", &program, &option, &text) != 0 || strcmp(program, "/bin/sh") != 0 ||
-	    strcmp(option, "-c") != 0)
-		return NULL;
-	if (!describe_is_shell_block(text))
-		return text;
-	return has_prefix(text, SHELL_BLOCK_PREFIX) ? text + strlen(SHELL_BLOCK_PREFIX) : NULL;
-}
-
 static void
 describe_command(const json_t *task, json_t *mapping)
 {
@@ -95,18 +96,15 @@ describe_command(const json_t *task, json_t *mapping)
 
 		json_array_append_new(argv, decode_member(encoded, "word"));
 	}
+	json_object_set_new(mapping, "shell", decode_member(task, "shell"));
+	json_object_set_new(mapping, "args", escape_dollars(task, json_object_get(task, "shell_args")));
 	if (json_unpack(argv, "[s]", &program) != 0)
 		return;
+	const bool is_command = get_bool(task, "script") || program[0] == '/' || !strpbrk(program, "/.");
+
 	if (get_bool(task, "script") && !has_prefix(program, "./"))
 		json_array_set_new(argv, 0, json_sprintf("./%s", program));
-	const char *shell = find_shell_field(argv);
-
-	if (shell)
-		put_value(mapping, "shell", json_string_nocheck(shell));
-	else if (get_bool(task, "script") || program[0] == '/' || !strpbrk(program, "/."))
-		json_object_set(mapping, "command", argv);
-	else
-		json_object_set(mapping, "argv", argv);
+	put_value(mapping, is_command ? "command" : "argv", escape_dollars(task, argv));
 }
 
 /* Returns false if no option yields the member. */
@@ -131,6 +129,9 @@ describe_member(const json_t *task, const char *key, json_t *value, json_t *mapp
 		    duration_exact(get_ms(task, "warn_before", 0), time));
 	else
 		put_value(mapping, row->name, format_value(value));
+	if (!has_word(LITERAL_FIELDS, row->name))
+		put_value(mapping, row->name,
+		    escape_dollars(task_options_expands(row) ? task : NULL, json_object_get(mapping, row->name)));
 	if (strcmp(key, "resources") == 0 && json_object_del(json_object_get(mapping, row->name), "mem") == 0)
 		put_value(mapping, "mem", format_size(json_object_get(value, "mem")));
 	if (json_is_object(value) && json_object_size(json_object_get(mapping, row->name)) == 0)
@@ -138,7 +139,8 @@ describe_member(const json_t *task, const char *key, json_t *value, json_t *mapp
 	return true;
 }
 
-void
+/* Adds the fields of a task to mapping. */
+static void
 describe_task(const json_t *task, json_t *mapping)
 {
 	json_auto_t *rest = json_object(), *files = copy_members(json_object(), task, FILE_MEMBERS);
@@ -255,8 +257,14 @@ describe_job(const json_t *job, json_t *mapping)
 		if (json_object_get(described, "files"))
 			ensure_object(mapping, "files");
 	}
-	if (json_object_size(labeled) == json_array_size(stages))
+	if (json_object_size(labeled) == json_array_size(stages)) {
 		json_object_set(mapping, "stages", labeled);
+		return;
+	}
+	/* Otherwise the stages of a list would run in order. */
+	EACH_ITEM (stage, stages)
+		if (stage_index > 0 && !get_bool(stage, "final"))
+			ensure_array(stage, "after");
 }
 
 json_t *

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * describe.h: converts tasks and schedules to the mappings of zkq-yaml(5); the inverse of convert.h. Sent files have
+ * describe.h: converts tasks and schedules to the mappings of zkq-yaml(5); the inverse of mapping.h. Sent files have
  * no path yet, so the FILE_MEMBERS of a task or job become the object "files" in its mapping.
  */
 #pragma once
@@ -10,13 +10,6 @@
 /* The members of a task that carry its files. */
 #define FILE_MEMBERS "files_base64 files_digest inputs"
 
-/* The start of the command for a field "shell" of several lines. It adds no line, so the shell's messages fit. */
-#define SHELL_BLOCK_PREFIX "set -e; "
-
-/* Returns whether a shell command has several lines. */
-bool describe_is_shell_block(const char *text);
-/* Adds the fields of a task to mapping. */
-void describe_task(const json_t *task, json_t *mapping);
 /* Returns the new mapping of a valid schedule record. Records with the same meaning give equal mappings. */
 json_t *describe_schedule(const char *name, const json_t *record);
 

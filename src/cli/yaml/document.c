@@ -23,6 +23,7 @@
 #define VALUE_BYTES 32       /* counted for each value, so that BYTES_MAX also limits their number */
 #define BINARY_TAG "tag:yaml.org,2002:binary"
 #define MERGE_KEY "<<"
+#define NULL_WORDS "null Null NULL ~"
 
 struct reader {
 	yaml_parser_t parser;
@@ -30,6 +31,7 @@ struct reader {
 	FILE *in;
 	const char *name, *head;
 	size_t text_bytes, value_bytes;
+	bool in_key;      /* "null" is the name of an option */
 	json_t *anchors;  /* by name: {"value", "bytes"} */
 	json_t *location; /* of the event */
 };
@@ -131,9 +133,10 @@ read_scalar(struct reader *reader, json_t **value)
 
 	reader->value_bytes += len;
 	if (!tag || strcmp(tag, YAML_STR_TAG) == 0) {
-		const bool omitted = len == 0 && reader->event.data.scalar.style == YAML_PLAIN_SCALAR_STYLE;
+		const bool is_plain = !tag && reader->event.data.scalar.style == YAML_PLAIN_SCALAR_STYLE;
+		const bool is_null = is_plain && (len == 0 || (!reader->in_key && has_word(NULL_WORDS, text)));
 
-		*value = omitted ? json_null() : json_stringn_nocheck(text, len);
+		*value = is_null ? json_null() : json_stringn_nocheck(text, len);
 		return 0;
 	}
 	if (strcmp(tag, BINARY_TAG) != 0)
@@ -180,9 +183,11 @@ static int
 read_pair(struct reader *reader, int depth, json_t *mapping)
 {
 	json_auto_t *key = NULL, *value = NULL;
+
+	reader->in_key = true;
 	int code = read_value(reader, depth, &key);
 	const char *name = json_string_value(key);
-
+	reader->in_key = false;
 	if (code)
 		return code;
 	if (!name || !name[0] || strlen(name) != json_string_length(key) || !utf8_printable(name))
@@ -303,7 +308,7 @@ choose_style(const char *text)
 
 	if (strchr(text, '\n'))
 		return YAML_LITERAL_SCALAR_STYLE;
-	if (!text[0] || has_word("yes no on off true false null ~", text) ||
+	if (!text[0] || has_word("yes no on off true false " NULL_WORDS, text) ||
 	    (is_numeric && (strpbrk(text, ".:_") || (text[0] == '0' && text[1]))))
 		return YAML_SINGLE_QUOTED_SCALAR_STYLE;
 	return YAML_ANY_SCALAR_STYLE;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * document.h: reads and writes YAML. A document is a JSON value in which every scalar is a string, because only the
- * field can decide what "no" or "02:30" means. An omitted value is null. A string with the tag !!binary has any bytes.
+ * field can decide what "no" or "02:30" means. An omitted value and an unquoted null are null. A string with the tag
+ * !!binary has any bytes.
  */
 #pragma once
 

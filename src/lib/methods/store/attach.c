@@ -256,8 +256,9 @@ attach_merge(struct zkq_call *call, const char *queue, json_t *task, const json_
 
 /* An element of the parameter "files". */
 struct source {
-	const char *path; /* NULL = the contents are in data */
-	const char *name; /* NULL unless it is a program */
+	const char *path;      /* NULL = the contents are in data */
+	const char *name;      /* NULL unless it is a program */
+	const char *directory; /* takes the place of the current one; may be NULL */
 	const char *data;
 	size_t len;
 	bool confined;
@@ -292,6 +293,7 @@ read_source(struct arena *arena, const json_t *file, struct source *source)
 	source->path = json_is_string(file) ? json_string_value(file) : copy_bytes(arena, file, "path", &len);
 	source->name = copy_bytes(arena, file, "name", &len);
 	source->data = copy_bytes(arena, file, "data", &source->len);
+	source->directory = copy_bytes(arena, file, "directory", &len);
 	source->confined = get_bool(file, "confined");
 	if (!source->name)
 		return source->path && !source->data;
@@ -306,13 +308,16 @@ declare_sources(const struct packing *packing, struct tarball_writer *writer)
 {
 	tarball_collect_checksums(writer, packing->checksums);
 	tarball_confine(writer, packing->within);
-	for (const struct source *source = packing->sources; source < packing->sources + packing->count; source++)
+	for (const struct source *source = packing->sources; source < packing->sources + packing->count; source++) {
+		tarball_set_directory(writer, source->directory);
 		tarball_declare(writer, source->name ? source->name : source->path);
+	}
 }
 
 static void
 add_source(struct tarball_writer *writer, const struct source *source)
 {
+	tarball_set_directory(writer, source->directory);
 	if (source->data)
 		tarball_add_program(writer, source->name, source->data, source->len);
 	else if (source->name)
@@ -394,9 +399,9 @@ attach_files(struct upload *upload, const json_t *files, json_t *task)
 			return call_fail(call, ZKQ_EREQUEST,
 			    "files: expected a path, or a relative name with a path or data");
 		/* A mistyped path must not be noticed only after a long upload. */
-		if (source->path && access(source->path, R_OK) != 0)
+		if (source->path && !source->directory && access(source->path, R_OK) != 0)
 			return call_fail(call, ZKQ_ENOFILE, "cannot send the files: cannot read %s: %m", source->path);
-		if (source->path && !source->confined && !within)
+		if (source->path && !source->confined && !source->directory && !within)
 			confine_add_root(named, source->path);
 	}
 	if (get_bool(call->request, "checksums"))
