@@ -17,7 +17,9 @@
 #include "base/tarball.h"
 #include "base/words.h"
 #include "core/util/alloc.h"
+#include "zkq.h"
 
+#define LAYERS_MERGED_MAX 16 /* merging takes time for each pair, and libzkq refuses a request with more anyway */
 #define SCRIPT_NAME "script"
 #define DIRECTIVES_REFUSED "#ZKQ lines are not supported over HTTP; use query parameters such as ?cpus=4"
 
@@ -196,7 +198,7 @@ pack_files(struct draft *draft, json_t *task, json_t *scripts)
 /* The parts of a request that concern each of its tasks. */
 struct packing {
 	struct draft *draft;
-	json_t *defaults; /* of the job, or NULL */
+	json_t *defaults; /* the merged defaults and options, or NULL */
 	json_t *scripts;  /* the text of the request's files, since a member can run a file of the defaults */
 };
 
@@ -229,8 +231,7 @@ pack_task(struct packing *packing, json_t *task)
 		if (json_is_string(word))
 			foreign_check_variables(draft->warnings, "the command", json_string_value(word));
 	foreign_check_variables(draft->warnings, "the command", get_string_or(task, "shell", ""));
-	json_auto_t *complete = json_copy(task);
-	json_object_update_missing(complete, packing->defaults);
+	json_auto_t *layers = json_pack("[O* O*]", packing->defaults, task), *complete = zkq_merge(layers, 0);
 	char *name = directive_find_script(complete, lookup_script, packing);
 	const bool accepted = !name || draft_fail(draft, "Invalid", "%s: " DIRECTIVES_REFUSED, name);
 	free(name);
@@ -250,29 +251,54 @@ pack_tasks(struct packing *packing, json_t *tasks)
 	return true;
 }
 
-/* A task's archive replaces that of its job's defaults, so a task that has only a script needs their files, too. */
-static void
-inherit_files(const json_t *job)
+/* Returns a new array with the defaults and the options of a job or a request. */
+static json_t *
+list_layers(const json_t *holder)
 {
-	json_t *files = json_object_get(json_object_get(job, "defaults"), "files");
+	json_t *defaults = json_object_get(holder, "defaults");
+	json_t *layers = json_is_array(defaults) ? json_copy(defaults) : json_pack("[O*]", defaults);
 
-	EACH_ITEM (task, json_object_get(job, "tasks"))
+	json_array_append(layers, json_object_get(holder, "options"));
+	return layers;
+}
+
+json_t *
+request_merge_defaults(const json_t *holder)
+{
+	json_auto_t *layers = list_layers(holder);
+
+	return json_array_size(layers) <= LAYERS_MERGED_MAX ? zkq_merge(layers, 0) : NULL;
+}
+
+/* Packs the layers and the tasks of a job or a request. */
+static bool
+pack_holder(struct packing *packing, const json_t *holder)
+{
+	json_auto_t *layers = list_layers(holder), *unpacked = request_merge_defaults(holder);
+	json_t *files = json_object_get(unpacked, "files");
+	bool packed = true;
+
+	/* A task's archive replaces that of the defaults, so a task that has only a script needs their files, too. */
+	EACH_ITEM (task, json_object_get(holder, "tasks"))
 		if (files && !json_object_get(task, "files") &&
 		    (get_string(task, "script") || get_string(task, "script_base64")))
 			json_object_set(task, "files", files);
+	EACH_ITEM (layer, layers)
+		packed = packed && pack_task(packing, layer);
+	json_auto_t *defaults = packing->defaults = request_merge_defaults(holder);
+	packed = packed && pack_tasks(packing, json_object_get(holder, "tasks"));
+	packing->defaults = NULL;
+	return packed;
 }
 
 bool
 request_prepare(struct draft *draft)
 {
-	const json_t *request = draft->request, *job = json_object_get(request, "job");
+	const json_t *request = draft->request;
+	json_auto_t *scripts = json_object();
+	struct packing packing = { .draft = draft, .scripts = scripts };
 
-	inherit_files(job);
-	struct packing packing = { draft, json_object_get(job, "defaults"), json_object() };
-	const bool packed = pack_task(&packing, json_object_get(request, "task")) &&
-	    pack_task(&packing, json_object_get(request, "changes")) &&
-	    pack_tasks(&packing, json_object_get(request, "tasks")) && pack_task(&packing, packing.defaults) &&
-	    pack_tasks(&packing, json_object_get(job, "tasks"));
-	json_decref(packing.scripts);
-	return packed;
+	return pack_task(&packing, json_object_get(request, "task")) &&
+	    pack_task(&packing, json_object_get(request, "changes")) && pack_holder(&packing, request) &&
+	    pack_holder(&packing, json_object_get(request, "job"));
 }

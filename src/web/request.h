@@ -13,3 +13,5 @@
 bool request_prepare(struct draft *draft);
 /* Validates a tar archive, and makes a copy of it the files of the task. Runs and returns as request_prepare() does. */
 bool request_set_archive(struct draft *draft, json_t *task, const char *data, size_t len);
+/* Returns a new object with the merged "defaults" and "options" of a job or a request, or NULL if they are too many. */
+json_t *request_merge_defaults(const json_t *holder);

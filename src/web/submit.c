@@ -7,7 +7,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/conf.h"
 #include "base/tarball.h"
 #include "core/util/alloc.h"
 #include "web/handlers.h"
@@ -63,36 +62,53 @@ read_definitions(struct draft *draft)
 	return definitions;
 }
 
+/* Returns the definition with the fields of the query applied. For a job with tasks, they are options. */
+static json_t *
+apply_query(json_t *definition, json_t *query)
+{
+	const bool has_tasks = json_object_get(definition, "tasks");
+	json_t *weaker = has_tasks ? json_object_get(definition, "options") : definition;
+
+	/* libzkq reports options that are not an object. */
+	if (json_object_size(query) == 0 || (weaker && !json_is_object(weaker) && !json_is_null(weaker)))
+		return json_incref(definition);
+	json_auto_t *layers = json_pack("[O* O]", weaker, query);
+	json_t *merged = zkq_merge(layers, ZKQ_MERGE_PARTIAL);
+	if (!has_tasks)
+		return merged;
+	put_value(definition, "options", merged);
+	return json_incref(definition);
+}
+
+/* Returns whether a task has an idempotency key, or a job in any of its layers. */
+static bool
+has_key(const json_t *definition)
+{
+	json_auto_t *defaults = request_merge_defaults(definition);
+
+	return json_object_get(definition, "idempotency_key") || json_object_get(defaults, "idempotency_key");
+}
+
 /* Applies the query and the Idempotency-Key header. Returns false after draft_fail(). */
 static bool
-complete_definitions(struct draft *draft, json_t *definitions)
+apply_request(struct draft *draft, json_t *definitions)
 {
-	const char *key = draft->idempotency_key, *name;
+	const char *key = draft->idempotency_key;
 	const json_t *parameters = draft->parameters;
 	const bool waits = json_object_get(parameters, "wait"), follows = get_bool(parameters, "follow");
 	const size_t added_bytes = estimate_memory(parameters) + (key ? strlen(key) : 0);
-	json_t *value;
+	json_auto_t *query = json_copy(draft->parameters);
 
 	if (waits && get_bool(parameters, "dry_run"))
 		return draft_fail(draft, "Usage", "wait cannot be combined with dry_run");
 	if ((waits || follows) && json_array_size(definitions) > 1)
 		return draft_fail(draft, "Usage", "only one task can be awaited; submit several tasks as a job");
+	delete_members(query, CONTROL_PARAMETERS);
 	EACH_ITEM (definition, definitions) {
 		if (!draft_charge(draft, added_bytes))
 			return false;
-		json_object_foreach (draft->parameters, name, value) {
-			json_t *given = json_object_get(definition, name);
-
-			if (json_is_object(value) && json_is_object(given))
-				json_object_update(given, value);
-			else if (json_is_array(value) && json_is_array(given))
-				json_array_extend(given, value);
-			else if (json_is_array(value) && json_is_string(given))
-				json_array_extend(put_value(definition, name, json_pack("[O]", given)), value);
-			else if (!has_word(CONTROL_PARAMETERS, name))
-				put_value(definition, name, json_deep_copy(value));
-		}
-		if (key && json_object_get(definition, "idempotency_key"))
+		json_array_set_new(definitions, definition_index, definition = apply_query(definition, query));
+		if (key && has_key(definition))
 			return draft_fail(draft, "Usage",
 			    "use either the header Idempotency-Key or the member idempotency_key");
 		/* The first line has the key itself, so it does not matter how many lines follow. */
@@ -196,8 +212,8 @@ build_submission(struct draft *draft)
 
 	if (!is_archive && draft->body_len > settings.max_body)
 		return draft_fail(draft, "TooLarge", "%s", describe_body_limit(text));
-	json_t *definitions = read_definitions(draft);
-	if (!definitions)
+	json_auto_t *definitions = read_definitions(draft);
+	if (!definitions || !apply_request(draft, definitions))
 		return false;
 	json_t *first = json_array_get(definitions, 0);
 	const size_t count = json_array_size(definitions);
@@ -206,9 +222,7 @@ build_submission(struct draft *draft)
 	draft->method = is_job ? "job.submit" : "task.submit";
 	draft->request = json_pack("{sO sb sO}", "queue", json_object_get(draft->parameters, "queue"), "dry_run",
 	    get_bool(draft->parameters, "dry_run"), is_job ? "job" : "tasks", is_job ? first : definitions);
-	const bool completed = complete_definitions(draft, definitions);
-	json_decref(definitions);
-	return completed && (is_archive ? prepare_archive_task(draft, first) : request_prepare(draft));
+	return is_archive ? prepare_archive_task(draft, first) : request_prepare(draft);
 }
 
 void
