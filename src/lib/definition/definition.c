@@ -220,7 +220,8 @@ normalize_layer(struct definition *layer)
 		else if (text && (key == KEY_where || key == KEY_mutex || key == KEY_notify))
 			set_value(layer, key, json_pack("[O]", layer->values[key]));
 	}
-	move_resource(layer, KEY_mem, "mem");
+	if (!is_zero(layer->values[KEY_mem]))
+		move_resource(layer, KEY_mem, "mem");
 	move_resource(layer, KEY_gpus, "gpu");
 	move_mutexes(layer);
 }
@@ -383,6 +384,18 @@ join_expressions(struct definition *definition)
 		set_value(definition, KEY_where, json_incref(joined));
 }
 
+static bool
+has_only_variables(json_t *object)
+{
+	const char *name;
+	json_t *value;
+
+	json_object_foreach (object, name, value)
+		if (is_given(value) && !json_is_string(value))
+			return false;
+	return !is_given(object) || json_is_object(object);
+}
+
 /* Leaves "env" as the only member with variables. */
 static void
 join_variables(struct definition *definition)
@@ -391,6 +404,8 @@ join_variables(struct definition *definition)
 	const char *name;
 	void *next;
 
+	if (!has_only_variables(values[KEY_inherited_env]) || !has_only_variables(values[KEY_override_env]))
+		return;
 	if (json_is_object(values[KEY_inherited_env]) && is_given(values[KEY_image])) {
 		set_value(definition, KEY_inherited_env, copy_object(values[KEY_inherited_env]));
 		json_object_foreach_safe(values[KEY_inherited_env], next, name, value)
@@ -438,10 +453,10 @@ format_definition(struct definition *definition, bool is_partial)
 	json_t *object = xcheck(json_object());
 
 	join_expressions(definition);
-	if (!is_partial) {
+	if (!is_partial)
 		join_variables(definition);
+	if (!is_partial && json_is_string(definition->values[KEY_origin]))
 		set_value(definition, KEY_origin, NULL);
-	}
 	EACH_KEY(key)
 	{
 		const enum merge_rule rule = definition_fields[key].merge;
@@ -563,4 +578,21 @@ definition_complete(const json_t *layers, const json_t *task)
 	if (json_is_object(directives))
 		json_object_del(merged, "directives");
 	return merged;
+}
+
+const char *
+definition_find_invalid(const json_t *normal)
+{
+	static const char *const messages[] = {
+		"directives: must be an object",
+		"gpus: must be a number, and resources must not have another one for gpu",
+		"inherited_env: must be an object of strings",
+		"origin: must be a string",
+		"override_env: must be an object of strings",
+	};
+
+	for (size_t i = 0; i < sizeof messages / sizeof *messages; i++)
+		if (json_object_getn(normal, messages[i], strcspn(messages[i], ":")))
+			return messages[i];
+	return NULL;
 }

@@ -35,6 +35,8 @@ const char *definition_collect_layers(json_t *holder, bool is_job);
 void definition_move_job_fields(json_t *layer, json_t *moved);
 /* Returns the task in its normal form, with the collected layers (or NULL) and its member "directives" applied. */
 json_t *definition_complete(const json_t *layers, const json_t *task);
+/* Returns a static message if a normal form (or NULL) still has a field that only a layer may have, else NULL. */
+const char *definition_find_invalid(const json_t *normal);
 
 /*
  * Computes the SHA-256 of the fields of a task that can change its result. Files count by their names, modes and

@@ -219,8 +219,8 @@ submit_prepare(struct zkq_call *call, const json_t *task, enum task_source sourc
 	if (error != ZKQ_OK)
 		return error;
 	json_auto_t *normal = source != TASK_STORED && json_is_object(task) ? definition_complete(NULL, task) : NULL;
-	if (json_object_get(normal, "gpus"))
-		return submit_reject(call, "gpus: must be a number, and resources must not have another one for gpu");
+	if ((why = definition_find_invalid(normal)))
+		return submit_reject(call, why);
 	task = normal ? normal : task;
 	copy_text(arena, task, prepared);
 	if (prepared->len > PAYLOAD_HARD_MAX)
