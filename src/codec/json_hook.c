@@ -137,6 +137,7 @@ write_missed(struct text *text, const struct missed_runs *missed)
 	text_string(text, "event", "missed");
 	text_string(text, "queue", missed->queue);
 	text_string(text, "schedule", missed->schedule);
+	text_string(text, "description", missed->description);
 	text_int(text, "missed", missed->count);
 	text_time(text, "scheduled_time", missed->last.at_ms);
 	text_string(text, "reason_code", no_task_code(missed->last.reason));
@@ -243,7 +244,7 @@ encode_hook_task(struct arena *arena, const struct hook_task *task, size_t *len)
 	const char *const shell[] = { "/bin/sh", "-c", task->command, NULL };
 	const char *const notify[] = { "zkq", "notify", task->target, task->console_url ? "--console-url" : NULL,
 		task->console_url, NULL };
-	const struct task_spec spec = {
+	struct task_spec spec = {
 		.argv = task->target ? notify : shell,
 		.name = task->target ? "notify" : "hook",
 		.input = task->input,
@@ -255,9 +256,9 @@ encode_hook_task(struct arena *arena, const struct hook_task *task, size_t *len)
 		.time_limit_ms = task->target ? NOTIFY_TIME_LIMIT_MS : 0,
 		.policy = { .retries = task->target ? NOTIFY_RETRIES : 0, .delay_ms = -1, .max_delay_ms = -1 },
 		.priority = PRIORITY_MAX,
-		.kill_grace_ms = -1,
-		.pause_limit_ms = -1,
 	};
 
+	task_set_default_durations(&spec);
+	task_omit_default_durations(&spec);
 	return task_encode(arena, &spec, len);
 }

@@ -172,8 +172,6 @@ omit_defaults(struct task_spec *spec)
 	const struct {
 		int64_t *ms, standard;
 	} durations[] = {
-		{ &spec->kill_grace_ms, KILL_GRACE_MS },
-		{ &spec->pause_limit_ms, PAUSE_LIMIT_MS },
 		{ &spec->warn_before_ms, WARN_BEFORE_MS },
 		{ &spec->policy.delay_ms, RETRY_DELAY_MS },
 		{ &spec->policy.max_delay_ms, RETRY_MAX_DELAY_MS },
@@ -182,6 +180,7 @@ omit_defaults(struct task_spec *spec)
 	for (size_t i = 0; i < sizeof durations / sizeof *durations; i++)
 		if (*durations[i].ms == durations[i].standard)
 			*durations[i].ms = -1;
+	task_omit_default_durations(spec);
 	spec->priority = -1;
 }
 

@@ -833,6 +833,25 @@ _Static_assert(TASK_RETRIES_MAX == RETRIES_MAX, "the table cannot include core/l
 static const struct field task_fields[] = { TASK_FIELDS(TYPED_ROW, TYPED_ROW, CUSTOM_ROW, INTERNAL_ROW) END };
 static const struct field start_fields[] = { TASK_START_FIELDS(CUSTOM_ROW, INTERNAL_ROW) END };
 
+void
+task_set_default_durations(struct task_spec *spec)
+{
+	for (const struct field *field = task_fields; field->type != FIELD_END; field++)
+		if (field->type == FIELD_DURATION && field->absent)
+			*(int64_t *)((char *)spec + field->at) = field->absent;
+}
+
+void
+task_omit_default_durations(struct task_spec *spec)
+{
+	for (const struct field *field = task_fields; field->type != FIELD_END; field++) {
+		int64_t *ms = field->type == FIELD_DURATION ? (int64_t *)((char *)spec + field->at) : NULL;
+
+		if (ms && field->absent && *ms == field->absent)
+			*ms = -1;
+	}
+}
+
 const char *
 task_encode(struct arena *arena, const struct task_spec *spec, size_t *len)
 {
@@ -1167,7 +1186,7 @@ is_notify_command(const char *const *argv)
 static bool
 is_notification(struct arena *arena, const struct task_spec *spec)
 {
-	const struct task_spec allowed = { .argv = spec->argv,
+	struct task_spec allowed = { .argv = spec->argv,
 		.name = "notify",
 		.input = spec->input,
 		.input_len = spec->input_len,
@@ -1175,14 +1194,13 @@ is_notification(struct arena *arena, const struct task_spec *spec)
 		.time_limit_ms = spec->time_limit_ms,
 		.policy = spec->policy,
 		.priority = spec->priority,
-		.kill_grace_ms = KILL_GRACE_MS,
-		.pause_limit_ms = PAUSE_LIMIT_MS,
 		.when = spec->when,
 		.by = spec->by,
 		.at_wall_ms = spec->at_wall_ms,
 		.retry_of = spec->retry_of };
 	size_t len;
 
+	task_set_default_durations(&allowed);
 	return is_notify_command(spec->argv) &&
 	    strcmp(task_encode(arena, spec, &len), task_encode(arena, &allowed, &len)) == 0;
 }

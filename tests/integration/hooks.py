@@ -36,6 +36,27 @@ class Hooks(unittest.TestCase):
             found[name] = hook_id, event
         return found
 
+    def test_descriptions_are_displayed(self):
+        with Cluster() as cluster:
+            ledger = Ledger(cluster.folder)
+            cluster.dispatcher("d1")
+            cluster.worker("w1", 2)
+            cluster.ready(1)
+            with open(cluster.folder + "/p.yaml", "w", encoding="ascii") as file:
+                file.write("name: job\ndescription: Loads the orders\n"
+                           "stages:\n  a: {command: 'true', description: Reads them}\n  b: {command: 'true'}\n")
+            options = "--on-end=" + record_event(ledger), "--at=@yearly", "--tz=UTC"
+            self.assertEqual(cluster.zkq("cron", "set", "job", *options, "--file", file.name).returncode, 0)
+            self.assertEqual(cluster.zkq("cron", "run", "job").returncode, 0)
+            cluster.submit("--name=task", "--description=Copies the logs", options[0], "true")
+            found = self.events(cluster, ledger, 2)
+            for name, texts in ("task", ["Copies the logs"]), ("job", ["Loads the orders", "Reads them"]):
+                event = found[name][1]
+                self.assertEqual(event["description"], texts[0])
+                for text in texts:
+                    self.assertIn(text, cluster.zkq("show", event["id"]).stdout)
+            self.assertIn("About     Loads the orders", cluster.zkq("cron", "show", "job").stdout)
+
     @stories.short
     def test_hook_commands_run(self):
         """One task kills the leader as it fails. The others end in a paused queue, which also limits its running tasks."""

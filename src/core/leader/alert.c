@@ -210,7 +210,7 @@ find_task(const struct queue *queue, uint32_t seg, const char *token)
 
 /* Returns the event for a problem. All of it is in the arena of the plan. */
 static const struct problem_event *
-describe_problem(struct scan *scan, const struct alert *alert, const struct problem *problem)
+describe_problem(struct scan *scan, const struct alert *alert, const struct problem *problem, const struct hooks *hooks)
 {
 	struct arena *arena = &scan->d->plan->arena;
 	struct problem_event *event = arena_alloc(arena, sizeof *event);
@@ -222,7 +222,7 @@ describe_problem(struct scan *scan, const struct alert *alert, const struct prob
 	event->title = problem_title(arena, problem);
 	event->detail = arena_string(arena, problem_detail(arena, problem));
 	event->id = task ? task_id_text(scan->d->tree, task) : NULL;
-	event->description = alert->hooks ? arena_string(arena, alert->hooks->description) : NULL;
+	event->description = hooks ? arena_string(arena, hooks->description) : NULL;
 	if (attempt) {
 		event->worker = arena_string(arena, attempt->worker);
 		event->error_line = arena_string(arena, attempt_error_line(attempt));
@@ -259,7 +259,7 @@ write_record(struct scan *scan, const struct alert *alert, const struct problem 
 	if (!needed || !open_txn(scan))
 		return needed;
 	hook->problem_subject = arena_string(arena, alert->key.subject);
-	hook->problem_event = describe_problem(scan, alert, problem);
+	hook->problem_event = describe_problem(scan, alert, problem, hooks);
 	rng_token(&scan->d->rng, node.task.token, TOKEN_LEN);
 	txn_create(scan->txn, node, &record);
 	return true;

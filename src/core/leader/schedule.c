@@ -309,6 +309,7 @@ add_missed(struct dispatcher *d, struct txn *txn, const struct schedule *schedul
 	txn_sign(txn, queue);
 	*missed = (struct missed_runs){ .queue = arena_string(arena, queue->name),
 		.schedule = arena_string(arena, schedule->name),
+		.description = record->task.hooks ? arena_string(arena, record->task.hooks->description) : NULL,
 		.count = decided->newly_missed,
 		.last = decided->last_missed };
 	hook.hook.problem_subject = missed->schedule;

@@ -889,7 +889,7 @@ struct rec_hook {
 	const struct rec_result *failed_members; /* with the result of a job; see struct task_ending */
 	int failed_member_count;
 	const struct missed_runs {
-		const char *queue, *schedule;
+		const char *queue, *schedule, *description;
 		int64_t count;
 		struct rec_run last;
 	} * missed;
