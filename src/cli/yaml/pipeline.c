@@ -222,6 +222,7 @@ check_local_file(const struct pipeline *pipeline, const struct stage *stage, con
 	const char *text = layer_text(layer, option);
 	const bool is_script = strcmp(option, "script") == 0;
 	const struct stage *source = NULL;
+	const char *matched = NULL;
 
 	if (!text)
 		return 0;
@@ -233,16 +234,19 @@ check_local_file(const struct pipeline *pipeline, const struct stage *stage, con
 			const char *pattern = json_string_value(item);
 
 			if ((tarball_path_is_below(text) && is_returned(pattern, text, is_script)) ||
-			    (name && is_returned(pattern, name, is_script)))
+			    (name && is_returned(pattern, name, is_script))) {
 				source = other;
+				matched = pattern;
+			}
 		}
 	free(path);
 	free(name);
 	if (!source)
 		return 0;
 	return layer_fail(layer, option,
-	    "%s is returned by the earlier stage %s, but would be read from your directory at submission; %s", text,
-	    get_string_or(source->fields, "label", "without a label"), remedy);
+	    "%s is returned by the earlier stage %s (return: %s), but would be read from your directory at submission; "
+	    "%s; if it is another file, rename it or narrow that pattern",
+	    text, get_string_or(source->fields, "label", "without a label"), matched, remedy);
 }
 
 static bool
