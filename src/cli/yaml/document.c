@@ -66,8 +66,9 @@ document_fail(const char *location, const char *key, const char *format, ...)
 	va_start(list, format);
 	char *problem = xvasprintf(format, list);
 	va_end(list);
-	const int code = cli_fail(EXIT_DATA, "Invalid", NULL, true, "%s: %s%s%s", location, key ? key : "",
-	    key ? ": " : "", problem);
+	const char *previous = cli_set_location(location);
+	const int code = key ? cli_option_error(key, "%s", problem) : cli_usage("%s", problem);
+	cli_set_location(previous);
 	free(problem);
 	return code;
 }
