@@ -112,7 +112,7 @@ class Deferred(unittest.TestCase):
             self.assertEqual(cluster.result(third)["state"], "skipped")
             refused(0, "%s: the task with this idempotency key has already ended as FAILED" % first, "submit", "-q", *extract)
             refused(0, "has already ended as FAILED", "submit", "--stream=-",
-                    text=json.dumps({"idempotency_key": "extract", "argv": ["/bin/sh", "-c", extract[1][len("--shell="):]]}))
+                    text=json.dumps({"idempotency_key": "extract", "shell": extract[1][len("--shell="):]}))
             refused(65, "task %s has this key, but a different command" % first, "submit", "--idempotency-key=extract", "true")
             refused(65, "task %s has this key" % first, "submit", "--stream=-", text='{"idempotency_key":"extract","noop":true}')
             refused(1, "it requires %s to succeed" % first, "retry", second)

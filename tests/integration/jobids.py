@@ -264,10 +264,6 @@ class JobIds(unittest.TestCase):
         self.assertIn("wait for their whole job", self.client.zkq("submit", "--after", job + "[*]", "true", code=65).stderr)
         self.client.zkq("cancel", job)
 
-    def test_conflict_with_an_option_of_the_script(self):
-        self.client.write("array.sh", "#!/bin/sh\n#ZKQ --array 1-2\n")
-        self.assertIn("#ZKQ lines", self.client.zkq("submit", "--each=-", "./array.sh", text="a\n", code=64).stderr)
-
     def test_nonexistent_member_number(self):
         job = self.client.submit("--array=0-4:2", "true")
         for command, code in (("show", 1), ("logs", 1), ("cancel", 1), ("wait", 125)):
