@@ -127,6 +127,8 @@ keep_origin(const json_t *given, struct definition *definition)
 
 	json_object_update(local, json_object_get(given, "local"));
 	json_object_del(local, "stdin");
+	/* The working directory decides what a relative output file means. */
+	copy_members(ensure_object(origin, "fields"), json_object_get(given, "options"), "cwd");
 	if (has_command)
 		delete_members(local, LAYER_COMMANDS " args commands file");
 	if (options_given("send"))
