@@ -60,6 +60,7 @@ libcli_a_SOURCES = \
 	%D%/submit/job_progress.c %D%/submit/job_progress.h \
 	%D%/submit/layer.c %D%/submit/layer.h \
 	%D%/submit/origin.c %D%/submit/origin.h \
+	%D%/submit/reread.c %D%/submit/reread.h \
 	%D%/submit/run.c \
 	%D%/submit/script.c %D%/submit/script.h \
 	%D%/submit/submit.c %D%/submit/submit.h \

@@ -89,7 +89,7 @@ struct task_spec {
 	struct placing placing; /* placement constraints; need.slots is 0 if unset */
 	const char *affinity;   /* affinity key; NULL = none */
 	const char *by;         /* the submitter; NULL = unset */
-	const char *source;     /* for a job: its file on the submitter's machine; NULL = none */
+	const char *lineage;    /* a JSON object with what retries need (PROTOCOL.md); NULL = none */
 	const char *retry_of;   /* the id of the retried task; NULL = none */
 	/* for a job: the workers that retries have left out, separated by spaces; NULL = none */
 	const char *removed_workers;
@@ -209,6 +209,8 @@ void job_stage_visit_specs(struct json_t *stage, job_spec_fn *visit, void *conte
  * fields of job (see job_compile()) except for its stages, shared files and job limits. The caller releases it.
  */
 struct json_t *job_entry_of(const struct json_t *job);
+/* Returns whether the data of a job has room for all of these stages. */
+bool job_keeps_all_stages(const struct json_t *stages);
 
 /*
  * Returns the canonical JSON of the task's class: the scheduling requirements, such as mode, resources and placement,

@@ -360,7 +360,6 @@ struct compiler {
 	uint64_t fingerprint;
 	bool has_shared;
 	struct number_list regular; /* the range from 0 to the last non-final member */
-	size_t stage_bytes;         /* estimated size of all stages as JSON */
 	/* For a retry; see "Retries" in PROTOCOL.md. */
 	const json_t *definition;   /* the stages to store in place of the compiled ones, or NULL */
 	struct condition never_met; /* for the members that are left out */
@@ -523,7 +522,6 @@ add_member(struct compiler *c, const struct stage *stage, const struct job_stage
 		return why;
 	const char *item =
 	    stage->items ? jansson_format(&c->scratch, json_array_get(stage->items, position), &len) : NULL;
-	c->stage_bytes += item ? len + 1 : 0;
 	if (item)
 		c->fingerprint = c->fingerprint * 31 + text_hash(item, len);
 	if (number - number % MULTI_TASKS_MAX != c->block) {
@@ -614,7 +612,6 @@ add_stage(struct compiler *c, const struct stage *stage)
 	const char *why = make_conditions(c, stage, common);
 	uint32_t number;
 
-	c->stage_bytes += STAGE_BYTES + strlen(stage->text) + strlen(stage->numbers);
 	common->priority = stage->spec.priority;
 	common->class_text = class_text_of(c->arena, &stage->spec);
 	common->class_hash = text_hash(common->class_text, strlen(common->class_text));
@@ -738,16 +735,31 @@ choose_last_stages(struct compiler *c, const json_t *stages)
 	return kept;
 }
 
+static int
+count_bytes(const char *data, size_t len, void *total)
+{
+	(void)data;
+	return (*(size_t *)total += len) > STAGES_BYTES_MAX ? -1 : 0;
+}
+
+bool
+job_keeps_all_stages(const json_t *stages)
+{
+	size_t total = 0;
+
+	json_dump_callback(stages, count_bytes, &total, JSON_COMPACT);
+	return total <= STAGES_BYTES_MAX;
+}
+
 /* Sets the stages and the outline that are stored with the job. Returns NULL or an error message. */
 static const char *
 store_stages(struct compiler *c, const json_t *stages, struct job_plan *plan)
 {
-	json_auto_t *last = c->definition || c->stage_bytes <= STAGES_BYTES_MAX ? NULL : choose_last_stages(c, stages);
-	const json_t *kept = last ? last : stages;
+	const json_t *all = c->definition ? c->definition : stages;
+	json_auto_t *last = job_keeps_all_stages(all) ? NULL : choose_last_stages(c, all);
+	const json_t *kept = last ? last : all;
 	size_t len = 0;
 
-	if (c->definition)
-		kept = c->definition;
 	plan->stages = json_array_size(kept) ? jansson_format(c->arena, kept, &len) : NULL;
 	if (kept != stages && len + STAGES_BYTES_MAX <= FINAL_BYTES_MAX)
 		plan->outline = outline_stages(c->arena, stages, STAGES_BYTES_MAX);

@@ -763,6 +763,18 @@ decode_item(struct reader *reader)
 }
 
 static void
+write_lineage(struct text *text, const void *record)
+{
+	text_json(text, "lineage", ((const struct task_spec *)record)->lineage);
+}
+
+static void
+read_lineage(struct reader *reader, void *record)
+{
+	((struct task_spec *)record)->lineage = read_json(reader, "lineage", JSON_OBJECT);
+}
+
+static void
 read_task_item(struct reader *reader, void *record)
 {
 	((struct task_spec *)record)->item = decode_item(reader);
@@ -1134,7 +1146,7 @@ task_fingerprint(struct arena *arena, const struct task_spec *spec)
 	qsort(env, count, sizeof *env, compare_strings);
 	canonical.env = env;
 	canonical.name = task_label(spec);
-	canonical.by = canonical.source = NULL;
+	canonical.by = canonical.lineage = NULL;
 	canonical.at_wall_ms = canonical.when.at_ms = canonical.when.in_ms = canonical.when.by_ms = 0;
 	if (spec->files_digest) {
 		canonical.files = NULL;

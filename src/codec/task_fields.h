@@ -335,8 +335,9 @@
 	INTERNAL(job_id, (BOOKKEEPING), (MEMBER(FIELD_STRING, job_id))) \
 	/* integer: For a member: the number of members when its job was first submitted. Set by zkq. */ \
 	INTERNAL(job_size, (BOOKKEEPING), (MEMBER(FIELD_INT, job_size), .most = INT32_MAX)) \
-	/* string: For a job, the path of the file that it was submitted from. */ \
-	INTERNAL(source, (BOOKKEEPING, .also_job = true), (MEMBER(FIELD_STRING, source))) \
+	/* object: What zkq-retry(1) needs to correct the task or job. In a retry, its member `kept` lists the \
+	   stages that keep results of an earlier definition. The other members are internal. */ \
+	INTERNAL(lineage, (BOOKKEEPING, .also_job = true), (.write = write_lineage, .read = read_lineage)) \
 	/* string: The task that this one retries. */ \
 	INTERNAL(retry_of, (BOOKKEEPING, .also_job = true), (MEMBER(FIELD_STRING, retry_of))) \
 	/* string: For the retry of a job: the workers that it leaves out because they were removed, separated by \

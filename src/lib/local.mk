@@ -63,6 +63,7 @@ libclient_a_SOURCES = \
 	%D%/methods/cluster/setting.c %D%/methods/cluster/setting.h \
 	%D%/methods/cluster/worker.c %D%/methods/cluster/worker.h \
 	%D%/methods/job/graph.c %D%/methods/job/graph.h \
+	%D%/methods/job/lineage.c %D%/methods/job/lineage.h \
 	%D%/methods/job/output_files.c %D%/methods/job/output_files.h \
 	%D%/methods/job/submit.c %D%/methods/job/submit.h \
 	%D%/methods/job/workers.c %D%/methods/job/workers.h \
@@ -71,7 +72,7 @@ libclient_a_SOURCES = \
 	%D%/methods/output/items.c %D%/methods/output/items.h \
 	%D%/methods/output/lines.c %D%/methods/output/lines.h \
 	%D%/methods/output/output.c \
-	%D%/methods/retry/changes.c %D%/methods/retry/changes.h \
+	%D%/methods/retry/correction.c %D%/methods/retry/correction.h \
 	%D%/methods/retry/job.c %D%/methods/retry/job.h \
 	%D%/methods/retry/order.c %D%/methods/retry/order.h \
 	%D%/methods/retry/retry_set.c %D%/methods/retry/retry_set.h \

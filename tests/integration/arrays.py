@@ -121,7 +121,7 @@ class Arrays(unittest.TestCase):
             job, report = user.finish(submit, 1)
             self.assertIn("FAILED: 360 done, 1 failed, 1 skipped", report)
             user.write("fixed")
-            user.zkq("wait", user.zkq("retry", "--from=clean", job.strip())[0].strip())
+            user.zkq("wait", user.zkq("retry", job.strip())[0].strip())
             self.assertEqual(user.read("order").decode().split(),
                              ["a"] * 120 + ["b"] * 120 + ["c"] * 119 + ["clean", "c", "merge", "clean"])
             self.assertEqual(list(map(int, user.read("merged").split())), list(range(1, 240, 2)))

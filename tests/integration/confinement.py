@@ -169,7 +169,11 @@ class Confinement(unittest.TestCase):
         client.write("../data/in", "")
         client.write("../p.yaml", "shell: 'false'")
         client.zkq("run", "--file=../p.yaml", code=1)
-        client.zkq("retry", "--dry-run", "last")
+        self.assertIn("--trust-file", client.zkq("retry", "--reread", "last", code=66).stderr)
+        client.zkq("retry", "--dry-run", "--reread", "--trust-file", "last")
+        client.zkq("run", "--send=../p.yaml", "false", code=1)
+        self.assertIn("--trust-file", client.zkq("retry", "--reread", "last", code=66).stderr)
+        client.zkq("run", "--array=1", "false", code=1)
         client.write("p.yaml", "{shell: 'false', send: ../p.yaml}")
         self.assertIn("--trust-file", client.zkq("retry", "--file=p.yaml", "last", code=65).stderr)
 

@@ -152,6 +152,34 @@ class Actions(unittest.TestCase):
         page.wait_for_text("Retried as", retry)
         page.visit("/job/" + retry, "Retry of", job)
 
+    def test_pipeline(self):
+        """Neither a final stage nor a corrected schedule is a dead end."""
+        def choose(name, value, *preview):
+            page.wait(lambda: page.texts(".confirm [data-choice=%s]" % name), "the dialog offers " + name)
+            page.run("const e = document.querySelector(arguments[0]); e.value = arguments[1]; e.dispatchEvent(new Event('change'))",
+                     ".confirm [data-choice=%s]" % name, value)
+            page.wait_for_text(*preview, selector=".confirm .preview")
+
+        def set_schedule(first, second):
+            path.write_text("stages: {a: {shell: '%s'}, b: {after: a, shell: '%s'}, c: {final: true, shell: 'true'}}"
+                            % (first, second), encoding="ascii")
+            zkq(cluster, "cron", "set", "etl", RARELY, "--file=%s" % path)
+
+        with open_console(start, "--allow-actions") as (cluster, _, page):
+            path = pathlib.Path(cluster.folder, "etl.yaml")
+            set_schedule("true", "false")
+            run = zkq(cluster, "cron", "run", "etl").strip()
+            cluster.result(run)
+            set_schedule("echo", "true")
+            page.visit("/job/" + run, "failed")
+            press(page, "Retry", "final stage c has run", "runs b (1 member)")
+            choose("definition", "reread", "a succeeded with another definition")
+            choose("changed", "keep_results", "keeps results")
+            choose("from", "a", "runs a (1 member)")
+            confirm(page)
+            retry, = take_outcome(page, "done.")
+            self.assertEqual(cluster.result(retry)["job"]["counts"], {"done": 3})
+
     @stories.slow
     def test_scheduled_job(self):
         """The failures of many members are retried and dismissed as one job."""

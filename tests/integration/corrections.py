@@ -2,12 +2,23 @@
 """Tests zkq retry with corrected options, scripts and pipelines, and for the runs of a schedule."""
 import json
 import os
+import pty
+import shlex
+import subprocess
 import unittest
 
 import stories
 from files import Client
 from stories import Cluster
 
+PIPELINE = """env: {TARGET: staging}
+stages:
+  extract: {command: ./job.sh extract}
+  transform: {after: extract, command: ./job.sh transform}
+  report: {after: transform, shell: 'echo %s-$TARGET >>$LOG'}
+  clean: {final: true, shell: 'true'}
+"""
+SCRIPT = "#!/bin/sh\n[ $1 != %s ] && echo $1-$TARGET >>$LOG\n"
 # Fails until $0/fixed exists. Then it records any overlap, and runs until $0/finish exists.
 RUN = """cd "$0"; [ -e fixed ] || exit 3; mkdir lock || touch overlap; echo $ZKQ_ID >>log
 until [ -e finish ]; do sleep 0.05; done; rmdir lock"""
@@ -25,6 +36,101 @@ class Corrections(unittest.TestCase):
     def logged(self):
         return self.client.read("log").split()
 
+    def proposals(self, *arguments):
+        """Returns the arguments of the commands that a refused retry proposes."""
+        lines = self.client.zkq("retry", *arguments, code=1).stderr.splitlines()
+        return [shlex.split(line.partition(": zkq ")[2]) for line in lines if ": zkq retry " in line]
+
+    def fail_pipeline(self):
+        self.client.write("p.yaml", PIPELINE % "old")
+        self.client.write("job.sh", SCRIPT % "transform")
+        self.client.zkq("run", "-eTARGET=prod", "-eLOG=" + self.client.path("log"), "--file=p.yaml", code=1)
+        self.client.write("job.sh", SCRIPT % "none")
+
+    @stories.sanitized
+    def test_pipeline(self):
+        zkq = self.client.zkq
+        self.fail_pipeline()
+        warnings = zkq("retry", "-q", "--dry-run", "last").stderr
+        self.assertIn("job.sh has changed", warnings)
+        self.assertNotIn("p.yaml", warnings)
+        self.assertIn("final stage clean has run", warnings)
+        again, keep = self.proposals("--reread", "last")
+        self.assertIn("extract (1)", zkq(*again, "--dry-run").stdout)
+        zkq(*keep, "--wait")
+        self.assertRegex(zkq("show", "last").stdout, "Kept +the results of 1 member of stage extract")
+        self.client.write("p.yaml", PIPELINE % "new")
+        self.assertIn("add --from=STAGE", zkq("retry", "last", code=1).stderr)
+        zkq("retry", "-w", "--from=report", "last")
+        self.assertEqual(self.logged(), ["extract-prod", "transform-prod", "old-prod", "new-prod"])
+        self.cluster.audit()
+
+    def test_terminal_asks(self):
+        self.fail_pipeline()
+        for answers, code in (b"n\nn\n", 125), (b"n\ny\n", 0):
+            ours, theirs = pty.openpty()
+            os.write(ours, answers)
+            done = subprocess.run(self.cluster.program("zkq") + ["retry", "-w", "--reread", "last"], stdin=theirs, stderr=theirs,
+                                  stdout=subprocess.PIPE, cwd=self.client.directory, env=self.cluster.environment, check=False)
+            os.close(ours)
+            os.close(theirs)
+            self.assertEqual(done.returncode, code)
+        self.assertEqual(self.logged(), ["extract-prod", "extract-prod", "transform-prod", "old-prod"])
+
+    @stories.sanitized
+    def test_task_keeps_its_options_and_input(self):
+        client, zkq = self.client, self.client.zkq
+        client.write("old.sh", "#!/bin/sh\n#ZKQ -e GONE=1\nexit 3\n")
+        client.write("new.sh", "#!/bin/sh\n#ZKQ -e B=b\necho $1 $A $B $C $GONE $(cat - data)\n")
+        for job in [], ["--array=1"]:
+            client.write("data", "old")
+            zkq("run", *job, "-eA", "--send=data", "./old.sh", "word", env={"A": "a"}, text="piped ", code=3)
+            zkq("retry", "-w", "-eC=c", "--shell=exit 4", "last", code=4)
+            zkq("retry", "-w", "--reread", "last", code=4)
+            client.write("data", "new")
+            zkq("retry", "-w", "--script=new.sh", "last", env={"A": "other"})
+            self.assertEqual(zkq("logs", "--no-header", "last").stdout, "word a b c piped new\n")
+
+    @stories.sanitized
+    def test_large_job_with_piped_items(self):
+        """The items exceed what the result of the job holds."""
+        client, zkq = self.client, self.client.zkq
+        items = "".join("%d %s\n" % (number, "x" * 900) for number in range(80))
+        for has_store in False, True:
+            if has_store:
+                self.cluster.store()
+            client.write("job.sh", "#!/bin/sh\n[ ${1% *} != 7 ]\n")
+            zkq("run", "--each=-", "./job.sh", text=items, code=1)
+            client.write("job.sh", "#!/bin/sh\necho ${1% *}\n")
+            again, keep = self.proposals("--reread", "last")
+            if has_store:
+                self.assertIn("(80)", zkq(*again, "--dry-run").stdout)
+            else:
+                self.assertIn("give all items again", zkq(*again, code=1).stderr)
+                self.assertIn("(80)", zkq(*again, "--dry-run", "--each=-", text=items).stdout)
+            zkq(*keep, "--wait")
+            self.assertEqual(zkq("logs", "--no-header", "last").stdout, "7\n")
+
+    @stories.sanitized
+    def test_run_with_the_corrected_schedule(self):
+        client, zkq = self.client, self.client.zkq
+        client.write("p.yaml", PIPELINE % "old")
+        client.write("job.sh", SCRIPT % "transform")
+        zkq("cron", "set", "etl", "--at=@yearly", "-eLOG=" + client.path("log"), "--file=p.yaml")
+        zkq("cron", "run", "--wait", "--date=2026-01-01", "-eTARGET=prod", "etl", code=1)
+        client.write("p.yaml", PIPELINE % "$ZKQ_INSTANT")
+        client.write("job.sh", SCRIPT % "none")
+        self.assertIn("correct the schedule", zkq("retry", "--file=p.yaml", "last", code=1).stderr)
+        zkq("cron", "set", "etl", "--file=p.yaml")
+        zkq("retry", "-w", "--reread", "--keep-results", "last")
+        zkq("retry", "-w", "--from=report", "last")
+        self.assertRegex(" ".join(self.logged()), r"^extract-prod transform-prod( 202[56]-\S+Z-prod)\1$")
+        zkq("cron", "set", "one", "--at=@yearly", "false")
+        zkq("cron", "run", "--wait", "one", "--", "word", code=1)
+        zkq("cron", "set", "one", "echo")
+        self.assertEqual(zkq("retry", "-f", "--reread", "last").stdout, "word\n")
+        self.cluster.audit()
+
     def test_memory_for_some_members(self):
         zkq = self.client.zkq
         job = self.client.submit("--array=1-3", "--mem=50M", "--shell", """case {}-$ZKQ_MEM-$FIXED in
@@ -33,7 +139,7 @@ class Corrections(unittest.TestCase):
         memory, other = (item["error_hash"] for item in json.loads(zkq("show", "--json", job + "[1-2]").stdout)["items"])
         partial = self.cluster.result(zkq("retry", "--error", memory, "--mem=100M").stdout.strip())
         self.assertEqual((partial["state"], partial["job"]["counts"]), ("failed", {"done": 1, "skipped": 1}))
-        rest = zkq("retry", "-w", "--error", other, "-e", "FIXED=1").stdout.strip()
+        rest = zkq("retry", "-w", "--error", other, "-e", "FIXED=1", "--keep-results").stdout.strip()
         self.assertEqual(self.cluster.result(rest)["job"]["counts"], {"done": 1})
         self.assertEqual(json.loads(zkq("status", "--json").stdout)["problems"], [])
         self.cluster.audit()
@@ -43,8 +149,8 @@ class Corrections(unittest.TestCase):
         zkq = self.client.zkq
         zkq("submit", "-w", "--array=1-5", "--return=out", "-eTRY=0", "--shell",
             "echo {}-$TRY | tee out; [ $TRY -ge $(({} % 3)) ]", code=1)
-        zkq("retry", "-w", "-eTRY=1", "last", code=1)
-        self.assertIn("zkq get last", zkq("retry", "-w", "-eTRY=2", "last").stderr)
+        zkq("retry", "-w", "-eTRY=1", "--keep-results", "last", code=1)
+        self.assertIn("zkq get last", zkq("retry", "-w", "-eTRY=2", "--keep-results", "last").stderr)
         expected = ["1-1\n", "2-2\n", "3-0\n", "4-1\n", "5-2\n"]
         zkq("get", "last")
         self.assertEqual([self.client.read("%d/out" % number) for number in range(1, 6)], expected)

@@ -122,7 +122,7 @@ class Resubmit(unittest.TestCase):
             cluster.result(filler[-1])
             cluster.client.set(stories.QUEUE, b'{"v":1,"retain_count":1}')
             cluster.wait(lambda: not cluster.record(cluster.result_path(job + "_1")), 30, "the successes are removed")
-            self.assertIn("zkq retry --from STAGE " + job, cluster.zkq("retry", job).stderr)
+            self.assertIn("to produce them again, add --from=", cluster.zkq("retry", job).stderr)
 
             pathlib.Path(fixed).touch()
             self.assertEqual(len(cluster.zkq("retry", "--schedule=dump").stdout.split()), 1)

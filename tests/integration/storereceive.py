@@ -162,7 +162,7 @@ class Receive(unittest.TestCase):
         job = client.submit("-e", "RUN=a", "--file", "pipeline")
         client.zkq("wait", job, code=1)
         for run, options, merged in ("b", [], "aa ab aa"), ("c", ["--from", "parts"], "ac ac ac"), ("d", [], "ac ac ac"):
-            job = client.zkq("retry", "-e", "RUN=" + run, *options, job).stdout.strip()
+            job = client.zkq("retry", "--keep-results", "-e", "RUN=" + run, *options, job).stdout.strip()
             client.zkq("wait", job, code=int(run != "d"))
             self.assertEqual(client.zkq("logs", job + "[8]").stdout.split(), merged.split())
         self.assertEqual(client.zkq("run", "--receive", job, "cat", "rows", "p2").stdout, "a\nac\n")
@@ -173,7 +173,7 @@ class Receive(unittest.TestCase):
         copies = client.submit("--array", "1-3", "--receive-each", parts, "--return", "c{}", "--shell", "cp p* c{}")
         merge = client.submit("--receive", copies, "--shell", "cat c*")
         self.cluster.result(merge)
-        client.zkq("retry", "--wait", "-e", "RUN=b", parts)
+        client.zkq("retry", "--wait", "--keep-results", "-e", "RUN=b", parts)
         self.assertEqual(self.output_of_retry(merge), "1\n2b\n3\n")
 
     def test_retry_of_a_task_and_of_a_member(self):
@@ -183,7 +183,7 @@ class Receive(unittest.TestCase):
             receiver = client.submit("--receive", source + member, "cat", "a")
             self.cluster.result(source)
             self.cluster.result(receiver)
-            client.zkq("retry", "--wait", "-e", "RUN=b", source)
+            client.zkq("retry", "--wait", "--keep-results", "-e", "RUN=b", source)
             self.assertEqual(self.output_of_retry(receiver), "xb\n")
 
     def test_partial_merge_is_repeated(self):
@@ -191,7 +191,7 @@ class Receive(unittest.TestCase):
         client.write("pipeline", stage("parts", "test {}$RUN != 2; touch p{}", "p{}", array="1-3") +
                      stage("merge", "echo p*", receive=["parts"], after_any=["parts"]))
         self.assertEqual(client.zkq("run", "--file", "pipeline", code=1).stdout, "p1 p3\n")
-        job = client.zkq("retry", "--wait", "-e", "RUN=b", "last").stdout.strip()
+        job = client.zkq("retry", "--wait", "--keep-results", "-e", "RUN=b", "last").stdout.strip()
         self.assertEqual(client.zkq("logs", job + "[4]").stdout, "p1 p2 p3\n")
 
     def test_other_directory(self):

@@ -77,7 +77,8 @@ end_member(uint32_t number, enum task_state state)
 	char text[ID_MAX + 1];
 
 	id_write(&member, text);
-	kept_task = arena_printf(&arena, "{\"argv\":[\"stored\",\"%u\"],\"index\":%u}", number, number);
+	kept_task =
+	    arena_printf(&arena, "{\"argv\":[\"stored\",\"%u\"],\"index\":%u,\"item\":\"%u\"}", number, number, number);
 	finish(text, state, state != STATE_DONE, "", state != STATE_SKIPPED);
 	summary.counts[state]++;
 	if (state == STATE_DONE)
@@ -90,7 +91,10 @@ static void
 end_job(bool has_members)
 {
 	const struct node result = node_of_token(NODE_RESULT, "default", job_id.seg, job_id.token);
+	const bool is_done = summary.counts[STATE_DONE] == summary.size;
 
+	if (is_done)
+		summary.data.shared = summary.data.stages = NULL;
 	summary.has_members = has_members;
 	summary.max_running = 2;
 	for (unsigned state = 0; state < STATES; state++)
@@ -98,8 +102,8 @@ end_job(bool has_members)
 	make_record(&result,
 	    &(struct record){ .kind = REC_RESULT,
 		.result = { .id = job_id,
-		    .outcome.state = STATE_FAILED,
-		    .task = signed_text(&job_id, "{\"noop\":true,\"name\":\"nightly\"}"),
+		    .outcome.state = is_done ? STATE_DONE : STATE_FAILED,
+		    .task = read_record(find_task(job), REC_TASK).task.text,
 		    .priority = -1,
 		    .job = &summary } });
 	delete_node(find_task(job));
@@ -341,8 +345,7 @@ START_TEST(retry_repeats_what_is_not_done)
 		fail_graph(has_members);
 		if (has_members)
 			remove_result(2);
-		check_contains(retry("", "error.message"), "its final stage 'cleanup' has run");
-		ck_assert_str_eq(retry_with("", ",'from':['cleanup']", "existed error.message"), "false:-");
+		ck_assert_str_eq(retry("", "existed error.message final"), "false:-:cleanup");
 		strcpy(retried_as, get_string(item_at(0), "retried_as"));
 		ck_assert_str_eq(retry("", "existed"), "true");
 		ck_assert_str_eq(get("[4]", "", "state"), "failed");
@@ -350,7 +353,7 @@ START_TEST(retry_repeats_what_is_not_done)
 		ck_assert_str_eq(retry_with("", ",'again':true", "error.code"), "NotEnded");
 		adopt(retried_as);
 		ck_assert_str_eq(get("[*]", "", "member command needs"), "2:a x:- 4:a z:- 5:merge:1-4 6:cleanup:-");
-		ck_assert_str_eq(get("", "", "name job.max_running"), "nightly:2");
+		ck_assert_str_eq(get("", "", "name job.max_running"), "a:2");
 	}
 }
 END_TEST
@@ -369,23 +372,32 @@ START_TEST(retry_from_the_results_of_members)
 {
 	submit_large_job("");
 	end_all("dfdd");
-	check_contains(retry_with("", ",'from':['big']", "error.message"), "holds no stage named 'big'");
-	check_contains(retry_with("", ",'changes':{'argv':['x','{}']}", "error.message"), "lose the old arguments");
+	check_contains(retry_with("", ",'from':['big']", "error.message"), "stage big cannot run again");
+	check_contains(retry_with("", ",'changes':{'env':{'A':'{}'}}", "error.message"), "needs the items");
+	ck_assert_str_eq(retry_with("", ",'changes':{'env':{'A':'a'}}", "error.code"), "Changed");
 	continue_job("", ",'changes':{'time_limit':7}");
-	ck_assert_str_eq(get("[*]", "", "member command task.time_limit"), "2:stored 2:7 4:sum:-");
+	ck_assert_str_eq(get("[*]", "", "member command task.time_limit"), "2:stored 2:7.0 4:sum:7.0");
 	end_all("-f-f");
 	remove_result(2);
 	check_contains(retry("", "error.message"), "1 of its 2 unsuccessful members");
 
 	submit_large_job(",'after_any':['a']");
 	end_all("fddd");
-	check_contains(retry("", "error.message"), "member 2 may have run on incomplete input");
+	check_contains(retry("", "error.message"), "member 2 has to run again");
 }
 END_TEST
 
 #define PIPELINE \
 	"'tasks':[{'label':'a','argv':['a']},{'label':'b','argv':['b'],'array':'1-2','after':['a'],'mem':2097152}," \
 	"{'label':'c','argv':['c'],'after_any':['b']},{'label':'d','argv':['d'],'after':['b']}]"
+
+static size_t
+count_kept_stages(void)
+{
+	json_auto_t *entry = parse_json(read_record(find_task(job), REC_TASK).task.text, 0, NULL);
+
+	return json_array_size(json_object_get(json_object_get(entry, "lineage"), "kept"));
+}
 
 START_TEST(corrections_last_and_earlier_stages_stay_available)
 {
@@ -398,11 +410,54 @@ START_TEST(corrections_last_and_earlier_stages_stay_available)
 	check_contains(retry_with("", ",'job':{'tasks':[{'argv':['x']}]}", "error.message"), "has other stages");
 	ck_assert_int_eq(invoke("task.retry", "{'ids':['%s'],'changes':{'queue':'other'}}", job), ZKQ_EINVAL);
 	ck_assert_int_eq(writes_sent, 0);
-	continue_job("", ",'changes':{'mem':4194304,'env':{'V':'1'},'argv':['fixed']}");
-	ck_assert_str_eq(get("[*]", "", "member command task.env.V"), "3:fixed:1 4:c:1 5:d:1");
+	ck_assert_str_eq(retry_with("", ",'changes':{'env':{'V':'1'}}", "error.code"), "Changed");
+	continue_job("", ",'changes':{'mem':4194304,'env':{'V':'1'}},'keep_results':true");
+	ck_assert_str_eq(get("[*]", "", "member command task.env.V"), "3:b:1 4:c:1 5:d:1");
 	end_all("--ddf");
-	continue_job("", ",'from':['a']");
-	ck_assert_str_eq(get("[*]", "", "command task.resources.mem"), "a:- fixed:4194304 fixed:4194304 c:- d:-");
+	continue_job("", ",'changes':{'mutex':['db']}");
+	ck_assert_int_eq(count_kept_stages(), 2);
+	end_all("----d");
+	check_contains(retry("", "error.message"), "it has succeeded");
+	check_contains(retry_with("", ",'from':['a']", "error.message"), "give it again");
+	continue_job("", ",'from':['b'],'job':{" PIPELINE "}");
+	ck_assert_str_eq(get("[*]", "", "command task.env.V task.limits.db task.resources.mem"),
+	    "b:1:1:4194304 b:1:1:4194304 c:1:1:4194304 d:1:1:4194304");
+	ck_assert_int_eq(count_kept_stages(), 1);
+}
+END_TEST
+
+/* Returns a job with three items. If they are wide, they do not fit into its result. The second one is short. */
+static const char *
+make_items_job(int width, const char *command, int first, const char *second)
+{
+	return arena_printf(&arena,
+	    "'tasks':[{'label':'a','argv':['%s'],'items':['%0*d',%s,'%0*d']},{'label':'b','argv':['b'],'after':['a']}]",
+	    command, width, first, second, width, 3);
+}
+
+static const char *
+compare_items_job(int width, const char *command, int first, const char *second)
+{
+	return retry_with("",
+	    arena_printf(&arena, ",'dry_run':true,'job':{%s}", make_items_job(width, command, first, second)),
+	    "error.code stages.a");
+}
+
+START_TEST(kept_members_are_compared_at_any_size)
+{
+	for (int width = 1; width <= 40000; width *= 40000) {
+		submit_job(make_items_job(width, "a", 1, "'2'"));
+		end_all("dfds");
+		ck_assert_str_eq(compare_items_job(width, "a", 1, "'2'"), "-:1");
+		ck_assert_str_eq(compare_items_job(width, "a", 1, "null"), "-:1");
+		ck_assert_str_eq(compare_items_job(width, "a", 1, "'corrected'"), "-:1");
+		ck_assert_str_eq(compare_items_job(width, "a", 1, "'2','more'"), "Invalid:-");
+		ck_assert_str_eq(compare_items_job(width, "new", 1, "'2'"), "Changed:-");
+		ck_assert_str_eq(compare_items_job(width, "a", 9, "'2'"), "Changed:-");
+		continue_job("",
+		    arena_printf(&arena, ",'rerun_changed':true,'job':{%s}", make_items_job(width, "a", 9, "'2'")));
+		ck_assert_str_eq(get("[*]", "", "member"), width == 1 ? "1 2 4" : "1 2 3 4");
+	}
 }
 END_TEST
 
@@ -674,7 +729,8 @@ main(void)
 	    failures_are_found_without_reading_other_results, removed_results_are_reported, wait_reports_progress,
 	    changes_go_to_the_job_or_to_its_members, retry_repeats_what_is_not_done, retry_from_the_results_of_members,
 	    retry_leaves_out_removed_workers, retry_of_some_members_carries_the_others,
-	    corrections_last_and_earlier_stages_stay_available, forged_job_is_not_retried, forged_member_is_not_retried,
-	    import_keeps_jobs_and_their_failures, stages_have_a_character_for_each_member, stages_of_a_large_definition,
+	    corrections_last_and_earlier_stages_stay_available, kept_members_are_compared_at_any_size,
+	    forged_job_is_not_retried, forged_member_is_not_retried, import_keeps_jobs_and_their_failures,
+	    stages_have_a_character_for_each_member, stages_of_a_large_definition,
 	    a_square_of_a_large_job_has_the_worst_state, timeline_has_the_mean_of_the_running_members);
 }

@@ -543,6 +543,12 @@ cli_options(void)
 	return &parsed;
 }
 
+const struct option_list *
+cli_command_line(void)
+{
+	return &command_line;
+}
+
 bool
 cli_has_separator(char *const *operands)
 {

@@ -65,6 +65,8 @@ extern const struct option_row common_options[], connection_options[];
 void cli_set_command(const struct command *command);
 /* Parses the options in argv, ignoring argv[0], runs the command, and returns its exit code. */
 int cli_run(const struct command *command, int argc, char **argv);
+/* Returns the words after the name of the running command. */
+const struct option_list *cli_command_line(void);
 /* Returns the options of the running command. */
 const struct options *cli_options(void);
 /* Returns whether "--" precedes operands, the NULL-terminated last words of the command line. */

@@ -163,6 +163,15 @@ task_print_definition(const json_t *definition)
 			print_value(value);
 		puts(json_is_number(value) ? row->unit : "");
 	}
+	EACH_ITEM (kept, json_object_get(json_object_get(definition, "lineage"), "kept")) {
+		char time[32];
+
+		print_labelled("Kept", "the results of %lld member%s", get_count(kept, "members"),
+		    plural(get_count(kept, "members")));
+		print_optional(" of stage ", get_string(kept, "stage"));
+		print_optional(" from an earlier definition; chosen by ", get_string_or(kept, "by", "a user"));
+		printf(", %s\n", cli_format_time(get_time(kept, "at"), time));
+	}
 	json_auto_t *sent = files_list_sent(definition);
 	if (json_array_size(sent)) {
 		printf("%-*s", LABEL_WIDTH, "Sends");

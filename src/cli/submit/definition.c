@@ -115,7 +115,7 @@ make_task(struct definition *definition, json_t *own, size_t weak_count)
 
 /* Does nothing if a layer gives the input. */
 static int
-pass_stdin(const struct definition *definition, json_t *own)
+pass_stdin(struct definition *definition, json_t *own)
 {
 	EACH_ITEM (layer, definition->stack)
 		if (json_object_get(json_object_get(layer, "locations"), "stdin") ||
@@ -124,6 +124,7 @@ pass_stdin(const struct definition *definition, json_t *own)
 	json_auto_t *input = json_object(), *merged = stack_merge(definition->stack, 0);
 	const int code = task_options_pass_stdin(input);
 
+	definition->has_piped_stdin = json_object_size(input) > 0;
 	assembly_add_files(own, input);
 	json_object_update(merged, input);
 	return code ? code : script_check_command(merged, get_string(merged, "cwd"), NULL);

@@ -20,6 +20,7 @@
 #include "cli/submit/follow_job.h"
 #include "cli/submit/job_options.h"
 #include "cli/submit/job_preview.h"
+#include "cli/submit/reread.h"
 #include "cli/submit/script.h"
 #include "cli/submit/task_options.h"
 
@@ -340,6 +341,8 @@ submit_command(char **operands, enum submit_then then, bool pass_stdin)
 
 	if (code == 0 && !definition.job)
 		code = check_single_task();
+	if (code == 0 && then != SUBMIT_DRY)
+		reread_record(&definition);
 	if (code == 0)
 		warn_about_usage(definition.merged, then);
 	if (code == 0 && then != SUBMIT_DRY && !definition.script)

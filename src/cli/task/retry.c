@@ -6,6 +6,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/exit_codes.h"
 #include "base/last_id.h"
@@ -18,13 +19,14 @@
 #include "cli/submit/files.h"
 #include "cli/submit/follow_job.h"
 #include "cli/submit/job_options.h"
+#include "cli/submit/reread.h"
 #include "cli/submit/task_options.h"
 #include "cli/task/wait.h"
 #include "core/util/alloc.h"
 
 #define STAGES_TEXT_SIZE 200 /* the list of the stages that run is cut after a few lines */
 
-static bool again, all_runs, dry_run, no_deps, allow_unsigned, wait_for, follow;
+static bool again, all_runs, reread, keep_results, rerun_changed, dry_run, no_deps, allow_unsigned, wait_for, follow;
 static struct option_list from;
 
 static const struct option_row options[] = {
@@ -43,11 +45,28 @@ static const struct option_row options[] = {
 	    .kind = OPTION_LIST,
 	    .into = &from,
 	    .help = "also repeat this stage of the job, and all that depends on it" },
+	{ .name = "reread",
+	    .kind = OPTION_FLAG,
+	    .into = &reread,
+	    .help = "read the pipeline, scripts and sent files again, or the present definition of the schedule" },
 	{ .name = "file",
 	    .argument = "FILE",
 	    .kind = OPTION_TEXT,
 	    .once = true,
-	    .help = "take the stages of the job and their scripts from this corrected file" },
+	    .help = "like --reread, with this pipeline in place of the old one" },
+	{ .name = "each",
+	    .argument = "FILE",
+	    .kind = OPTION_TEXT,
+	    .once = true,
+	    .help = "like --reread, with these items in place of the old ones" },
+	{ .name = "keep-results",
+	    .kind = OPTION_FLAG,
+	    .into = &keep_results,
+	    .help = "keep the results of successful members although the correction changes them" },
+	{ .name = "rerun-changed",
+	    .kind = OPTION_FLAG,
+	    .into = &rerun_changed,
+	    .help = "run the successful members again that the correction changes" },
 	{ .name = "dry-run", .kind = OPTION_FLAG, .into = &dry_run, .help = "show what would run, and change nothing" },
 	{ .letter = 'w',
 	    .name = "wait",
@@ -68,11 +87,9 @@ static const struct option_row options[] = {
 };
 
 static struct {
-	bool by_options;    /* the tasks are selected by options instead of ids */
-	bool sent_files;    /* a new task has the files of the old one */
-	bool new_files;     /* the request replaces files */
-	bool returns;       /* a selected task returns files */
-	json_t *new_stages; /* the tasks of --file, or NULL */
+	bool by_options; /* the tasks are selected by options instead of ids */
+	bool old_files;  /* a new task has the files of the old one, and no warning has said so */
+	bool returns;    /* a selected task returns files */
 	int items, dependents, before, refused, superseded;
 	json_t *created; /* pairs of an old and a new id */
 	json_t *preview; /* for --follow: the items of a dry run, by the old id */
@@ -90,60 +107,237 @@ returns_files(const json_t *item)
 	return json_object_get(json_object_get(item, "task"), "return") != NULL;
 }
 
-/* Adds the corrections to the request. A dry run shows the old files, and the queue that stores the new ones. */
+/* Sets *items to a new array with the items of a dry run of the request. */
 static int
-add_corrections(json_t *request)
+preview(const json_t *request, bool no_dependents, json_t **items)
 {
-	const bool file = options_given("file");
-	json_auto_t *items = json_array();
-	json_t *reply;
+	json_t *copy = json_copy((json_t *)request), *reply;
 
-	if (wait_for || file || task_options_used()) {
-		json_t *preview = json_copy(request);
+	put_bool(copy, "dry_run", true);
+	if (no_dependents)
+		put_bool(copy, "no_deps", true);
+	if (cli_try("task.retry", copy, NULL, NULL, &reply) != ZKQ_OK)
+		return cli_report(reply);
+	json_decref(*items);
+	*items = json_incref(json_object_get(reply, "items"));
+	return EXIT_OK;
+}
 
-		put_bool(preview, "dry_run", true);
-		put_bool(preview, "no_deps", true);
-		if (cli_try("task.retry", preview, NULL, NULL, &reply) != ZKQ_OK)
-			return cli_report(reply);
-		json_array_extend(items, json_object_get(reply, "items"));
-	}
-	struct definition definition = { .dry_run = true, .partial = !file };
-	EACH_ITEM (item, items)
-		if (get_string(item, "queue")) {
-			definition.queue = get_string(item, "queue");
-			definition.dry_run = dry_run;
-		}
+static bool
+sends_files(const json_t *item)
+{
+	const json_t *job = json_object_get(item, "job");
+
+	EACH_ITEM (stage, json_object_get(job, "stages"))
+		if (sends_files(stage))
+			return true;
+	return files_are_sent(job ? json_object_get(job, "shared") : json_object_get(item, "task"));
+}
+
+/* Returns the name of an option that replaces or adds local files, or NULL. */
+static const char *
+find_file_option(void)
+{
+	for (const char *const *name = (const char *[]){ "file", "each", "script", "send", NULL }; *name; name++)
+		if (options_given(*name))
+			return *name;
+	return NULL;
+}
+
+/* Only the options of this command correct the old task, which may have come from anywhere. */
+static int
+add_changes(json_t *request, const json_t *old)
+{
+	struct definition definition = {
+		.queue = get_string(old, "queue"), .dry_run = dry_run || !old, .partial = true
+	};
 	const int code = definition_build(&definition, (char *[]){ NULL });
 
-	json_object_set(definition.job, "options", definition.options);
-	json_object_set(request, file ? "job" : "changes", file ? definition.job : definition.merged);
-	EACH_ITEM (item, items)
-		state.returns |= returns_files(item);
-	state.new_stages = json_incref(json_object_get(definition.job, "tasks"));
-	state.new_files = file || files_are_sent(definition.merged);
+	json_object_set(request, "changes", definition.merged);
 	definition_free(&definition);
 	return code;
 }
 
-/* Following requires the new definitions, which only a dry run of the complete request returns. */
+/* previous has the origin and the result of the last call, because many tasks may have sent the same files. */
 static int
-complete_request(json_t *request)
+add_definition(json_t *request, const json_t *old, json_t *previous)
 {
-	const int code = add_corrections(request);
-	json_t *reply;
+	struct definition definition = { .queue = get_string(old, "queue"), .dry_run = dry_run };
+	json_auto_t *source = copy_members(json_object(), old, "queue lineage items size");
+	const bool is_piped = get_bool(json_object_get(json_object_get(old, "lineage"), "origin"), "piped");
+	json_t *whole = NULL;
+	int code = EXIT_OK;
 
-	if (code != EXIT_OK || !follow)
-		return code;
-	json_t *preview = json_copy(request);
-	put_bool(preview, "dry_run", true);
-	if (cli_try("task.retry", preview, NULL, NULL, &reply) != ZKQ_OK)
-		return cli_report(reply);
-	EACH_ITEM (item, json_object_get(reply, "items"))
-		json_object_set(state.preview, get_string(item, "id"), item);
+	if (is_piped || !json_equal(source, json_object_get(previous, "source"))) {
+		code = reread_build(old, &definition, &whole);
+		json_object_set(previous, "source", source);
+		json_object_set_new(previous, "whole", whole);
+		json_object_set(request, "changes", definition.changes);
+		definition_free(&definition);
+	}
+	if (code == EXIT_OK && (options_given("file") || options_given("script") || options_given("shell")))
+		put_value(json_object_get(request, "changes"), "argv", json_null());
+	json_object_set(ensure_object(request, "definitions"), TASK_ID(old), json_object_get(previous, "whole"));
+	return code;
+}
+
+static int
+refuse_correction(const json_t *old, const char *why)
+{
+	return cli_fail(EXIT_NO, "Invalid", TASK_ID(old), true, "%s: not retried: %s", TASK_ID(old), why);
+}
+
+/* A task without an origin can only get a complete new set of files. */
+static int
+check_without_origin(const json_t *old, size_t count)
+{
+	const json_t *job = json_object_get(old, "job");
+	const json_t *task = json_object_get(job ? get_element(job, "stages", 0) : old, "task");
+
+	if (options_given("each") || (!find_file_option() && sends_files(old)) || has_string(old, "state", "done"))
+		return refuse_correction(old,
+		    "it was not submitted by this command, so its files are unknown; give all of them with --send, or "
+		    "a pipeline with --file");
+	if (find_file_option() && count > 1)
+		return refuse_correction(old, "it has no recorded files to correct; retry it separately");
+	if (options_given("script") && json_array_size(json_object_get(task, "argv")) > 1)
+		return refuse_correction(old, "the script would lose the old arguments; submit a new task");
+	if (find_file_option() && sends_files(old))
+		cli_message(
+		    "warning: %s has not recorded where its files came from, so the given ones replace them all",
+		    TASK_ID(old));
 	return EXIT_OK;
 }
 
+/* Decides where the definition of one selected task comes from. count is the number of these tasks. */
+static int
+add_correction(json_t *request, const json_t *old, size_t count, json_t *previous)
+{
+	const bool is_repeated = has_string(old, "state", "done") && (from.count || rerun_changed);
+
+	if (!reread && !find_file_option() && !is_repeated) {
+		state.old_files |= !reread_warn_if_changed(old) && sends_files(old);
+		return EXIT_OK;
+	}
+	if (get_string(old, "schedule") && find_file_option())
+		return cli_fail(EXIT_NO, "Invalid", TASK_ID(old), true,
+		    "%s: not retried: it is a run of the schedule %s, whose other settings and files --%s would lose; "
+		    "correct the schedule with 'zkq cron set' or 'zkq cron apply', and then use: zkq retry --reread %s",
+		    TASK_ID(old), get_string(old, "schedule"), find_file_option(), TASK_ID(old));
+	if (get_string(old, "schedule")) {
+		put_bool(request, "reread", true);
+		return EXIT_OK;
+	}
+	if (reread_is_possible(old) || options_given("file"))
+		return add_definition(request, old, previous);
+	return check_without_origin(old, count);
+}
+
+/* A dry run shows the origin of each task, and the queue that stores its new files. */
+static int
+add_corrections(json_t *request)
+{
+	json_auto_t *items = NULL, *selected = json_array(), *previous = json_object();
+	int code = preview(request, true, &items);
+
+	EACH_ITEM (item, items)
+		if (get_string(item, "queue"))
+			json_array_append(selected, item);
+	EACH_ITEM (old, selected) {
+		if (code == EXIT_OK)
+			code = add_correction(request, old, json_array_size(selected), previous);
+		state.returns |= returns_files(old);
+	}
+	if (code != EXIT_OK || json_object_get(request, "changes") || !task_options_used())
+		return code;
+	return add_changes(request, json_array_get(selected, 0));
+}
+
+/* Lets the user choose what becomes of the members that an item lists as changed. */
+static int
+ask_about_changes(json_t *request, const json_t *item)
+{
+	EACH_ITEM (stage, json_object_get(item, "changed"))
+		cli_message("%s%s%s: %lld successful member%s with %s", get_string_or(stage, "stage", TASK_ID(item)),
+		    get_string(stage, "indexes") ? ", index " : "", get_string_or(stage, "indexes", ""),
+		    get_count(stage, "members"), plural(get_count(stage, "members")),
+		    get_bool(stage, "items") ? "other items or files" : "another definition or other files");
+	if (cli_confirm("Keep the old results, and continue without repeating that work?"))
+		put_bool(request, "keep_results", true);
+	else if (cli_confirm("Run that work again, and all that depends on it?"))
+		put_bool(request, "rerun_changed", true);
+	else
+		return cli_fail(EXIT_NO, "NotConfirmed", NULL, true, "nothing was submitted");
+	return EXIT_OK;
+}
+
+static const json_t *
+find_changed(const json_t *items)
+{
+	EACH_ITEM (item, items)
+		if (json_object_get(item, "changed"))
+			return item;
+	return NULL;
+}
+
+/* Asking and following require the new definitions, which only a dry run of the complete request returns. */
+static int
+complete_request(json_t *request)
+{
+	int code = add_corrections(request);
+	const bool is_corrected = json_object_get(request, "changes") || get_bool(request, "reread");
+	const bool asks = is_corrected && !dry_run && !settings.json && isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
+	json_auto_t *items = NULL;
+
+	if (code == EXIT_OK && (asks || follow))
+		code = preview(request, false, &items);
+	if (code == EXIT_OK && asks && find_changed(items)) {
+		code = ask_about_changes(request, find_changed(items));
+		if (code == EXIT_OK && follow)
+			code = preview(request, false, &items);
+	}
+	EACH_ITEM (item, items)
+		json_object_set(state.preview, get_string(item, "id"), item);
+	return code;
+}
+
 /* ---- outcomes ---- */
+
+/* Prints this command line with further options, of which it takes ownership. */
+static void
+print_proposal(const char *purpose, json_t *words)
+{
+	json_array_insert_new(words, 0, json_string("retry"));
+	json_array_insert_new(words, 0, json_string("zkq"));
+	for (int i = 0; i < cli_command_line()->count; i++)
+		add_string(words, cli_command_line()->items[i]);
+	char *command = join_command(words);
+
+	cli_message("%s: %s", purpose, command);
+	free(command);
+	json_decref(words);
+}
+
+static void
+print_choices(const json_t *item)
+{
+	json_t *words = json_array();
+	bool is_partial = false;
+
+	EACH_ITEM (name, json_object_get(item, "from"))
+		add_value(words, json_sprintf("--from=%s", json_string_value(name)));
+	EACH_ITEM (stage, json_object_get(item, "changed")) {
+		add_value(words, json_sprintf("--from=%s", get_string_or(stage, "stage", "")));
+		is_partial |= get_string(stage, "indexes") != NULL;
+	}
+	if (is_partial) {
+		json_array_clear(words);
+		add_string(words, "--rerun-changed");
+	}
+	print_proposal("to run that work again", words);
+	if (json_object_get(item, "changed"))
+		print_proposal("to keep its old results", json_pack("[s]", "--keep-results"));
+}
 
 static void
 print_failure(const json_t *item)
@@ -158,19 +352,8 @@ print_failure(const json_t *item)
 		cli_message("%s: %s", id, message);
 	else
 		cli_message("%s: not retried: %s", id, message);
-}
-
-/* running has the labels of the stages that run. */
-static void
-print_kept_stages(const json_t *running)
-{
-	char list[STAGES_TEXT_SIZE] = "";
-
-	EACH_ITEM (stage, state.new_stages)
-		if (get_string(stage, "label") && !json_object_get(running, get_string(stage, "label")))
-			append_format(list, sizeof list, ", ", "%s", get_string(stage, "label"));
-	if (list[0])
-		cli_message("keeping the results of %s; to repeat such a stage, use --from=STAGE", list);
+	if (json_object_get(item, "changed") || json_object_get(item, "from"))
+		print_choices(item);
 }
 
 static void
@@ -190,8 +373,13 @@ print_retry(const json_t *item)
 	fflush(stdout);
 	if (!dry_run && !settings.quiet && !settings.json && json_object_size(stages) > 1)
 		cli_message("continuing with %s", list);
-	if (!settings.quiet && !settings.json && !get_bool(item, "dependent"))
-		print_kept_stages(stages);
+	EACH_ITEM (kept, settings.quiet || settings.json ? NULL : json_object_get(item, "kept"))
+		cli_message("keeping %lld result%s of %s from the earlier definition", get_count(kept, "members"),
+		    plural(get_count(kept, "members")), get_string_or(kept, "stage", "the job"));
+	if (get_string(item, "final"))
+		cli_message("warning: the final stage %s has run; if it has removed files that a successful stage left "
+			    "on a shared file system, repeat that stage with --from",
+		    get_string(item, "final"));
 	if (get_string(item, "left_out"))
 		cli_message("warning: %s has other unsuccessful members, which are skipped, so the new job will end as "
 			    "FAILED; retry it afterwards to run them",
@@ -199,8 +387,8 @@ print_retry(const json_t *item)
 	if (get_string(item, "removed_workers"))
 		cli_message("warning: leaving out removed workers: %s", get_string(item, "removed_workers"));
 	if (get_string(item, "changed_schedule"))
-		cli_message_once("warning: schedule %s has changed, but a retry has the old command and files; "
-				 "'zkq cron run' uses the new ones",
+		cli_message_once("warning: schedule %s has changed, but the retry has the old command and files; "
+				 "--reread uses the new ones",
 		    get_string(item, "changed_schedule"));
 }
 
@@ -209,7 +397,8 @@ report_retry(const json_t *item)
 {
 	const json_t *error = json_object_get(item, "error");
 	const char *new_id = get_string(item, "retried_as");
-	const bool dependent = get_bool(item, "dependent"), impossible = request_has_error(item, "Invalid");
+	const bool dependent = get_bool(item, "dependent"),
+		   impossible = request_has_error(item, "Invalid") || request_has_error(item, "Changed");
 
 	state.items++;
 	if (error && !settings.json)
@@ -224,7 +413,6 @@ report_retry(const json_t *item)
 			add_value(state.created, json_pack("[ss]", get_string(item, "id"), new_id));
 		}
 		state.dependents += dependent;
-		state.sent_files |= get_bool(item, "sent_files");
 		print_retry(item);
 		return EXIT_OK;
 	}
@@ -363,6 +551,8 @@ cmd_retry(int argc, char **argv)
 		return cli_usage("--failed selects all failed tasks; unexpected argument '%s'", argv[0]);
 	if (allow_unsigned && argc == 0)
 		return cli_usage("--unsigned requires the ids of the tasks; check each with 'zkq show' first");
+	if (keep_results && rerun_changed)
+		return cli_usage("--keep-results and --rerun-changed exclude each other: use one of them");
 	if (choice.failed && !choice.states)
 		choice.states = FAILED_STATES;
 	json_t *request = json_object();
@@ -371,7 +561,9 @@ cmd_retry(int argc, char **argv)
 	put_bool(request, "dry_run", dry_run);
 	for (int i = 0; i < from.count; i++)
 		add_string(ensure_array(request, "from"), from.items[i]);
+	put_bool(request, "keep_results", keep_results);
 	put_bool(request, "no_deps", no_deps);
+	put_bool(request, "rerun_changed", rerun_changed);
 	put_bool(request, "unsigned", allow_unsigned);
 	state.by_options = argc == 0;
 	state.created = json_array();
@@ -380,12 +572,11 @@ cmd_retry(int argc, char **argv)
 	keep_new_ids();
 	if (!settings.json && !settings.quiet && state.items > (state.by_options ? 0 : 1))
 		print_summary();
-	if (!settings.json && !settings.quiet && state.sent_files && !state.new_files)
+	if (!settings.json && !settings.quiet && state.old_files && json_array_size(state.created))
 		cli_message("the retry uses the script and files as they were submitted");
 	if (!cli_signal)
 		code =
 		    wait_for && json_array_size(state.created) ? wait_for_new_tasks(code) : cli_error_exit_code(code);
-	json_decref(state.new_stages);
 	json_decref(state.created);
 	json_decref(state.preview);
 	return code;
@@ -397,10 +588,11 @@ const struct command command_retry = {
 	.usage = "zkq retry [OPTIONS] ID...\n"
 		 "zkq retry --failed [--since=TIME] [-Q QUEUE] [--name=PATTERN] [-s STATE]",
 	.everyday = "Options: failed from dry-run follow\n"
-		    "Corrections: send file mem time-limit\n"
+		    "Corrections: reread keep-results mem time-limit\n"
 		    "Selection: queue name since",
 	.examples = "zkq retry --mem=8G last\n"
-		    "zkq retry --send=transform.sh last\n"
+		    "zkq retry --reread last\n"
+		    "zkq retry --from=report last\n"
 		    "zkq retry --failed --since=1h",
 	.notes = "ID may be a name, 'last', or '-' for stdin. Prints the ids of the new tasks. Exit status: 0 if all "
 		 "were retried, 1 if some have not ended, do not exist or were already retried, 75 if the outcome "

@@ -62,8 +62,9 @@ add_job_end(struct dispatcher *d, struct txn *txn, const struct request_item *it
 	summary->data = job_data_copy(arena, &item->text->job_data);
 	result->job = summary;
 	outcome->orphans_killed = job->orphans_killed;
+	/* The entry stays, because a stage of a successful job can be repeated if the definition is given again. */
 	if (outcome->state == STATE_DONE)
-		result->task = summary->data.shared = summary->data.stages = NULL;
+		summary->data.shared = summary->data.stages = NULL;
 	else if (outcome->state == STATE_FAILED)
 		outcome->reason = arena_printf(arena, "%d of %d tasks did not succeed",
 		    summary->size - summary->counts[STATE_DONE], summary->size);

@@ -4,10 +4,16 @@
  */
 #pragma once
 
+#include "core/model/numbers.h"
 #include "lib/reader/filter.h"
 
 #define RETRY_CHAIN_MAX 1000 /* jobs along retry_of; forged results can form a cycle */
 #define NO_JOB_MESSAGE "no such job, or its result was removed by retention"
+
+/* Loops over the member numbers in text, which may be NULL. Declares number. */
+#define EACH_NUMBER(number, text) \
+	for (struct numbers number##_set = { .rest = (text) }; number##_set.rest; number##_set.rest = NULL) \
+		for (uint32_t number; numbers_next(&number##_set, &number);)
 
 /*
  * Writes "<queue>.<token of the job>" for the id of a job or of a member, and returns key. The token alone does not

@@ -81,9 +81,21 @@ def test_failure_and_retry(client):
 
 def test_retry_with_corrections(client):
     task = client.submit(["sh", "run", "kept"], files={"run": "exit 3", "kept": "old "}).wait()
-    assert task.retry(files={"run": "cat $1; echo $V"}, env={"V": "new"}, time_limit="1h").wait().output() == b"old new\n"
+    assert task.retry(files={"run": "ls; echo $V"}, env={"V": "new"}, time_limit="1h").wait().output() == b"run\nnew\n"
     with pytest.raises(zkq.Invalid, match="already retried"):
         task.retry(mem="1G")
+
+
+def test_retry_with_new_tasks(client):
+    def make_tasks(first, second):
+        return [{"label": "a", "command": first}, {"label": "b", "command": second, "after": "a"}]
+
+    job = client.graph(make_tasks("echo old", "false"), shell=True, env={"TARGET": "prod"}).wait()
+    with pytest.raises(zkq.Conflict, match="stage a succeeded with another definition"):
+        job.retry(tasks=make_tasks("echo new", "echo $TARGET"))
+    job = job.retry(tasks=make_tasks("echo old", "echo $TARGET")).wait(check=True)
+    job = job.retry(tasks=make_tasks("echo new", "echo $TARGET"), from_stage="a").wait(check=True)
+    assert [member.output() for member in job.members()] == [b"new\n", b"prod\n"]
 
 
 def test_idempotency_key(client, name):
@@ -333,7 +345,7 @@ def test_run_of_schedule_with_options(client, name):
 
 def test_members_of_retry(client):
     job = client.array("echo {}$A; [ {}$A != 2 ]", indexes=[1, 2, 3], shell=True).wait()
-    retry = job.retry(env={"A": "a"}).wait(check=True)
+    retry = job.retry(env={"A": "a"}, keep_results=True).wait(check=True)
     assert [member.output() for member in retry.members()] == [b"1\n", b"2a\n", b"3\n"]
     assert retry.member(3).id == job.member(3).id
 

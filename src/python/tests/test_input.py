@@ -53,11 +53,11 @@ def test_large_input_of_jobs_and_schedules(client, name):
 
 
 def test_retry_replaces_single_files(client):
-    """The new version and the files that stay are inline or stored, in every combination."""
-    task = client.run("cat a b | wc -c; false", shell=True, files={"a": "x", "b": "y"})
+    """The old and the new files are inline or stored, in every combination."""
+    task = client.run("cat * | wc -c; false", shell=True, files={"a": "x", "b": "y"})
     for size in 2, 100_000, 200_000, 3, 4, 100_000:
         task = task.retry(files={"a": random.Random(size).randbytes(size)}).wait()
-        assert int(task.output()) == size + 1
+        assert int(task.output().split()[-1]) == size
 
 
 def test_bytes_become_a_file(client):
@@ -66,19 +66,6 @@ def test_bytes_become_a_file(client):
     assert client.run("cat a empty | wc -c", shell=True, inputs=inputs).output() == b"600000\n"
     with pytest.raises(zkq.Invalid, match="input a: missing"):
         client.submit(["true"], inputs=[{**inputs[0], "sha256": "0" * 64}])
-
-
-@pytest.mark.parametrize("size", [10, 2 << 20])
-def test_correction_removes_deleted_files(client, tmp_path, size):
-    (tmp_path / "work/a/b").mkdir(parents=True)
-    os.chdir("work")
-    for path in "../outside", "top", "a/kept", "a/b/gone":
-        (tmp_path / "work" / path).write_bytes(random.Random(path).randbytes(size))
-    task = client.run("find * -type f; false", shell=True, send=["a", "top", "../outside"], files={"text": ""})
-    for deleted, sent, rest in ("a/b/gone", "a/b", [b"top"]), ("top", ".", []):
-        os.unlink(deleted)
-        task = task.retry(send=sent).wait()
-        assert task.output().split() == [b"a/kept", b"outside", b"text", *rest]
 
 
 def test_file_that_changes_is_refused(tmp_path):

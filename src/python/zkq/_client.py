@@ -15,7 +15,7 @@ import weakref
 from typing import Any, AsyncGenerator, Callable, Iterable, Mapping
 
 from ._async import Stream, operation
-from ._definition import Command, Duration, make_job, make_single_stage_job, make_task, to_json, to_request, to_seconds
+from ._definition import Command, Duration, make_graph, make_single_stage_job, make_task, to_json, to_request, to_seconds
 from ._errors import Error, Invalid, Json, NotFound, OutcomeUnknown, Timeout, check_item, escape, make_error
 from ._http import HttpTransport
 from ._library import LibraryTransport
@@ -160,9 +160,7 @@ class Client:
         Each task is a mapping with "command", the options of submit(), and optionally "label", "after", "receive",
         "items", "array" and "final". The options of this method are as for map(), and are defaults for all tasks.
         """
-        shell = options.pop("shell", None)
-        members = [make_task({"shell": shell, **task}, options) for task in tasks]
-        return await self._submit_job(queue, make_job(members, make_task(options)))
+        return await self._submit_job(queue, make_graph(tasks, options))
 
     async def _submit_job(self, queue: str, job: Json) -> Job:
         reply = await self._submit("job.submit", {"queue": queue, "job": job}, job)

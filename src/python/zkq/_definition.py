@@ -9,7 +9,7 @@ import base64
 import os
 import re
 from datetime import datetime, timedelta, timezone
-from typing import Any, Mapping, Sequence, Union
+from typing import Any, Iterable, Mapping, Sequence, Union
 
 from . import _archive, _script
 from ._errors import Invalid, Json
@@ -33,6 +33,7 @@ LISTS |= {"from", "receive", "receive_each", "send", "states"}
 # These fields apply to a job as a whole, and all others to each of its members.
 JOB_FIELDS = {"after", "after_any", "after_fail", "hold", "idempotency_key", "max_fails", "max_running", "name"}
 JOB_FIELDS |= {"all_workers", "drained", "notify", "on_done", "on_end", "on_fail", "start_at", "start_in"}
+DATA_FIELDS = {"files_base64", "files_digest", "idempotency_key", "inputs", "send", "stdin", "stdin_base64"}
 SECONDS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
 NUMBER = r"(\d+(?:\.\d+)?)"
 
@@ -192,6 +193,21 @@ def make_job(tasks: list[Json], defaults: Json) -> Json:
     job = {name: value for name, value in defaults.items() if name in JOB_FIELDS}
     shared = {name: value for name, value in defaults.items() if name not in JOB_FIELDS}
     return {**job, "tasks": tasks, "defaults": shared}
+
+
+def make_graph(tasks: Iterable[Mapping[str, Any]], options: Mapping[str, Any], origin: Json | None = None) -> Json:
+    """Return the job for the arguments of Client.graph(). origin is that of an earlier job, whose options stay."""
+    origin, options = origin or {}, dict(options)
+    shell = options.pop("shell", origin.get("shell"))
+    members = [make_task({"shell": shell, **task}, {"cwd": origin.get("defaults", {}).get("cwd"), **options})
+               for task in tasks]
+    defaults = {**origin.get("defaults", {}), **make_task(options)}
+    data = [name for name in ("send", "files", "input") if name in options]
+    for name in origin.get("data", ()):
+        if name not in data:
+            raise Invalid(f"the job was submitted with the option {name}, which is not stored; add it to defaults")
+    kept = {name: value for name, value in defaults.items() if name not in DATA_FIELDS}
+    return {**make_job(members, defaults), "lineage": {"origin": {"defaults": kept, "shell": shell, "data": data}}}
 
 
 def make_single_stage_job(options: Mapping[str, Any]) -> Json:

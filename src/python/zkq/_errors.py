@@ -112,8 +112,8 @@ class RemoteError(Error):
 
 _CODES: dict[type[Error], str] = {
     ConfigError: "Config ForeignTree IO NoInput NoTree OtherFormat SaslRequired",
-    Conflict: "Blocked Busy Contested Deleting Ended Exists InUse KeyReused NotDrained NotEnded NotRunning NotWaiting "
-    "Stopping Superseded",
+    Conflict: "Blocked Busy Changed Contested Deleting Ended Exists InUse KeyReused NotDrained NotEnded NotRunning "
+    "NotWaiting Stopping Superseded",
     Invalid: "Ambiguous Invalid NoSuchDate Usage",
     NotAllowed: "Forbidden NotAllowed ReadOnly Unauthorized Untrusted",
     NotFound: "NoQueue NotFound",

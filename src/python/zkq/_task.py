@@ -10,7 +10,7 @@ from typing import IO, TYPE_CHECKING, Any, AsyncGenerator, AsyncIterator, Genera
 
 from . import _archive
 from ._async import Stream, operation, run_blocking
-from ._definition import Duration, decode, make_task, to_request, to_seconds
+from ._definition import Duration, decode, make_graph, make_task, to_request, to_seconds
 from ._download import Download
 from ._errors import Error, Invalid, Json, OutputIncomplete, TaskFailed, Timeout, Unreachable, check_item, make_error
 from ._outage import repeat
@@ -264,15 +264,25 @@ class Task:
     async def retry(self, /, **options: Any) -> Task:
         """Continue the failed task or job, and return the new one; see zkq-retry(1).
 
-        The options are again, no_deps, unsigned and from_stage, which takes one or more labels. All others are
-        corrections: command, and the options of Client.submit(), such as mem, env and send.
+        The options are again, no_deps, unsigned, reread, keep_results, rerun_changed and from_stage, which takes one or
+        more labels. tasks replaces the tasks of a job that Client.graph() has submitted. The options of that call stay,
+        except those that the mapping defaults names. It must repeat send, files and input.
+
+        All others are corrections: command, and the options of Client.submit(), such as mem and env. Sent files replace
+        all old ones. If a correction changes a member that has succeeded, Conflict is raised with the code "Changed".
         """
-        request = {name: options.pop(name, None) for name in ("again", "no_deps", "unsigned")}
+        flags = "again", "keep_results", "no_deps", "reread", "rerun_changed", "unsigned"
+        request = {name: options.pop(name, None) for name in flags}
         request["from"] = options.pop("from_stage", None)
+        queue, is_corrected = self.id.partition(".")[0], bool(options or request["from"] or request["reread"])
+        if "tasks" in options:
+            lineage = (await self.refresh.aio()).info.get("task", {}).get("lineage", {})
+            request["job"] = make_graph(options.pop("tasks"), options.pop("defaults", {}), lineage.get("origin"))
+            await upload_input(self._client, queue, request["job"])
         changes = make_task(options)
-        await upload_input(self._client, self.id.partition(".")[0], changes)
+        await upload_input(self._client, queue, changes)
         item = await self._call("task.retry", changes=changes, **request)
-        if item["existed"] and (options or request["from"]):
+        if item["existed"] and is_corrected:
             raise Invalid(f"{self.id}: already retried as {item['retried_as']}; correct that one, or pass again=True")
         return await self._client.task.aio(item["retried_as"])
 

@@ -66,7 +66,7 @@ export const workerStep = (verb, workers) => ({
 });
 
 const TASK_VERBS = {
-	retry: task => markOf(task.state) === 'failed' && !task.retried_as,
+	retry: task => (markOf(task.state) === 'failed' || (task.job && task.state === 'cancelled')) && !task.retried_as,
 	release: task => task.state === 'held',
 	hold: task => task.state !== 'held' && (task.job ? isLive(task) : markOf(task.state) === 'waiting'),
 	cancel: isLive,

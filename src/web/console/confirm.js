@@ -50,7 +50,7 @@ const METHOD_FIELDS = {
 	'worker.drain': ['mode', 'reason'],
 };
 
-let question; // while the dialog is open: { action, subject, preview, queues (the chosen ones), inputError }
+let question; // while the dialog is open: { action, subject, preview, queues (the chosen ones), offers, inputError }
 
 const queuesOf = rows => [...new Set(rows.map(row => row.queue))].sort();
 const chosenRows = ({ preview, queues }) => targets(preview).filter(row => queues.includes(row.queue));
@@ -58,6 +58,7 @@ const chosenRows = ({ preview, queues }) => targets(preview).filter(row => queue
 /** Whether the action concerns only the task that the user pointed at, and neither stops nor hides it. */
 function isHarmless({ action: { method, request }, preview: { rows } }) {
 	const isOneTask = request.ids?.length === 1 && rows.length === 1 && !rows[0].isJob && !rows[0].isSkipped;
+	if (rows[0]?.item?.changed_schedule) return false;
 	return isOneTask && ['task.retry', 'task.hold', 'task.release'].includes(method);
 }
 
@@ -88,19 +89,78 @@ function carryOut(parameters) {
 /** Starts an action { method, request }. subject is the name of its object, if the request has only an ID. */
 export async function beginAction(action, subject) {
 	// Events patch the replies in place, and must not change what the user has been asked.
-	const asked = (question = { action: structuredClone(action), subject, queues: [] });
+	const asked = (question = { action: structuredClone(action), subject, queues: [], offers: {} });
 	if (action.method === 'worker.resume' || action.method === 'schedule.resume') return carryOut();
+	await updatePreview(asked);
+	if (question === asked && asked.preview && isHarmless(asked)) carryOut();
+}
+
+/** What the user may choose for a retry. An offer stays when a choice has removed its reason. */
+function addOffers({ preview, offers }) {
+	const items = preview.rows.filter(row => row.item && !row.isDependent).map(row => row.item);
+	if (items.length === 1) offers.stages = items[0].stage_names ?? offers.stages;
+	offers.reread ||= items.every(item => item.changed_schedule) && items.length > 0;
+	offers.changed ||= items.some(item => item.changed);
+}
+
+async function updatePreview(asked) {
+	const { action } = asked;
+	asked.preview = null;
 	page.redraw();
-	asked.preview = await loadPreview(asked.action);
-	if (question !== asked) return;
+	const preview = await loadPreview(action);
+	if (question !== asked || asked.action !== action) return;
+	asked.preview = preview;
 	if (asked.preview.error) {
 		close();
 		return reportFailure(titleOf(asked), asked.preview.error);
 	}
 	const queues = queuesOf(targets(asked.preview));
 	if (queues.length === 1) asked.queues = queues;
-	if (isHarmless(asked)) carryOut();
-	else page.redraw();
+	addOffers(asked);
+	page.redraw();
+	// Stages whose files are lost have to run again in any case.
+	const { request } = action;
+	const lost = preview.rows.length === 1 && preview.rows[0].item?.from;
+	if (lost && !lost.every(stage => request.from?.includes(stage)))
+		await changeRequest(asked, { from: [...(request.from ?? []), ...lost] });
+}
+
+function changeRequest(asked, parameters) {
+	asked.action = { ...asked.action, request: { ...asked.action.request, ...parameters } };
+	return updatePreview(asked);
+}
+
+function retryChoices(asked) {
+	const { offers, action, preview } = asked;
+	const { from, reread, rerun_changed, keep_results } = action.request;
+	const choice = (key, current, toParameters, more = []) => {
+		const [label, options] = S.retryChoices[key];
+		const onchange = ({ target }) => changeRequest(asked, toParameters(target.value));
+		const draw = ([value, text]) => h('option', { value, selected: value === (current || '') }, text);
+		return h(
+			'label.field',
+			{ key },
+			label,
+			h('select', { 'data-choice': key, onchange }, [...Object.entries(options), ...more].map(draw)),
+		);
+	};
+	const final = preview?.rows.find(row => row.item?.final)?.item.final;
+	return [
+		offers.reread && choice('definition', reread && 'reread', value => ({ reread: value !== '' })),
+		offers.stages?.length > 1 &&
+			choice(
+				'from',
+				from?.at(-1),
+				stage => ({ from: stage ? [stage] : undefined }),
+				offers.stages.map(stage => [stage, stage]),
+			),
+		offers.changed &&
+			choice('changed', (rerun_changed && 'rerun_changed') || (keep_results && 'keep_results'), value => ({
+				rerun_changed: value === 'rerun_changed',
+				keep_results: value === 'keep_results',
+			})),
+		final && h('p', S.finalStage(final)),
+	];
 }
 
 function onConfirm() {
@@ -164,6 +224,7 @@ export function confirmDialog() {
 		h('h2.cut', h('b', title + '?')),
 		h('p.second', S.effects[method]),
 		asked.preview ? describePreview(asked) : h('p', S.checking),
+		retryChoices(asked),
 		METHOD_FIELDS[method]?.map(name =>
 			h('label.field', S.fields()[name], FIELDS[name].draw({ name, value: request[name] })),
 		),

@@ -20,7 +20,7 @@ const NOT_OPTIONS = [
 	'description',
 	'expand_variables',
 	'shell',
-	...'argv env name label script files_base64 files_digest inputs job_files job_size schedule by at sig v'.split(
+	...'argv env name label script files_base64 files_digest inputs job_files job_size lineage schedule by at sig v'.split(
 		' ',
 	),
 ];

@@ -2,7 +2,7 @@
 // Finds out what an action would do, and builds the requests that do no more than that.
 //
 // A preview is { error }, or { rows, note }. A row is { id, queue, name, effect }, and may be marked as isJob,
-// as isSkipped (the action leaves it alone), or as isDependent (it follows another row).
+// as isSkipped (the action leaves it alone), or as isDependent (it follows another row). That of a retry has its item.
 
 import { call, connection } from './api.js';
 import { now, sum } from './format.js';
@@ -35,15 +35,17 @@ const retryRow = item => ({
 	id: item.id,
 	queue: queueOf(item.id),
 	name: (item.task ?? item.job)?.name ?? item.id,
-	effect: S.retryEffect(item),
-	isJob: Boolean(item.job),
-	isSkipped: item.existed || item.superseded,
+	effect: item.error ? S.retryRefusal(item) : S.retryEffect(item),
+	item,
+	isJob: Boolean(item.job ?? item.stage_names),
+	isSkipped: item.existed || item.superseded || Boolean(item.error),
 	isDependent: item.dependent,
 });
 
 async function listRows(method, request, toRow = taskRow) {
 	const { error, items } = await callPromptly(method, request);
-	return error ? { error } : { rows: items.map(item => (item.error ? errorRow(item) : toRow(item))) };
+	const describe = item => (item.error && toRow !== retryRow ? errorRow(item) : toRow(item));
+	return error ? { error } : { rows: items.map(describe) };
 }
 
 async function previewRetry(request) {
@@ -119,7 +121,7 @@ export function buildRequests({ method, request }, preview, queues) {
 	if (!changesTasks(method)) return [request];
 	// The dry run of a retry names whole jobs even if only some members are selected, so its ids cannot be used.
 	if (method === 'task.retry') {
-		if (request.ids) return [{ ids: request.ids.filter(id => queues.includes(queueOf(id))) }];
+		if (request.ids) return [{ ...request, ids: request.ids.filter(id => queues.includes(queueOf(id))) }];
 		return queues.map(queue => ({ ...request, queue, until: preview.until }));
 	}
 	const ids = targets(preview)

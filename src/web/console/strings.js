@@ -96,6 +96,16 @@ export const T = {
 			env: 'Variables, one NAME=VALUE per line (optional)',
 			scheduled_time: `Run as if scheduled at this time (${zone()}, optional)`,
 		}),
+		retryChoices: {
+			from: ['Continue from', { '': 'The unsuccessful members' }],
+			definition: ['Definition', { '': 'As it was for this run', reread: 'As the schedule has it now' }],
+			changed: [
+				'Successful members whose definition has changed',
+				{ '': 'Choose…', rerun_changed: 'Run them again', keep_results: 'Keep their results' },
+			],
+		},
+		finalStage: name =>
+			`The final stage ${name} has run. If it removed files of a successful stage, continue from that stage.`,
 		drainModes: { finish: 'Let them finish', requeue: 'Stop them, and run them elsewhere' },
 		states: {
 			running: 'in progress…',
@@ -126,7 +136,7 @@ export const T = {
 				job?.counts.running && `${number(job.counts.running)} running`,
 				retried_as && 'already retried',
 			]),
-		retryEffect({ existed, superseded, stages = {}, left_out, dependent, changed_schedule }) {
+		retryEffect({ existed, superseded, stages = {}, left_out, dependent, changed_schedule, kept }) {
 			if (existed) return 'left out: already retried';
 			if (superseded) return 'left out: a later run is retried';
 			const repeated = Object.entries(stages).map(([name, n]) => `${name} (${members(n)})`);
@@ -134,11 +144,17 @@ export const T = {
 				[
 					`runs ${list(repeated) || 'again'}`,
 					left_out && `without the unsuccessful members ${left_out}`,
+					kept && 'keeps results of an earlier definition',
 					dependent && 'follows the task that it depends on',
 					changed_schedule && 'without the later changes to its schedule',
 				],
 				'; ',
 			);
+		},
+		retryRefusal({ from, changed, error }) {
+			if (from) return `needs files of ${list(from)} that are lost; continue from there`;
+			if (changed) return `${list(changed.map(({ stage }) => stage))} succeeded with another definition`;
+			return error.message;
 		},
 		error: ({ id, message, hint }) =>
 			list([!message.includes(id) && id, list([message, hint], '; ')], ': '),

@@ -4,7 +4,7 @@
  *
  *     - Only a task that has ended without success is retried, and only once.
  *     - Members are retried only as a job. It has all unsuccessful members, and keeps the limit on running ones.
- *     - Without "from", it repeats no success that waits for nothing, and does not follow a final member.
+ *     - Without "from", it repeats no success that waits for nothing.
  *     - If it is done, the last version of each member is done, and has ended after all that it waits for.
  *     - The claim of a final member shows whether another member has not succeeded.
  *     - The scheduled, manual and retried runs of a schedule do not overlap.
@@ -57,8 +57,6 @@ check_member(struct library *library, const struct known_task *member, const str
 		return;
 	if (repeated && !waits_for_members(member))
 		VIOLATION(library, "member %s has succeeded, but job %s repeats it", member->id, new_job->id);
-	if (has_condition(member, CONDITION_FINAL))
-		VIOLATION(library, "job %s continues after the final member %s", new_job->id, member->id);
 }
 
 void
@@ -193,7 +191,7 @@ start_retry(struct library *library, struct program *program, struct rng *rng, s
 		find_origin(task)->restarted = true;
 	}
 	if (odds(rng, 20))
-		put_value(request, "changes", make_json("{'env':{'FIXED':'1'}}"));
+		json_object_update_new(request, make_json("{'changes':{'env':{'FIXED':'1'}},'keep_results':true}"));
 	find_origin(task)->retry_calls++;
 	operation_start(library, program, rng, "task.retry", request, check_retry);
 }

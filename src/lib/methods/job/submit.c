@@ -7,6 +7,7 @@
 #include "lib/methods/job/submit.h"
 
 #include <assert.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -16,6 +17,7 @@
 #include "lib/handle/connect.h"
 #include "lib/handle/method.h"
 #include "lib/methods/job/graph.h"
+#include "lib/methods/job/lineage.h"
 #include "lib/methods/job/output_files.h"
 #include "lib/methods/job/workers.h"
 #include "lib/methods/store/attach.h"
@@ -162,18 +164,41 @@ compile_job(struct zkq_call *call, json_t *job, struct job_plan *plan)
 }
 
 int
-job_prepare(struct zkq_call *call, const json_t *given, enum task_source source, struct job_plan *plan,
-    json_t **numbered)
+job_normalize(struct zkq_call *call, json_t *job, enum task_source source)
 {
-	json_t *job = xcheck(json_copy((json_t *)given));
 	int error = json_object_get(job, "stages") ? ZKQ_OK : graph_number(call, job);
 
 	if (error == ZKQ_OK && !json_is_array(json_object_get(job, "stages")))
 		error = call_fail(call, ZKQ_EINVAL, "stages: must be an array");
 	if (error == ZKQ_OK && source != TASK_STORED)
 		error = check_members(call, job);
-	if (error == ZKQ_OK)
-		error = normalize_job(call, job, source);
+	return error == ZKQ_OK ? normalize_job(call, job, source) : error;
+}
+
+/* Records what a retry needs to compare its definition with this one. */
+static int
+add_lineage(struct zkq_call *call, const char *queue, json_t *job, enum task_source source)
+{
+	const json_t *stages = json_object_get(job, "stages");
+	json_t *lineage = lineage_edit(job);
+	struct digests digests;
+	const int error = lineage_compute_digests(call, queue, job, &digests);
+
+	put_value(lineage, "digests", lineage_make_table(stages, &digests));
+	free(digests.members);
+	return error == ZKQ_OK && source == TASK_NEW ? lineage_store_stages(call, queue, stages, lineage) : error;
+}
+
+int
+job_prepare(struct zkq_call *call, const char *queue, const json_t *given, enum task_source source,
+    struct job_plan *plan, json_t **numbered)
+{
+	json_t *job = xcheck(json_copy((json_t *)given));
+	int error = job_normalize(call, job, source);
+
+	/* The lineage of a retry also covers the members that it does not repeat. */
+	if (error == ZKQ_OK && !json_object_get(job, "definition"))
+		error = add_lineage(call, queue, job, source);
 	if (error == ZKQ_OK)
 		error = compile_job(call, job, plan);
 	if (numbered)
@@ -379,17 +404,20 @@ run_submit(struct zkq_call *call, const json_t *request)
 	const char *queue = get_string_or(request, "queue", "default");
 	json_auto_t *job = xcheck(json_copy(json_object_get(request, "job"))), *numbered = NULL;
 	struct job_plan plan;
+	int error = attach_spill(call, queue, job, get_bool(request, "dry_run"));
+
+	if (error != ZKQ_OK)
+		return error;
+	lineage_keep_options(lineage_edit(job), json_object_get(job, "options"));
 	const char *why = json_object_get(job, "stages") ? NULL : definition_collect_layers(job, true);
 
 	if (why)
 		return submit_reject(call, why);
 	if (get_bool(request, "hold"))
 		put_bool(job, "hold", true);
-	int error = job_expand_workers(call, queue, job);
+	error = job_expand_workers(call, queue, job, NULL);
 	if (error == ZKQ_OK)
-		error = attach_spill(call, queue, job, get_bool(request, "dry_run"));
-	if (error == ZKQ_OK)
-		error = job_prepare(call, job, TASK_NEW, &plan, &numbered);
+		error = job_prepare(call, queue, job, TASK_NEW, &plan, &numbered);
 	if (error == ZKQ_OK)
 		error = receive_prepare_job(call, queue, numbered, &plan);
 	if (error == ZKQ_OK)

@@ -236,7 +236,7 @@ add_tasks(struct selection *selection, json_t *job)
 }
 
 static int
-expand_job(struct zkq_call *call, const char *queue, json_t *job)
+expand_job(struct zkq_call *call, const char *queue, json_t *job, json_t *earlier)
 {
 	const json_t *tasks = json_object_get(job, "tasks");
 
@@ -248,9 +248,10 @@ expand_job(struct zkq_call *call, const char *queue, json_t *job)
 
 	put_value(job, "defaults", task);
 	int error = prepare_task(&selection, queue, job, task);
-	if (error == ZKQ_OK)
+	json_object_set(job, "tasks", earlier);
+	if (error == ZKQ_OK && !earlier)
 		error = find_workers(&selection);
-	if (error == ZKQ_OK)
+	if (error == ZKQ_OK && !earlier)
 		error = add_tasks(&selection, job);
 	/* In the defaults, fields such as on_fail would apply to the job. */
 	definition_move_job_fields(task, own);
@@ -262,12 +263,12 @@ expand_job(struct zkq_call *call, const char *queue, json_t *job)
 }
 
 int
-job_expand_workers(struct zkq_call *call, const char *queue, json_t *job)
+job_expand_workers(struct zkq_call *call, const char *queue, json_t *job, json_t *earlier)
 {
 	int error = ZKQ_OK;
 
 	if (get_bool(job, "all_workers"))
-		error = expand_job(call, queue, job);
+		error = expand_job(call, queue, job, earlier);
 	else if (get_bool(job, "drained"))
 		error = submit_reject(call, "drained: requires all_workers");
 	json_object_del(job, "all_workers");

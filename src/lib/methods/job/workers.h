@@ -11,5 +11,6 @@
  * task for each suitable worker of the queue, and adds "workers" and "left_out" to call->reply; this blocks. The values
  * in job are not changed, so it may be a shallow copy.
  * Returns ZKQ_OK, ZKQ_EINVAL, ZKQ_ENOENT if no worker is suitable, or an error of tree_snapshot_load().
+ * A retry passes its own tasks as "earlier", with the fields "on" and "drain"; no worker is looked up then.
  */
-int job_expand_workers(struct zkq_call *call, const char *queue, json_t *job);
+int job_expand_workers(struct zkq_call *call, const char *queue, json_t *job, json_t *earlier);

@@ -2,9 +2,9 @@
 /*
  * job.c: builds the job that continues an ended job.
  *
- * The new job is made of the stages in the result of the old one, and the numbers of the members to repeat. That takes
- * little memory at any size, and works after retention has removed results of members. The result of a large job lacks
- * its first stages. Each of their unsuccessful members becomes a stage of its own, made from the task in its result.
+ * The new job is made of the stages of the old one or of a correction, and the numbers of the members to repeat. That
+ * works after retention has removed results of members. The result of a large job lacks its first stages. Unless the
+ * file store has them, each of their unsuccessful members becomes a stage of its own, made from the task in its result.
  */
 #include "config.h"
 
@@ -15,24 +15,21 @@
 #include <string.h>
 
 #include "codec/signature.h"
-#include "core/model/numbers.h"
 #include "core/util/alloc.h"
+#include "lib/methods/job/lineage.h"
 #include "lib/methods/job/submit.h"
-#include "lib/methods/retry/changes.h"
+#include "lib/methods/retry/correction.h"
 #include "lib/methods/retry/order.h"
-#include "lib/methods/store/input.h"
 #include "lib/methods/task/dismiss.h"
 #include "lib/methods/task/receive.h"
 #include "lib/reader/locate.h"
 #include "lib/reader/members.h"
 #include "lib/reader/retry_key.h"
 
-#define SLICE_SIZE 250 /* results that are read together */
-
-/* Declares number. text may be NULL. */
-#define EACH_NUMBER(number, text) \
-	for (struct numbers number##_set = { .rest = (text) }; number##_set.rest; number##_set.rest = NULL) \
-		for (uint32_t number; numbers_next(&number##_set, &number);)
+#define SLICE_SIZE 250   /* results that are read together */
+#define NAMES_MAX 100    /* stages that an item offers for "from" */
+#define INDEXES_SHOWN 60 /* bytes of a list of changed members */
+#define SUCCEEDED_MESSAGE "it has succeeded; to repeat a stage and all that depends on it, add --from=STAGE"
 
 /* What the new job does with a member. */
 enum action {
@@ -48,18 +45,48 @@ struct rebuild {
 	const struct retry_task *old;
 	const json_t *request; /* NULL if the job is retried only as a dependent */
 	const char *key;       /* see retry_set_signing_key() */
+	bool is_corrected;
 	struct job_info job;
-	json_t *stored, *shared; /* from the job's result */
-	uint32_t first_stored;   /* the lowest number in the stored stages */
-	json_t *stages;          /* those from the results of members, followed by the stored ones */
-	uint8_t *states;         /* by member number: the end state of an unsuccessful member, or 0 */
-	uint8_t *actions;        /* by member number: enum action */
+	json_t *next;   /* the entry, "shared" and "stages" of the new job, at first with all members */
+	json_t *stored; /* the stages whose definitions are known; "stages" may have recreated ones before them */
+	uint32_t first_stored; /* the lowest number in the stored stages */
+	/* By member number: */
+	uint8_t *states;  /* the end state of an unsuccessful member, or 0 */
+	uint8_t *changed; /* the bits of lineage_compare() */
+	uint8_t *actions; /* enum action */
 	struct number_list left_out;
 	/* While results are read: */
 	struct location slice[SLICE_SIZE];
 	json_t *slice_stages[SLICE_SIZE];
 	int slice_count, error;
 };
+
+static json_t *
+get_stages(const struct rebuild *rebuild)
+{
+	return json_object_get(rebuild->next, "stages");
+}
+
+static json_t *
+get_shared(const struct rebuild *rebuild)
+{
+	return json_object_get(rebuild->next, "shared");
+}
+
+static json_t *
+get_table(const struct rebuild *rebuild)
+{
+	return json_object_get(json_object_get(rebuild->next, "lineage"), "digests");
+}
+
+/* Returns whether the stored stages are all stages of the job. */
+static bool
+has_all_stages(const struct rebuild *rebuild)
+{
+	const char *numbers = get_string(json_array_get(get_table(rebuild), 0), "numbers");
+
+	return numbers && rebuild->first_stored == (uint32_t)atoi(numbers);
+}
 
 /* ---- reading the old job ---- */
 
@@ -101,7 +128,7 @@ read_slice(struct rebuild *rebuild)
 
 	for (int i = 0; i < rebuild->slice_count; i++)
 		if (rebuild->slice_stages[i])
-			add_value(rebuild->stages, rebuild->slice_stages[i]);
+			add_value(get_stages(rebuild), rebuild->slice_stages[i]);
 	rebuild->slice_count = 0;
 	return error == ZKQ_OK ? rebuild->error : error;
 }
@@ -143,44 +170,123 @@ read_members(struct rebuild *rebuild)
 	return error == ZKQ_OK ? read_slice(rebuild) : error;
 }
 
+/* Takes ownership of stages. */
+static void
+set_stored(struct rebuild *rebuild, json_t *stages)
+{
+	const char *first = get_string(json_array_get(stages, 0), "numbers");
+
+	json_decref(rebuild->stored);
+	rebuild->stored = stages;
+	rebuild->first_stored = first ? (uint32_t)atoi(first) : UINT32_MAX;
+}
+
 static int
 read_stages(struct rebuild *rebuild)
 {
-	const struct rec_job *summary = rebuild->job.summary;
+	const struct rec_job_data *data = &rebuild->job.summary->data;
+	json_t *lineage = lineage_edit(rebuild->next), *loaded;
 
-	if (rebuild->key && !signature_verify_job(rebuild->key, &rebuild->old->id, &summary->data))
+	if (rebuild->key && !signature_verify_job(rebuild->key, &rebuild->old->id, data))
 		return call_fail(rebuild->call, ZKQ_EINVAL, UNSIGNED_MESSAGE);
-	rebuild->stored = xcheck(parse_json(summary->data.stages ? summary->data.stages : "[]", JSON_ALLOW_NUL, NULL));
-	rebuild->shared = xcheck(parse_json(summary->data.shared ? summary->data.shared : "{}", JSON_ALLOW_NUL, NULL));
+	put_value(rebuild->next, "shared",
+	    xcheck(parse_json(data->shared ? data->shared : "{}", JSON_ALLOW_NUL, NULL)));
+	put_value(rebuild->next, "stages", json_array());
+	set_stored(rebuild, xcheck(parse_json(data->stages ? data->stages : "[]", JSON_ALLOW_NUL, NULL)));
+	if ((loaded = lineage_load_stages(rebuild->call, rebuild->old->id.queue, lineage)))
+		set_stored(rebuild, loaded);
 	EACH_ITEM (stage, rebuild->stored)
 		if (!json_is_object(json_object_get(stage, "task")) ||
 		    !numbers_count(get_string_or(stage, "numbers", "")))
 			return call_fail(rebuild->call, ZKQ_EINVAL, "its stored stages are invalid; submit it again");
-	const char *first = get_string(json_array_get(rebuild->stored, 0), "numbers");
-
-	rebuild->first_stored = first ? (uint32_t)atoi(first) : UINT32_MAX;
 	const int error = count_missing(rebuild, rebuild->stored) ? read_members(rebuild) : ZKQ_OK;
 
-	json_array_extend(rebuild->stages, rebuild->stored);
-	const int missing = count_missing(rebuild, rebuild->stages);
-
-	/* Missing members would count as done, and those that wait for them would start. */
-	if (error == ZKQ_OK && missing)
-		return call_fail(rebuild->call, ZKQ_EINVAL,
-		    "the tasks of %d of its %d unsuccessful members are no longer stored: submit them again", missing,
-		    summary->size - summary->counts[STATE_DONE]);
+	json_array_extend(get_stages(rebuild), rebuild->stored);
 	return error;
 }
 
-/* ---- deciding what runs ---- */
+/* ---- corrections ---- */
 
-static const char *
-name_stage(const json_t *stage)
+/* Without all stages, the table cannot be computed again. Its sums for the tasks then match no later definition. */
+static void
+invalidate_table(struct rebuild *rebuild)
 {
-	const json_t *task = json_object_get(stage, "task");
-
-	return get_string_or(task, "label", get_string_or(task, "name", get_string(stage, "numbers")));
+	EACH_ITEM (row, get_table(rebuild)) {
+		json_object_del(row, "task");
+		EACH_NUMBER (number, get_string(row, "numbers"))
+			if (number < rebuild->first_stored)
+				rebuild->changed[number] |= 1 << DIGEST_TASK;
+	}
 }
+
+static int
+replace_table(struct rebuild *rebuild, const struct digests *digests)
+{
+	const json_t *old = get_table(rebuild);
+	json_auto_t *table = lineage_make_table(rebuild->stored, digests);
+
+	if (!lineage_same_members(old, table))
+		return call_fail(rebuild->call, ZKQ_EINVAL,
+		    "the new definition has other stages, another order or another number of members than the old one; "
+		    "submit it as a new job");
+	/* The items that are unknown are those that the job had before. */
+	EACH_ITEM (row, table)
+		json_object_update_missing_new(row,
+		    copy_members(json_object(), json_array_get(old, row_index), "items"));
+	json_object_set(json_object_get(rebuild->next, "lineage"), "digests", table);
+	return ZKQ_OK;
+}
+
+/* Applies the corrections, and finds the members whose definitions they change. */
+static int
+correct_job(struct rebuild *rebuild)
+{
+	struct zkq_call *call = rebuild->call;
+	const char *queue = rebuild->old->id.queue;
+	const bool is_whole = correction_is_whole(call, rebuild->old);
+	struct digests old, new = { 0 };
+
+	rebuild->is_corrected = is_whole || json_object_size(json_object_get(rebuild->request, "changes"));
+	if (!rebuild->is_corrected)
+		return ZKQ_OK;
+	/* The table stands in for old digests that cannot be computed. A successful job has lost its shared files. */
+	lineage_compute_digests(call, queue, rebuild->old->result.outcome.state == STATE_DONE ? NULL : rebuild->next,
+	    &old);
+	/* A schedule that was written by hand has no table. */
+	if (!get_table(rebuild))
+		put_value(lineage_edit(rebuild->next), "digests", lineage_make_table(get_stages(rebuild), &old));
+	int error = correction_apply_to_job(call, rebuild->old, rebuild->next);
+
+	if (error == ZKQ_OK && is_whole)
+		set_stored(rebuild, json_incref(get_stages(rebuild)));
+	if (error == ZKQ_OK)
+		error = lineage_compute_digests(call, queue, rebuild->next, &new);
+	lineage_compare(get_table(rebuild), &old, &new, rebuild->changed);
+	if (error == ZKQ_OK && (is_whole || has_all_stages(rebuild)))
+		error = replace_table(rebuild, &new);
+	else if (correction_affects_results(call))
+		invalidate_table(rebuild);
+	free(old.members);
+	free(new.members);
+	return error;
+}
+
+/* Missing members would count as done, and those that wait for them would start. */
+static int
+check_missing(const struct rebuild *rebuild)
+{
+	const struct rec_job *summary = rebuild->job.summary;
+	const int missing = count_missing(rebuild, get_stages(rebuild));
+
+	if (!missing)
+		return ZKQ_OK;
+	return call_fail(rebuild->call, ZKQ_EINVAL,
+	    "the tasks of %d of its %d unsuccessful members are no longer stored; %s", missing,
+	    summary->size - summary->counts[STATE_DONE],
+	    summary->has_members ? "add --reread to read the definition again" : "submit them again");
+}
+
+/* ---- deciding what runs ---- */
 
 static bool
 is_final(const json_t *stage)
@@ -220,38 +326,33 @@ is_selected(const struct rebuild *rebuild, uint32_t number)
 static bool
 is_start(const struct rebuild *rebuild, const json_t *stage)
 {
-	return contains_string(json_object_get(rebuild->request, "from"), name_stage(stage));
+	return contains_string(json_object_get(rebuild->request, "from"), lineage_name_stage(stage));
 }
 
-/* Checks that "from" names stored stages, and that it is given if a final stage may have removed files. */
+/* Checks that "from" names stored stages, and lists the names that it can take. */
 static int
 check_start(const struct rebuild *rebuild)
 {
-	const json_t *from = json_object_get(rebuild->request, "from");
 	json_auto_t *names = json_object();
-	const char *final = NULL;
+	json_t *list = put_value(rebuild->old->details, "stage_names", json_array());
 
 	EACH_ITEM (stage, rebuild->stored) {
-		put_bool(names, name_stage(stage), true);
-		EACH_NUMBER (number, is_final(stage) ? get_string(stage, "numbers") : NULL) {
-			const enum task_state state = rebuild->states[number];
-
-			if (state != STATE_SKIPPED && state != STATE_EXPIRED &&
-			    (state != STATE_CANCELLED || rebuild->job.summary->started_ms))
-				final = name_stage(stage);
-		}
+		if (!get_bool(names, lineage_name_stage(stage)) && json_array_size(list) < NAMES_MAX)
+			add_string(list, lineage_name_stage(stage));
+		put_bool(names, lineage_name_stage(stage), true);
 	}
-	EACH_ITEM (name, from)
-		if (!get_bool(names, json_string_value(name)))
-			return call_fail(rebuild->call, ZKQ_EINVAL,
-			    "its result holds no stage named '%s': 'zkq show %s' lists the stages, but the first ones "
-			    "are not kept if the definition exceeds 64 KiB",
-			    json_string_value(name), rebuild->job.name);
-	if (final && json_array_size(from) == 0)
+	EACH_ITEM (name, json_object_get(rebuild->request, "from")) {
+		const char *text = json_string_value(name);
+
+		if (get_bool(names, text))
+			continue;
+		EACH_ITEM (row, get_table(rebuild))
+			if (has_string(row, "stage", text) || (!get_string(row, "stage") && !has_all_stages(rebuild)))
+				return call_fail(rebuild->call, ZKQ_EINVAL,
+				    "stage %s cannot run again: " UNSTORED_MESSAGE, text);
 		return call_fail(rebuild->call, ZKQ_EINVAL,
-		    "its final stage '%s' has run, and may have removed the output of other stages; use --from=STAGE "
-		    "with the first stage whose output is gone, or --from=%s if nothing is gone",
-		    final, final);
+		    "it has no stage named '%s'; 'zkq show %s' lists the stages", text, rebuild->job.name);
+	}
 	return ZKQ_OK;
 }
 
@@ -266,7 +367,9 @@ choose_actions(struct rebuild *rebuild, const json_t *stage)
 
 	EACH_NUMBER (number, get_string(stage, "numbers")) {
 		uint8_t *action = &rebuild->actions[number];
-		const bool selected = is_selected(rebuild, number);
+		const bool selected = is_selected(rebuild, number) ||
+		    (!rebuild->states[number] && rebuild->changed[number] &&
+			get_bool(rebuild->request, "rerun_changed"));
 		const bool was_behind_failure = rebuild->states[number] == STATE_SKIPPED && *action != MEMBER_LEAVE_OUT;
 
 		named |= selected;
@@ -286,7 +389,7 @@ check_left_out(struct rebuild *rebuild)
 	const int max_fails = rebuild->job.summary->max_fails;
 	int failures = 0;
 
-	EACH_ITEM (stage, rebuild->stages)
+	EACH_ITEM (stage, get_stages(rebuild))
 		EACH_NUMBER (number, get_string(stage, "numbers"))
 			if (rebuild->actions[number] == MEMBER_LEAVE_OUT && (!list->text || number > list->last)) {
 				numbers_add(&rebuild->call->arena, list, number, number);
@@ -299,76 +402,153 @@ check_left_out(struct rebuild *rebuild)
 	return ZKQ_OK;
 }
 
+/* Returns the first member that has succeeded and must run again, but whose stage is not stored; or -1. */
+static int64_t
+find_unstored_member(const struct rebuild *rebuild)
+{
+	const uint8_t *first_run = memchr(rebuild->actions, MEMBER_RUN, MEMBER_NUMBER_MAX + 1);
+
+	if (has_all_stages(rebuild))
+		return -1;
+	EACH_NUMBER (number, get_string(get_shared(rebuild), "unstored_after_any"))
+		if (rebuild->actions[number] == MEMBER_OMIT && rebuild->actions + number > first_run)
+			return number;
+	EACH_ITEM (row, get_bool(rebuild->request, "rerun_changed") ? get_table(rebuild) : NULL)
+		EACH_NUMBER (number, get_string(row, "numbers"))
+			if (rebuild->actions[number] == MEMBER_OMIT && rebuild->changed[number])
+				return number;
+	return -1;
+}
+
 static int
 plan_members(struct rebuild *rebuild)
 {
 	bool any = false;
 
-	EACH_NUMBER (number, get_string(rebuild->shared, "left_out"))
+	EACH_NUMBER (number, get_string(get_shared(rebuild), "left_out"))
 		rebuild->actions[number] = rebuild->states[number] ? MEMBER_LEAVE_OUT : MEMBER_OMIT;
-	EACH_ITEM (stage, rebuild->stages)
+	EACH_ITEM (stage, get_stages(rebuild))
 		any |= choose_actions(rebuild, stage);
+	if (!any && rebuild->old->result.outcome.state == STATE_DONE)
+		return call_fail(rebuild->call, ZKQ_EINVAL, SUCCEEDED_MESSAGE);
 	if (!any)
 		return call_fail(rebuild->call, ZKQ_EINVAL,
 		    "the selected members have succeeded, do not exist, or need members that have failed; retry the "
 		    "whole job, with --from=STAGE to repeat a stage that has succeeded");
-	const uint8_t *first_run = memchr(rebuild->actions, MEMBER_RUN, MEMBER_NUMBER_MAX + 1);
+	const int64_t unstored = find_unstored_member(rebuild);
 
-	EACH_NUMBER (number, get_string(rebuild->shared, "unstored_after_any"))
-		if (rebuild->actions[number] == MEMBER_OMIT && rebuild->actions + number > first_run)
-			return call_fail(rebuild->call, ZKQ_EINVAL,
-			    "member %u may have run on incomplete input, but the definition was too large to keep "
-			    "it; submit the job again",
-			    number);
+	if (unstored >= 0)
+		return call_fail(rebuild->call, ZKQ_EINVAL, "member %lld has to run again, but " UNSTORED_MESSAGE,
+		    (long long)unstored);
 	return check_left_out(rebuild);
 }
 
-/* ---- corrections ---- */
+/* ---- kept results ---- */
 
-/* Returns whether the stage has a selected member that was neither skipped nor cancelled. */
-static bool
-has_failed(const struct rebuild *rebuild, const json_t *stage)
-{
-	EACH_NUMBER (number, get_string(stage, "numbers"))
-		if (is_selected(rebuild, number) && rebuild->states[number] != STATE_SKIPPED &&
-		    rebuild->states[number] != STATE_CANCELLED)
-			return true;
-	return false;
-}
-
-static bool
-runs_first(const struct rebuild *rebuild, const json_t *stage)
-{
-	EACH_NUMBER (number, get_string(stage, "numbers"))
-		if (rebuild->actions[number] == MEMBER_RUN)
-			return !gets_new_input(rebuild, stage);
-	return false;
-}
-
-/*
- * Corrects the stages that have failed or that "from" names. In a rolling run or a list of commands, each member is a
- * stage, so those with the same label or none count as one. If nothing has failed, corrects the stages that run first.
- */
+/* Returns the number of members in a row of the table that keep their results. Describes those that have changed. */
 static int
-correct_stages(struct rebuild *rebuild, json_t *job)
+find_changed(const struct rebuild *rebuild, const json_t *row, json_t *changed)
 {
-	json_t *changes = json_object_get(rebuild->request, "changes");
-	json_auto_t *labels = json_object();
+	struct number_list indexes = { 0 };
+	int kept = 0, count = 0, parts = 0;
 
-	if (json_object_size(changes) == 0)
-		return ZKQ_OK;
-	bool *chosen = arena_alloc(&rebuild->call->arena, json_array_size(rebuild->stages) * sizeof *chosen);
+	EACH_NUMBER (number, get_string(row, "numbers")) {
+		const uint32_t index = number - (uint32_t)get_count(row, "offset");
 
-	EACH_ITEM (stage, rebuild->stages) {
-		chosen[stage_index] = has_failed(rebuild, stage) || (is_start(rebuild, stage) && !is_final(stage));
-		if (chosen[stage_index])
-			put_bool(labels, get_string_or(json_object_get(stage, "task"), "label", ""), true);
+		kept += rebuild->actions[number] == MEMBER_OMIT;
+		if (rebuild->actions[number] != MEMBER_OMIT || !rebuild->changed[number])
+			continue;
+		count++;
+		parts |= rebuild->changed[number];
+		if (indexes.len < INDEXES_SHOWN)
+			numbers_add(&rebuild->call->arena, &indexes, index, index);
 	}
-	EACH_ITEM (stage, rebuild->stages)
-		if (json_object_size(labels) == 0 ||
-		    get_bool(labels, get_string_or(json_object_get(stage, "task"), "label", "")))
-			chosen[stage_index] |= runs_first(rebuild, stage);
-	return changes_apply_to_job(rebuild->call, rebuild->old->id.queue, job, chosen, changes);
+	if (count == 0)
+		return kept;
+	json_t *entry = add_value(changed, copy_members(json_object(), row, "stage"));
+
+	put_int(entry, "members", count);
+	if (!(parts & 1 << DIGEST_TASK) || count < kept || !get_string(row, "stage"))
+		put_format(entry, "indexes", "%s%s", indexes.text,
+		    (int)numbers_count(indexes.text) < count ? ",..." : "");
+	if (parts & 1 << DIGEST_ITEM)
+		put_bool(entry, "items", true);
+	return kept;
+}
+
+static int
+refuse_changed(const struct rebuild *rebuild, json_t *changed)
+{
+	struct arena *arena = &rebuild->call->arena;
+	const json_t *first = json_array_get(changed, 0);
+	const size_t others = json_array_size(changed) - 1;
+	const char *name = get_string_or(first, "stage", ""), *indexes = get_string(first, "indexes");
+
+	json_object_set(rebuild->old->details, "changed", changed);
+	return call_fail(rebuild->call, ZKQ_EINVAL,
+	    "%s%s succeeded with %s; add --%s%s to run %s again, or --keep-results to keep the old results",
+	    indexes ? arena_printf(arena, "%s[%s]", name, indexes) : arena_printf(arena, "stage %s", name),
+	    others ? arena_printf(arena, " and %zu more stage%s", others, others > 1 ? "s" : "") : "",
+	    get_bool(first, "items") ? "other items or files" : "another definition or other files",
+	    indexes || others ? "rerun-changed" : "from=", indexes || others ? "" : name,
+	    others || get_count(first, "members") > 1 ? "them" : "it");
+}
+
+static bool
+is_same_stage(const json_t *one, const json_t *other)
+{
+	return strcmp(get_string_or(one, "stage", ""), get_string_or(other, "stage", "")) == 0;
+}
+
+/* Refuses to keep the results of changed members unless the request says so, and records that choice in the job. */
+static int
+check_kept(const struct rebuild *rebuild)
+{
+	json_t *lineage = json_object_get(rebuild->next, "lineage");
+	json_auto_t *changed = json_array(), *records = json_array();
+
+	EACH_ITEM (row, get_table(rebuild)) {
+		const size_t before = json_array_size(changed);
+		const int kept = find_changed(rebuild, row, changed);
+		json_t *record = json_array_get(changed, before);
+
+		if (record) {
+			record = add_value(records, json_copy(record));
+			put_string(record, "by", rebuild->call->handle->by);
+			put_time(record, "at", link_wall_ms());
+		}
+		EACH_ITEM (earlier, kept && !record ? json_object_get(lineage, "kept") : NULL)
+			if (is_same_stage(earlier, row))
+				json_array_append(records, earlier);
+	}
+	if (json_array_size(changed) && !get_bool(rebuild->request, "keep_results"))
+		return refuse_changed(rebuild, changed);
+	if (json_array_size(changed))
+		json_object_set(rebuild->old->details, "kept", changed);
+	json_object_del(lineage, "kept");
+	if (json_array_size(records))
+		json_object_set(lineage, "kept", records);
+	return ZKQ_OK;
+}
+
+/* Returns the name of a final stage that has run, and so may have removed what the kept members left on a disk. */
+static const char *
+find_final_stage(const struct rebuild *rebuild)
+{
+	bool keeps = false;
+
+	EACH_ITEM (row, get_table(rebuild))
+		EACH_NUMBER (number, get_string(row, "numbers"))
+			keeps |= rebuild->actions[number] == MEMBER_OMIT;
+	EACH_ITEM (stage, keeps ? rebuild->stored : NULL)
+		EACH_NUMBER (number, is_final(stage) ? get_string(stage, "numbers") : NULL) {
+			const enum task_state state = rebuild->states[number];
+
+			if (state != STATE_SKIPPED && state != STATE_EXPIRED &&
+			    (state != STATE_CANCELLED || rebuild->job.summary->started_ms))
+				return lineage_name_stage(stage);
+		}
+	return NULL;
 }
 
 /* ---- removed workers ---- */
@@ -446,6 +626,9 @@ add_remainder(struct rebuild *rebuild, json_t *old, json_t *stages)
 		if (rebuild->actions[number] == MEMBER_OMIT)
 			continue;
 		numbers_add(&rebuild->call->arena, &numbers, number, number);
+		if (json_is_null(item))
+			return call_fail(rebuild->call, ZKQ_EINVAL,
+			    "the item of member %u is no longer stored; give all items again with --each", number);
 		json_array_append(items, item);
 		skipped |= rebuild->states[number] == STATE_SKIPPED;
 	}
@@ -475,40 +658,68 @@ describe_job(const struct rebuild *rebuild, const json_t *job, json_t *details)
 	EACH_ITEM (stage, json_object_get(job, "stages"))
 		EACH_NUMBER (number, get_string(stage, "numbers"))
 			if (rebuild->actions[number] == MEMBER_RUN)
-				add_int(counts, name_stage(stage), 1);
+				add_int(counts, lineage_name_stage(stage), 1);
 	put_string(details, "left_out", rebuild->left_out.text);
 	copy_members(details, job, "removed_workers");
-	if (inputs_include(rebuild->shared, INPUT_ARCHIVE))
-		put_bool(details, "sent_files", true);
+	put_string(details, "final", find_final_stage(rebuild));
+}
+
+/* A client cannot read items again that came from its standard input. */
+static void
+describe_items(const struct rebuild *rebuild, json_t *details)
+{
+	if (json_array_size(get_table(rebuild)) != 1)
+		return;
+	put_int(details, "size", numbers_count(get_string_or(json_array_get(get_table(rebuild), 0), "numbers", "")));
+	copy_members(details, json_array_get(rebuild->stored, 0), "items");
+}
+
+/* The result of a successful job has its lineage, but neither its stages nor its files. */
+static int
+check_success(const struct rebuild *rebuild)
+{
+	if (rebuild->old->result.outcome.state != STATE_DONE)
+		return ZKQ_OK;
+	if (!get_element(rebuild->request, "from", 0) && !get_bool(rebuild->request, "rerun_changed"))
+		return call_fail(rebuild->call, ZKQ_EINVAL, SUCCEEDED_MESSAGE);
+	if (!correction_is_whole(rebuild->call, rebuild->old))
+		return call_fail(rebuild->call, ZKQ_EINVAL,
+		    "it has succeeded, so its definition is no longer stored; give it again with --file");
+	return ZKQ_OK;
 }
 
 static int
-build_job(struct rebuild *rebuild, json_t *job)
+build_job(struct rebuild *rebuild)
 {
 	const struct rec_job *summary = rebuild->job.summary;
-	const json_t *replacement = json_object_get(rebuild->request, "job");
+	json_t *job = rebuild->next;
 
 	delete_members(job, "noop v");
-	put_value(job, "stages", json_incref(rebuild->stages));
-	put_value(job, "definition", json_incref(rebuild->stored));
-	put_value(job, "shared", json_incref(rebuild->shared));
 	if (summary->max_running > 0)
 		put_int(job, "max_running", summary->max_running);
 	if (summary->max_fails >= 0)
 		put_int(job, "max_fails", summary->max_fails);
-	int error = json_is_object(replacement) ? changes_replace_stages(rebuild->call, job, replacement) : ZKQ_OK;
+	int error = correct_job(rebuild);
 
+	if (error == ZKQ_OK)
+		error = check_missing(rebuild);
+	if (error == ZKQ_OK)
+		error = check_start(rebuild);
 	if (error == ZKQ_OK)
 		error = plan_members(rebuild);
 	if (error == ZKQ_OK)
-		error = correct_stages(rebuild, job);
+		error = check_kept(rebuild);
+	if (error != ZKQ_OK)
+		return error;
+	json_auto_t *all = json_incref(get_stages(rebuild));
 	json_t *remaining = put_value(job, "stages", json_array());
 
-	EACH_ITEM (stage, rebuild->stages)
+	EACH_ITEM (stage, all)
 		if (error == ZKQ_OK)
 			error = add_remainder(rebuild, stage, remaining);
-	json_object_del(rebuild->shared, "left_out");
-	put_string(rebuild->shared, "left_out", rebuild->left_out.text);
+	put_value(job, "definition", json_incref(rebuild->stored));
+	json_object_del(get_shared(rebuild), "left_out");
+	put_string(get_shared(rebuild), "left_out", rebuild->left_out.text);
 	return error == ZKQ_OK ? leave_out_removed_workers(rebuild->call, job) : error;
 }
 
@@ -521,12 +732,19 @@ submit_job(const struct rebuild *rebuild, json_t *job, json_t *reply)
 
 	retry_key_write(&rebuild->old->id, key);
 	put_string(job, "idempotency_key", key);
-	int error = job_prepare(call, job, TASK_STORED, &plan, NULL);
+	int error = has_all_stages(rebuild) || rebuild->is_corrected
+	    ? lineage_store_stages(call, rebuild->old->id.queue, has_all_stages(rebuild) ? rebuild->stored : NULL,
+		  json_object_get(job, "lineage"))
+	    : ZKQ_OK;
 
+	if (error == ZKQ_OK)
+		error = job_prepare(call, rebuild->old->id.queue, job, TASK_STORED, &plan, NULL);
 	/* In a dry run, the sources of a dependent job still have their failed results. */
 	if (error == ZKQ_OK && (!rebuild->set->dry_run || rebuild->old->named))
 		error = receive_prepare_job(call, rebuild->old->id.queue, job, &plan);
-	describe_job(rebuild, job, rebuild->old->details);
+	if (error == ZKQ_OK)
+		describe_job(rebuild, job, rebuild->old->details);
+	copy_members(rebuild->old->details, call->error, "from");
 	json_object_del(job, "idempotency_key");
 	if (error != ZKQ_OK || rebuild->set->dry_run)
 		return error;
@@ -554,19 +772,21 @@ job_retry(struct retry_set *set, const struct retry_task *old, json_t *job, json
 	rebuild->key = retry_set_signing_key(set, old);
 	rebuild->states = job_member_states(&rebuild->job);
 	rebuild->actions = xcalloc(MEMBER_NUMBER_MAX + 1, sizeof *rebuild->actions);
-	rebuild->stages = json_array();
+	rebuild->changed = xcalloc(MEMBER_NUMBER_MAX + 1, sizeof *rebuild->changed);
+	rebuild->next = job;
 	if (error == ZKQ_OK)
 		error = rebuild->job.summary ? read_stages(rebuild) : ZKQ_EBUSY;
+	if (error == ZKQ_OK && set->dry_run && !correction_is_whole(set->call, old))
+		describe_items(rebuild, old->details);
 	if (error == ZKQ_OK)
-		error = check_start(rebuild);
+		error = check_success(rebuild);
 	if (error == ZKQ_OK)
-		error = build_job(rebuild, job);
+		error = build_job(rebuild);
 	if (error == ZKQ_OK)
 		error = submit_job(rebuild, job, reply);
 	job_info_free(&rebuild->job);
-	json_decref(rebuild->stages);
 	json_decref(rebuild->stored);
-	json_decref(rebuild->shared);
+	free(rebuild->changed);
 	free(rebuild->actions);
 	free(rebuild->states);
 	free(rebuild);

@@ -133,11 +133,13 @@ decode_result(const struct retry_set *set, struct retry_task *task, const char *
 	}
 	task->result = record.result;
 	task->result.id = task->id; /* not the id that the writer of the record claims */
-	if (!task->result.task) {
+	if (task->result.outcome.state == STATE_DONE && !(task->result.job && task->named)) {
 		refuse(task, ZKQ_EINVAL,
-		    task->result.outcome.state == STATE_DONE
-			? "it succeeded, and the definitions of successful tasks are not kept; submit it again"
-			: "its result does not contain the task's definition; submit it again");
+		    "it succeeded, and the definitions of successful tasks are not kept; submit it again");
+		return;
+	}
+	if (!task->result.task) {
+		refuse(task, ZKQ_EINVAL, "its result does not contain the task's definition; submit it again");
 		return;
 	}
 	if (!task_decode(arena, task->result.task, strlen(task->result.task), &spec, &why)) {

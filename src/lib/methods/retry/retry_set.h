@@ -37,7 +37,7 @@ struct retry_task {
 	bool reported;
 	bool existed;                  /* new_id was created by an earlier call */
 	struct retry_task *retried_by; /* the selected task whose retry replaces this one, usually itself; or NULL */
-	json_t *details;               /* further members of its item, or NULL */
+	json_t *details;               /* further members of its item, also after an error; or NULL */
 	char new_id[ID_MAX + 1];       /* once answered without an error, or with ZKQ_EUNKNOWN */
 };
 
@@ -52,6 +52,9 @@ struct retry_set {
 #define UNSIGNED_MESSAGE \
 	"its stored definition has no valid signature, so a worker may have forged it; check it with 'zkq show', and " \
 	"use --unsigned if it is genuine"
+
+#define UNSTORED_MESSAGE \
+	"the job was too large to keep all of its definition without a file store; add --reread to read it again"
 
 #define EACH_RETRY_TASK(set, task) for (struct retry_task *task = (set)->tasks; task; task = task->hh.next)
 

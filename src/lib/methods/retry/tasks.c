@@ -13,7 +13,7 @@
 #include <string.h>
 
 #include "core/util/alloc.h"
-#include "lib/methods/retry/changes.h"
+#include "lib/methods/retry/correction.h"
 #include "lib/methods/retry/job.h"
 #include "lib/methods/retry/order.h"
 #include "lib/methods/retry/selection.h"
@@ -57,12 +57,14 @@ emit_item(struct retry_set *set, json_t *name)
 	if (task->new_id[0] && (task->existed || !set->dry_run))
 		put_string(item, task->error == ZKQ_EUNKNOWN ? "unconfirmed_id" : "retried_as", task->new_id);
 	put_bool(item, "existed", task->existed || (task->reported && task->error == ZKQ_OK));
-	if (task->error == ZKQ_OK && !task->existed)
+	if (!task->existed)
 		json_object_update(item, task->details);
 	if (!task->named)
 		put_bool(item, "dependent", true);
 	if (task->error == ZKQ_EBUSY)
 		put_string(json_object_get(item, "error"), "code", "NotEnded");
+	if (json_object_get(item, "changed"))
+		put_string(json_object_get(item, "error"), "code", "Changed");
 	task->reported = true;
 	call_emit(set->call, item);
 	return true;
@@ -93,7 +95,7 @@ add_turn(struct zkq_call *call, const struct retry_task *task, json_t *definitio
 
 	if (schedule->rc == RC_OK)
 		put_string(definition, "turn", name);
-	if (schedule->rc == RC_OK && schedule->stat.mtime_ms > task->result.outcome.ended_wall_ms)
+	if (schedule->rc == RC_OK && schedule->stat.mtime_ms > task->submitted_ms && !correction_is_whole(call, task))
 		put_string(task->details, "changed_schedule", name);
 	return error;
 }
@@ -139,16 +141,15 @@ prepare_task(struct retry_set *set, struct retry_task *task, json_t *definition,
 {
 	struct zkq_call *call = set->call;
 	const json_t *request = task->named ? call->request : NULL;
-	json_t *changes = json_object_get(request, "changes");
+	const bool is_corrected =
+	    correction_is_whole(call, task) || json_object_size(json_object_get(request, "changes"));
 
-	if (get_element(request, "from", 0) || json_is_object(json_object_get(request, "job")))
-		return call_fail(call, ZKQ_EINVAL, "it is not a job, so --from and --file do not apply");
-	if (inputs_include(definition, INPUT_ARCHIVE))
-		put_bool(task->details, "sent_files", true);
+	if (get_element(request, "from", 0))
+		return call_fail(call, ZKQ_EINVAL, "it is not a job, so --from does not apply");
 	int error = order_follow_retries(set, definition, "receive receive_each");
 
-	if (error == ZKQ_OK)
-		error = changes_apply_to_task(call, task->id.queue, definition, changes);
+	if (error == ZKQ_OK && is_corrected)
+		error = correction_apply_to_task(call, task, definition);
 	if (error == ZKQ_OK)
 		error = submit_prepare(call, definition, TASK_STORED, prepared);
 	/* In a dry run, the sources that would be retried first still have their failed results. */
@@ -159,11 +160,11 @@ prepare_task(struct retry_set *set, struct retry_task *task, json_t *definition,
 		error = inputs_check_text(call, task->id.queue, prepared->text);
 	if (error != ZKQ_OK)
 		return error;
-	if (task->class_text && json_object_size(changes) == 0) {
+	if (task->class_text && !is_corrected) {
 		prepared->class_text = task->class_text;
 		prepared->class_hash = task->class_hash;
 	}
-	prepared->priority = (int)get_int(changes, "priority", task->result.priority);
+	prepared->priority = (int)get_int(is_corrected ? definition : NULL, "priority", task->result.priority);
 	add_retry_key(set, task, prepared);
 	return ZKQ_OK;
 }
@@ -189,14 +190,19 @@ start_retry(struct retry_set *set, struct retry_task *task, struct submit_task *
 	task->details = json_object();
 	int error = make_definition(set, task, &definition);
 
+	/* A client builds its correction from these, so it needs them even if the plain retry is refused. */
+	if (set->dry_run) {
+		put_string(task->details, "queue", task->id.queue);
+		put_string(task->details, "schedule", task->result.schedule);
+		put_string(task->details, "state", task_state_word(task->result.outcome.state));
+		json_object_set_new(task->details, "lineage", json_deep_copy(json_object_get(definition, "lineage")));
+	}
 	if (error == ZKQ_OK && task->result.job)
 		error = job_retry(set, task, definition, reply);
 	else if (error == ZKQ_OK)
 		error = prepare_task(set, task, definition, prepared);
 	if (error == ZKQ_OK && set->dry_run) {
 		put_string(reply, "id", task->name); /* for the dependent tasks */
-		put_string(task->details, "queue", task->id.queue);
-		put_time(task->details, "submitted", task->submitted_ms);
 		put_value(task->details, task->result.job ? "job" : "task", json_incref(definition));
 	} else if (error == ZKQ_OK && !task->result.job) {
 		return true;
@@ -298,7 +304,7 @@ retry_tasks(struct zkq_call *call, const json_t *request)
 	/* A selector could match a forged result that the caller has not checked. */
 	if (get_bool(request, "unsigned") && !json_object_get(request, "ids"))
 		return call_fail(call, ZKQ_EINVAL, "unsigned: requires the ids of the tasks");
-	int error = changes_check(call, json_object_get(request, "changes"));
+	int error = correction_check(call);
 
 	if (error == ZKQ_OK)
 		error = retry_select(&retry.set, named);
@@ -328,10 +334,14 @@ const struct method method_task_retry = {
 		{ "again", .type = PARAM_BOOLEAN },
 		{ "all_runs", .type = PARAM_BOOLEAN },
 		{ "changes", .type = PARAM_OBJECT },
+		{ "definitions", .type = PARAM_OBJECT },
 		{ "dry_run", .type = PARAM_BOOLEAN },
 		{ "from", .type = PARAM_STRINGS },
 		{ "job", .type = PARAM_OBJECT },
+		{ "keep_results", .type = PARAM_BOOLEAN },
 		{ "no_deps", .type = PARAM_BOOLEAN },
+		{ "reread", .type = PARAM_BOOLEAN },
+		{ "rerun_changed", .type = PARAM_BOOLEAN },
 		{ "unsigned", .type = PARAM_BOOLEAN },
 		{ 0 },
 	    },

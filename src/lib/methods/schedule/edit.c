@@ -12,6 +12,7 @@
 #include "codec/time.h"
 #include "core/util/alloc.h"
 #include "lib/methods/cluster/worker.h"
+#include "lib/methods/job/lineage.h"
 #include "lib/methods/job/submit.h"
 #include "lib/methods/schedule/list.h"
 #include "lib/methods/schedule/merge.h"
@@ -348,7 +349,7 @@ add_fields(json_t *fields, json_t *object)
 	EACH_ITEM (input, json_object_get(object, "inputs"))
 		add_field(fields, input_is(input, INPUT_STDIN) ? "stdin" : "files", input);
 	json_object_foreach (object, key, value) {
-		if (has_word("v inputs stages shared schedule job_files job_size script script_returns", key))
+		if (has_word("v inputs lineage stages shared schedule job_files job_size script script_returns", key))
 			continue;
 		char *name = xstrdup(key), *encoding = strrchr(name, '_');
 		if (encoding && has_word("_base64 _digest", encoding))
@@ -507,12 +508,18 @@ run_resume(struct zkq_call *call, const json_t *request)
 
 /* ---- schedule.run ---- */
 
-/* Makes the task or job of a manual run wait for the other runs, as a retry does. */
+/* Makes the task or job of a manual run wait for the other runs, as a retry does, and records its own options. */
 static void
-add_turn(const struct edit *edit, const struct rec_schedule *schedule, json_t *run)
+prepare_run(const struct edit *edit, const struct rec_schedule *schedule, json_t *run)
 {
+	const json_t *request = edit->call->request;
+
 	if (schedule->overlap != OVERLAP_ALLOW)
 		put_string(run, "turn", edit->name);
+	if (json_object_size(json_object_get(request, "env")))
+		put_value(lineage_edit(run), "corrections", copy_members(json_object(), request, "env"));
+	if (get_element(request, "args", 0))
+		copy_members(lineage_edit(run), request, "args");
 }
 
 static int
@@ -525,7 +532,7 @@ submit_job_run(struct edit *edit, const struct rec_schedule *schedule, int64_t s
 	/* As in a scheduled run, ZKQ_INSTANT has whole seconds. */
 	time_write(scheduled_ms, time);
 	put_format(run, "scheduled_time", "%.*sZ", (int)strcspn(time, "."), time);
-	add_turn(edit, schedule, job);
+	prepare_run(edit, schedule, job);
 	json_object_update(job, run);
 	json_object_update_missing(run, json_object_get(job, "shared"));
 	put_value(job, "shared", run);
@@ -537,7 +544,7 @@ submit_job_run(struct edit *edit, const struct rec_schedule *schedule, int64_t s
 		if (error == ZKQ_OK)
 			error = merge_run_options(edit->call, json_object_get(stage, "task"));
 	if (error == ZKQ_OK)
-		error = job_prepare(edit->call, job, TASK_STORED, &plan, NULL);
+		error = job_prepare(edit->call, edit->queue, job, TASK_STORED, &plan, NULL);
 	json_decref(job);
 	return error == ZKQ_OK ? job_submit(edit->call, edit->queue, &plan, edit->call->reply) : error;
 }
@@ -567,7 +574,7 @@ submit_run(struct edit *edit)
 	task.task.schedule = edit->name;
 	task.task.scheduled_ms = scheduled_ms;
 	json_auto_t *object = parse_json(record_encode(&call->arena, &task, &len), JSON_ALLOW_NUL, NULL);
-	add_turn(edit, &record.schedule, object);
+	prepare_run(edit, &record.schedule, object);
 	error = merge_run_options(call, object);
 	if (error == ZKQ_OK)
 		error = submit_prepare(call, object, TASK_STORED, &prepared);

@@ -46,9 +46,11 @@ merge_definition(struct zkq_call *call, const json_t *stored)
 	put_value(request, "options", options);
 }
 
-static int
-append_arguments(struct zkq_call *call, json_t *task, const json_t *args)
+int
+merge_run_arguments(struct zkq_call *call, const char *name, json_t *task, const json_t *args)
 {
+	if (json_array_size(args) == 0)
+		return ZKQ_OK;
 	json_auto_t *command = copy_members(json_object(), task, WORD_FIELDS " noop expand_variables");
 	const char **words = arena_alloc(&call->arena, (json_array_size(args) + 1) * sizeof *words), *why;
 	char *text = xcheck(json_dumps(command, JSON_COMPACT));
@@ -62,7 +64,7 @@ append_arguments(struct zkq_call *call, json_t *task, const json_t *args)
 	/* The references may be in other fields. */
 	spec.expand_variables = get_bool(task, "expand_variables");
 	if (!valid || (why = template_append_arguments(&call->arena, &spec, words)))
-		return call_fail(call, ZKQ_EINVAL, "%s: %s", get_string(call->request, "name"), why);
+		return call_fail(call, ZKQ_EINVAL, "%s: %s", name, why);
 	json_auto_t *extended = parse_json(task_encode(&call->arena, &spec, &len), 0, NULL);
 	copy_members(task, extended, WORD_FIELDS);
 	return ZKQ_OK;
@@ -73,7 +75,7 @@ merge_run_options(struct zkq_call *call, json_t *task)
 {
 	json_auto_t *changes = copy_members(json_object(), call->request, "env");
 	const json_t *args = json_object_get(call->request, "args");
-	const int error = json_array_size(args) ? append_arguments(call, task, args) : ZKQ_OK;
+	const int error = merge_run_arguments(call, get_string(call->request, "name"), task, args);
 
 	if (error != ZKQ_OK)
 		return error;

@@ -13,3 +13,5 @@
 void merge_definition(struct zkq_call *call, const json_t *stored);
 /* For schedule.run: adds "env" and "args" to a task. Returns ZKQ_OK, or an error with a message in call->error. */
 int merge_run_options(struct zkq_call *call, json_t *task);
+/* Like merge_run_options(), for the arguments of an earlier run of the named schedule, which may be NULL. */
+int merge_run_arguments(struct zkq_call *call, const char *name, json_t *task, const json_t *args);

@@ -337,6 +337,7 @@ collect_layers(struct zkq_call *call, const json_t *request)
 static int
 encode_job(struct zkq_call *call, const json_t *request, struct rec_schedule *record)
 {
+	const char *queue = get_string_or(request, "queue", "default");
 	json_auto_t *job = collect_layers(call, request);
 	json_t *numbered;
 	struct job_plan plan;
@@ -350,11 +351,11 @@ encode_job(struct zkq_call *call, const json_t *request, struct rec_schedule *re
 		    "not possible for a schedule, because workers added later would be left out");
 	if (!json_object_get(job, "name"))
 		put_string(job, "name", get_string(request, "name"));
-	int error = job_prepare(call, job, TASK_TEMPLATE, &plan, &numbered);
+	int error = job_prepare(call, queue, job, TASK_TEMPLATE, &plan, &numbered);
 	if (error == ZKQ_OK)
 		error = prepare_stages(call, get_string(request, "name"), numbered);
 	if (error == ZKQ_OK)
-		error = job_prepare(call, numbered, TASK_TEMPLATE, &plan, NULL);
+		error = job_prepare(call, queue, numbered, TASK_TEMPLATE, &plan, NULL);
 	if (error == ZKQ_OK)
 		error = check_job(call, &plan);
 	const json_t *stages = json_object_get(numbered, "stages");

@@ -127,15 +127,16 @@ find_mistake(struct arena *arena, const struct task_spec *spec, const struct sub
 }
 
 /*
- * Returns the size of the task's JSON without its standard input and sent files, which have size limits of their own.
+ * Returns the size of the task's JSON without its standard input and sent files, which have size limits of their own,
+ * and without its lineage, which repeats some fields.
  * Returns len unchanged if it is within the limit anyway.
  */
 static size_t
 size_without_input(struct arena *arena, struct task_spec spec, size_t len)
 {
-	if (len <= PAYLOAD_DEFAULT_MAX || (!spec.input && !spec.files))
+	if (len <= PAYLOAD_DEFAULT_MAX || (!spec.input && !spec.files && !spec.lineage))
 		return len;
-	spec.input = spec.files = NULL;
+	spec.input = spec.files = spec.lineage = NULL;
 	task_encode(arena, &spec, &len);
 	return len;
 }

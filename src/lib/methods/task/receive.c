@@ -169,45 +169,58 @@ check_counterparts(struct check *check, const json_t *stage, const char *id, boo
 	return check_source(check, id, list_indexes(call, stage, 0));
 }
 
-static void
-mark_numbers(bool *marks, const char *numbers, bool value)
+/* Checks the members of one stage that a retry receives from but does not repeat. known marks those that need no check. */
+static int
+check_earlier_stage(struct check *check, const char *retry_of, const char *wanted, bool *known)
 {
-	uint32_t number;
+	struct number_list numbers = { 0 };
 
-	for (struct numbers each = { .rest = numbers }; numbers_next(&each, &number);)
-		marks[number] = value;
+	EACH_NUMBER (number, wanted) {
+		if (!known[number])
+			numbers_add(&check->sources.call->arena, &numbers, number, number);
+		known[number] = true;
+	}
+	if (!numbers.text)
+		return ZKQ_OK;
+	const int error = select_sources(check, retry_of, numbers.text);
+
+	return error == ZKQ_OK ? sources_read(&check->sources, 0, retry_of, true) : error;
 }
 
-/* Checks the members that a retry receives from but does not repeat. */
+/* If files are gone, the error lists the stages that have to run again as "from". */
 static int
 check_earlier_members(struct check *check, const json_t *stages, const struct job_plan *plan)
 {
-	const char *retry_of = plan->retry_of;
 	struct zkq_call *call = check->sources.call;
-	bool *wanted = xcalloc(MEMBER_NUMBER_MAX + 1, sizeof *wanted);
-	struct number_list numbers = { 0 };
+	bool *known = xcalloc(MEMBER_NUMBER_MAX + 1, sizeof *known);
+	json_auto_t *lost = json_array();
+	const char *options = "";
+	int error = ZKQ_OK;
 
+	EACH_NUMBER (number, plan->numbers)
+		known[number] = true;
 	EACH_ITEM (stage, stages)
 		EACH_ITEM (source, json_object_get(json_object_get(stage, "task"), "receive_stages")) {
 			const int64_t offset = get_int(source, "offset", -1);
+			const char *label = get_string_or(source, "label", "");
 
-			mark_numbers(wanted,
-			    offset < 0 ? get_string(source, "numbers") : list_indexes(call, stage, offset), true);
+			if (error != ZKQ_OK || contains_string(lost, label))
+				continue;
+			error = check_earlier_stage(check, plan->retry_of,
+			    offset < 0 ? get_string(source, "numbers") : list_indexes(call, stage, offset), known);
+			if (error != ZKQ_ENOENT)
+				continue;
+			add_string(lost, label);
+			options = arena_printf(&call->arena, "%s --from=%s", options, label);
+			error = ZKQ_OK;
 		}
-	mark_numbers(wanted, plan->numbers, false);
-	for (uint32_t number = 0; number <= MEMBER_NUMBER_MAX; number++)
-		if (wanted[number])
-			numbers_add(&call->arena, &numbers, number, number);
-	free(wanted);
-	if (!numbers.text)
-		return ZKQ_OK;
-	int error = select_sources(check, retry_of, numbers.text);
-	if (error == ZKQ_OK)
-		error = sources_read(&check->sources, 0, retry_of, true);
-	if (error == ZKQ_ENOENT)
-		put_format(call->error, "message", "%s; to repeat its stage too: zkq retry --from STAGE %s",
-		    get_string_or(call->error, "message", "a received result has expired"), retry_of);
-	return error;
+	free(known);
+	if (error != ZKQ_OK || json_array_size(lost) == 0)
+		return error;
+	json_object_set(call->error, "from", lost);
+	return call_fail(call, ZKQ_EINVAL,
+	    "it needs files of stage %s that are lost or have expired; to produce them again, add%s",
+	    json_string_value(json_array_get(lost, 0)), options);
 }
 
 int

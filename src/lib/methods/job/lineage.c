@@ -1,0 +1,289 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * lineage.c: computes and compares the digests of the members of a job, and keeps large definitions in the store.
+ */
+#include "config.h"
+
+#include "lib/methods/job/lineage.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "codec/hash.h"
+#include "codec/json.h"
+#include "core/util/alloc.h"
+#include "lib/definition/definition.h"
+#include "lib/methods/store/input.h"
+
+#define ROWS_MAX 500 /* the table stays in the result of the job; its last row takes all further stages */
+
+static const char *const sum_keys[DIGEST_PARTS] = { "task", "items" };
+
+const char *
+lineage_name_stage(const json_t *stage)
+{
+	const json_t *task = json_object_get(stage, "task");
+
+	return get_string_or(task, "label", get_string_or(task, "name", get_string(stage, "numbers")));
+}
+
+json_t *
+lineage_edit(json_t *holder)
+{
+	json_t *copy = json_object();
+
+	json_object_update(copy, json_object_get(holder, "lineage"));
+	return put_value(holder, "lineage", copy);
+}
+
+void
+lineage_keep_options(json_t *lineage, json_t *options)
+{
+	if (json_object_size(options) == 0)
+		return;
+	json_t *kept = put_value(lineage, "options", xcheck(json_copy(options)));
+
+	delete_members(kept, "after after_any after_fail start_at start_in start_by hold idempotency_key");
+	inputs_move(kept, INPUT_ARCHIVE, NULL);
+}
+
+/* ---- the digests of members ---- */
+
+static uint64_t
+combine(uint64_t one, uint64_t other)
+{
+	char bytes[2 * sizeof one];
+
+	for (size_t i = 0; i < sizeof one; i++) {
+		bytes[i] = (char)(one >> 8 * i);
+		bytes[sizeof one + i] = (char)(other >> 8 * i);
+	}
+	return text_hash(bytes, sizeof bytes);
+}
+
+static uint64_t
+hash_item(const json_t *item)
+{
+	char *text = item ? xcheck(json_dumps(item, JSON_COMPACT | JSON_ENCODE_ANY)) : NULL;
+	const uint64_t hash = text ? text_hash(text, strlen(text)) : 0;
+
+	free(text);
+	return hash;
+}
+
+static int
+add_stage(struct zkq_call *call, const char *queue, const json_t *stage, const json_t *shared, struct digests *digests)
+{
+	const json_t *task = json_object_get(stage, "task");
+	/* A member that was recreated from its result no longer shows the task of its stage. */
+	const bool is_expanded = json_object_get(task, "index") != NULL;
+	char hex[SHA256_HEX_SIZE];
+	size_t position = 0;
+
+	definition_digest(task, shared, hex);
+	const uint64_t of_task = combine(text_hash(hex, strlen(hex)), (uint64_t)get_int(stage, "offset", -1));
+
+	EACH_NUMBER (number, get_string(stage, "numbers")) {
+		const json_t *item =
+		    is_expanded ? json_object_get(task, "item") : get_element(stage, "items", position++);
+
+		if (!is_expanded)
+			digests->members[number][DIGEST_TASK] = combine(number, of_task);
+		if (!json_is_null(item))
+			digests->members[number][DIGEST_ITEM] = combine(number, hash_item(item));
+	}
+	return call_check_memory(call);
+}
+
+int
+lineage_compute_digests(struct zkq_call *call, const char *queue, const json_t *job, struct digests *digests)
+{
+	const json_t *stages = json_object_get(job, "stages");
+	struct number_range range;
+	uint64_t size = 0;
+	int error = ZKQ_OK;
+
+	*digests = (struct digests){ 0 };
+	EACH_ITEM (stage, stages)
+		for (const char *rest = get_string_or(stage, "numbers", ""); numbers_read(&rest, &range);) {
+			size += (range.last - range.first) / range.step + 1;
+			digests->count = MAX(digests->count, range.last + 1);
+		}
+	if (size > JOB_SIZE_MAX)
+		digests->count = 0; /* job_compile() refuses it */
+	digests->members = xcalloc(digests->count + 1, sizeof *digests->members);
+	EACH_ITEM (stage, digests->count ? stages : NULL) {
+		const int result = add_stage(call, queue, stage, json_object_get(job, "shared"), digests);
+
+		error = error == ZKQ_OK ? result : error;
+	}
+	return error;
+}
+
+static uint64_t
+find_digest(const struct digests *digests, uint32_t number, enum digest_part part)
+{
+	return number < digests->count ? digests->members[number][part] : 0;
+}
+
+/* ---- the table ---- */
+
+/* Sets *sum for the members in numbers, or returns false if one of their digests is unknown. */
+static bool
+add_digests(const struct digests *digests, const char *numbers, enum digest_part part, uint64_t *sum)
+{
+	*sum = 0;
+	EACH_NUMBER (number, numbers) {
+		if (!find_digest(digests, number, part))
+			return false;
+		*sum += find_digest(digests, number, part);
+	}
+	return true;
+}
+
+/* The lines of a list of commands, and the members of a run on all workers, have a stage each. */
+static bool
+is_anonymous(const json_t *stage)
+{
+	return stage && !get_bool(stage, "expand") && !get_string(json_object_get(stage, "task"), "label");
+}
+
+json_t *
+lineage_make_table(const json_t *stages, const struct digests *digests)
+{
+	json_t *table = json_array();
+	uint64_t sum;
+
+	for (size_t next = 0; next < json_array_size(stages) && digests->count;) {
+		const json_t *first = json_array_get(stages, next++);
+		json_t *row = add_value(table, copy_members(json_object(), first, "numbers offset"));
+		struct number_list numbers = { 0 };
+		struct arena arena = { 0 };
+		const size_t second = next;
+
+		while (next < json_array_size(stages) &&
+		    (json_array_size(table) == ROWS_MAX ||
+			(is_anonymous(first) && is_anonymous(json_array_get(stages, next)))))
+			next++;
+		for (size_t i = second - 1; next > second && i < next; i++)
+			EACH_NUMBER (number, get_string(json_array_get(stages, i), "numbers"))
+				if (!numbers.text || number > numbers.last)
+					numbers_add(&arena, &numbers, number, number);
+		put_string(row, "numbers", numbers.text);
+		if (next == second)
+			put_string(row, "stage", lineage_name_stage(first));
+		if (next == second && get_string(json_object_get(first, "task"), "label"))
+			put_bool(row, "labeled", true);
+		for (enum digest_part part = 0; part < DIGEST_PARTS; part++)
+			if (add_digests(digests, get_string(row, "numbers"), part, &sum))
+				put_format(row, sum_keys[part], "%016" PRIx64, sum);
+		arena_free(&arena);
+	}
+	return table;
+}
+
+/* Without a label, the name of a stage is that of its program, which a correction may change. */
+static json_t *
+identify_row(const json_t *row)
+{
+	return copy_members(json_object(), row, get_bool(row, "labeled") ? "numbers offset stage" : "numbers offset");
+}
+
+bool
+lineage_same_members(const json_t *table, const json_t *other)
+{
+	EACH_ITEM (row, table) {
+		json_auto_t *ours = identify_row(row), *theirs = identify_row(json_array_get(other, row_index));
+
+		if (!json_equal(ours, theirs))
+			return false;
+	}
+	return json_array_size(table) == json_array_size(other);
+}
+
+static void
+compare_part(const json_t *row, enum digest_part part, const struct digests *old, const struct digests *new,
+    uint8_t *changed)
+{
+	const char *numbers = get_string(row, "numbers"), *recorded = get_string(row, sum_keys[part]);
+	uint64_t sum = 0; /* the recorded one, if the members without an old digest are unchanged */
+	bool has_sum = true;
+
+	EACH_NUMBER (number, numbers) {
+		const uint64_t before = find_digest(old, number, part), after = find_digest(new, number, part);
+
+		if (before && after && before != after)
+			changed[number] |= 1 << part;
+		has_sum &= before || after;
+		sum += before ? before : after;
+	}
+	if (!has_sum || (recorded && strtoull(recorded, NULL, 16) == sum))
+		return;
+	EACH_NUMBER (number, numbers)
+		if (!find_digest(old, number, part))
+			changed[number] |= 1 << part;
+}
+
+void
+lineage_compare(const json_t *table, const struct digests *old, const struct digests *new, uint8_t *changed)
+{
+	EACH_ITEM (row, table)
+		for (enum digest_part part = 0; part < DIGEST_PARTS; part++)
+			compare_part(row, part, old, new, changed);
+}
+
+/* ---- large definitions ---- */
+
+int
+lineage_store_stages(struct zkq_call *call, const char *queue, const json_t *stages, json_t *lineage)
+{
+	json_object_del(lineage, "definition");
+	if (job_keeps_all_stages(stages) || get_bool(call->request, "dry_run"))
+		return ZKQ_OK;
+	char *text = xcheck(json_dumps(stages, JSON_COMPACT));
+	json_auto_t *holder = json_object();
+	struct upload upload;
+
+	upload_init(&upload, call, queue, false);
+	upload.client.patience_ms = 0;
+	upload_begin(&upload, "definition", 0);
+	upload_bytes(&upload, text, strlen(text));
+	free(text);
+	if (upload_end(&upload, INPUT_FILE, holder) == ZKQ_OK)
+		json_object_set(lineage, "definition", get_element(holder, "inputs", 0));
+	else if (call_check(call) == ZKQ_OK)
+		json_object_clear(call->error);
+	return call_check(call);
+}
+
+json_t *
+lineage_load_stages(struct zkq_call *call, const char *queue, const json_t *lineage)
+{
+	const json_t *input = json_object_get(lineage, "definition");
+	struct store_client client;
+	struct piece *pieces = NULL;
+	size_t used = 0, len = 0;
+	char *text = NULL;
+	int count = 0;
+
+	if (!sha256_ok(get_string_or(input, "sha256", "")))
+		return NULL;
+	store_client_init(&client, call, queue, STORE_READ);
+	int error = input_read_pieces(&client, input, &pieces, &count);
+
+	for (int i = 0; error == ZKQ_OK && i < count; i++) {
+		call->json_bytes += pieces[i].size;
+		text = xrealloc(text, used + pieces[i].size);
+		error = store_get_piece(&client, pieces[i].sha256, text + used, pieces[i].size, &len);
+		used += len;
+		if (error == ZKQ_OK)
+			error = call_check_memory(call);
+	}
+	json_t *stages = error == ZKQ_OK && text ? parse_json_bytes(text, used, JSON_ALLOW_NUL, NULL) : NULL;
+
+	free(text);
+	call->json_bytes += estimate_memory(stages);
+	return stages;
+}

@@ -1,0 +1,399 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * correction.c: finds the new definition of a retry, and applies the options of this retry and of earlier ones.
+ */
+#include "config.h"
+
+#include "lib/methods/retry/correction.h"
+
+#include <string.h>
+
+#include "codec/json.h"
+#include "core/util/alloc.h"
+#include "lib/definition/definition.h"
+#include "lib/methods/job/lineage.h"
+#include "lib/methods/job/submit.h"
+#include "lib/methods/job/workers.h"
+#include "lib/methods/schedule/merge.h"
+#include "lib/methods/store/attach.h"
+
+/* What the members of a run get from their job. */
+#define RUN_FIELDS "schedule scheduled_time missed"
+
+int
+correction_check(struct zkq_call *call)
+{
+	const json_t *request = call->request;
+	const char *key;
+	json_t *value;
+
+	if (get_bool(request, "keep_results") && get_bool(request, "rerun_changed"))
+		return call_fail(call, ZKQ_EINVAL, "keep_results: cannot be combined with rerun_changed");
+	json_object_foreach (json_object_get(request, "changes"), key, value) {
+		const struct field_rules *rules = definition_find_field(key);
+
+		if (rules ? rules->fixed : strcmp(key, "files") != 0)
+			return submit_reject(call,
+			    arena_printf(&call->arena, "%s: a retry cannot change this; submit a new task instead",
+				key));
+	}
+	return ZKQ_OK;
+}
+
+bool
+correction_affects_results(const struct zkq_call *call)
+{
+	const char *key;
+	json_t *value;
+
+	json_object_foreach (json_object_get(call->request, "changes"), key, value)
+		if (!definition_find_field(key) || !definition_find_field(key)->neutral)
+			return true;
+	return false;
+}
+
+/* Replaces the contents of an object, and takes ownership of contents. */
+static void
+replace_contents(json_t *object, json_t *contents)
+{
+	json_object_clear(object);
+	json_object_update_new(object, contents);
+}
+
+/* ---- the whole definition ---- */
+
+static json_t *
+find_given(const struct zkq_call *call, const struct retry_task *old)
+{
+	json_t *own = json_object_get(json_object_get(call->request, "definitions"), old->name);
+	json_t *given = own ? own : json_object_get(call->request, "job");
+
+	return json_is_object(given) ? given : NULL;
+}
+
+bool
+correction_is_whole(const struct zkq_call *call, const struct retry_task *old)
+{
+	const bool is_done_run = old->result.schedule && old->result.outcome.state == STATE_DONE;
+
+	if (!old->named)
+		return false;
+	return find_given(call, old) || get_bool(call->request, "reread") || is_done_run;
+}
+
+/* Sets *definition to the present task or job of the schedule, with the arguments that a manual run has added. */
+static int
+read_schedule(struct zkq_call *call, const struct retry_task *old, json_t *lineage, json_t **definition)
+{
+	const char *name = old->result.schedule, *kind = old->result.job ? "job" : "task";
+
+	if (!name || !worker_name_ok(name))
+		return call_fail(call, ZKQ_EINVAL,
+		    "reread: it is not the run of a schedule; retry it separately, or give its new definition");
+	const struct zk_reply *znode = call_get(call, node_schedule(NODE_SCHEDULE, old->id.queue, name), REC_BYTES);
+	int error = call_await(call);
+
+	if (error != ZKQ_OK)
+		return error;
+	json_auto_t *record = znode->rc != RC_OK
+	    ? NULL
+	    : parse_json_bytes(znode->record.bytes.data, znode->record.bytes.len, JSON_ALLOW_NUL, NULL);
+
+	if (!record || get_bool(record, "removed"))
+		return call_fail(call, ZKQ_EINVAL, "its schedule %s no longer exists, so there is no new definition",
+		    name);
+	if (!json_is_object(json_object_get(record, kind)))
+		return call_fail(call, ZKQ_EINVAL,
+		    "its schedule %s no longer starts a %s; use 'zkq cron run --date' for a new run", name, kind);
+	*definition = json_incref(json_object_get(record, kind));
+	json_t *task = old->result.job ? json_object_get(get_element(*definition, "stages", 0), "task") : *definition;
+
+	return merge_run_arguments(call, name, task, json_object_get(lineage, "args"));
+}
+
+/* Sets *definition to a shallow copy of the given one, and records where it comes from. */
+static int
+read_given(struct zkq_call *call, const struct retry_task *old, json_t *lineage, json_t **definition)
+{
+	json_t *given = find_given(call, old);
+
+	/* The run does not record which of its fields the schedule has added to the file. */
+	if (old->result.schedule)
+		return call_fail(call, ZKQ_EINVAL,
+		    "it is a run of the schedule %s, whose own settings would be lost; correct the schedule with "
+		    "'zkq cron set' or 'zkq cron apply', and then use:\n  zkq retry --reread %s",
+		    old->result.schedule, old->name);
+	if (!old->result.job != !(json_object_get(given, "tasks") || json_object_get(given, "stages")))
+		return call_fail(call, ZKQ_EINVAL, "it is a %s, but the new definition is not; submit that instead",
+		    old->result.job ? "job" : "single task");
+	*definition = xcheck(json_copy(given));
+	json_object_del(lineage, "origin");
+	copy_members(lineage, json_object_get(given, "lineage"), "origin options");
+	json_object_del(*definition, "lineage");
+	return attach_spill(call, old->id.queue, *definition, get_bool(call->request, "dry_run"));
+}
+
+/* ---- options ---- */
+
+static void
+drop_command_removal(json_t *layer)
+{
+	if (json_is_null(json_object_get(layer, "argv")))
+		json_object_del(layer, "argv");
+}
+
+/*
+ * Adds the changes of the request to the corrections in the lineage. Sets *layer to what the definition still lacks:
+ * all corrections for a new one, and otherwise the changes.
+ */
+static int
+collect_changes(struct zkq_call *call, const struct retry_task *old, json_t *lineage, json_t **layer)
+{
+	json_t *changes = *layer = json_object();
+
+	json_object_update(changes, json_object_get(call->request, "changes"));
+	const int error = attach_spill(call, old->id.queue, changes, get_bool(call->request, "dry_run"));
+	json_auto_t *all =
+	    definition_merge(json_object_get(lineage, "corrections"), changes, ZKQ_MERGE_REPLACE | ZKQ_MERGE_PARTIAL);
+
+	drop_command_removal(changes);
+	drop_command_removal(all);
+	if (correction_is_whole(call, old))
+		replace_contents(changes, json_copy(all));
+	/* The files belong to a definition, so a later one replaces them. */
+	inputs_move(all, INPUT_ARCHIVE, NULL);
+	json_object_del(lineage, "corrections");
+	if (json_object_size(all))
+		json_object_set(lineage, "corrections", all);
+	return error;
+}
+
+/* Sets *whole to the new definition, which may be NULL, and *layer as collect_changes() does. */
+static int
+read_correction(struct zkq_call *call, const struct retry_task *old, json_t *lineage, json_t **whole, json_t **layer)
+{
+	const int error = collect_changes(call, old, lineage, layer);
+
+	if (error != ZKQ_OK || !correction_is_whole(call, old))
+		return error;
+	return (find_given(call, old) ? read_given : read_schedule)(call, old, lineage, whole);
+}
+
+/* Validates the result, and gives it the form that a submission would. layer may be NULL. */
+static int
+apply_layer(struct zkq_call *call, json_t *task, const json_t *layer)
+{
+	json_auto_t *merged = definition_merge(task, layer, ZKQ_MERGE_REPLACE);
+	struct submit_task prepared;
+	const int error = submit_prepare(call, merged, TASK_NEW, &prepared);
+
+	if (error == ZKQ_OK)
+		replace_contents(task,
+		    copy_members(xcheck(parse_json_bytes(prepared.text, prepared.len, JSON_ALLOW_NUL, NULL)), merged,
+			"priority hold"));
+	return error;
+}
+
+/* ---- tasks ---- */
+
+int
+correction_apply_to_task(struct zkq_call *call, const struct retry_task *old, json_t *task)
+{
+	json_auto_t *whole = NULL, *layer = NULL;
+	const int error = read_correction(call, old, lineage_edit(task), &whole, &layer);
+
+	if (error != ZKQ_OK)
+		return error;
+	if (!whole)
+		json_object_del(task, "priority");
+	for (const struct field_rules *rules = definition_fields + 1; whole && rules < definition_fields + KEY_COUNT;
+	     rules++)
+		if (rules->fixed && rules->group != GROUP_COMMAND) {
+			json_object_del(whole, rules->name);
+			copy_members(whole, task, rules->name);
+		}
+	if (whole)
+		replace_contents(task, json_incref(whole));
+	return apply_layer(call, task, layer);
+}
+
+/* ---- jobs ---- */
+
+/*
+ * Turns a job for job.submit into its numbered form, with the options of the submission below its own. A run on all
+ * workers stays with those of the old stages.
+ */
+static int
+number_job(struct zkq_call *call, const char *queue, json_t *given, json_t *job)
+{
+	json_auto_t *workers = json_array();
+
+	if (!json_object_get(given, "stages")) {
+		json_t *lineage = json_object_get(job, "lineage");
+
+		lineage_keep_options(lineage,
+		    put_value(given, "options",
+			definition_merge(json_object_get(lineage, "options"), json_object_get(given, "options"),
+			    ZKQ_MERGE_REPLACE | ZKQ_MERGE_PARTIAL)));
+		const char *why = definition_collect_layers(given, true);
+
+		if (why)
+			return submit_reject(call, why);
+	}
+	EACH_ITEM (stage, json_object_get(job, "stages"))
+		add_value(workers, copy_members(json_object(), json_object_get(stage, "task"), "on drain"));
+	delete_members(given, "after after_any after_fail");
+	const int error = job_expand_workers(call, queue, given, workers);
+
+	return error == ZKQ_OK ? job_normalize(call, given, TASK_NEW) : error;
+}
+
+/* Returns the item of a member that was recreated from its result, or NULL if that does not have all of it. */
+static json_t *
+find_old_item(const json_t *stage)
+{
+	const json_t *task = json_object_get(stage, "task");
+	json_t *item = json_object_get(task, "item");
+	const size_t utf8_margin = 8; /* a shortened item ends after a whole character */
+
+	return json_object_get(task, "index") && json_string_length(item) + utf8_margin < ITEM_BYTES ? item : NULL;
+}
+
+/* Replaces the null items of the new stages by those of the old ones, as far as these have them. */
+static void
+restore_items(const json_t *old_stages, const json_t *stages)
+{
+	json_auto_t *known = json_object();
+
+	EACH_ITEM (stage, old_stages) {
+		size_t position = 0;
+
+		EACH_NUMBER (number, get_string(stage, "numbers")) {
+			json_t *item = get_element(stage, "items", position++);
+
+			json_object_setn_nocheck(known, (char *)&number, sizeof number,
+			    item ? item : find_old_item(stage));
+		}
+	}
+	EACH_ITEM (stage, stages) {
+		json_t *items = json_object_get(stage, "items");
+		size_t position = 0;
+
+		if (json_is_array(items))
+			items = put_value(stage, "items", json_copy(items));
+		EACH_NUMBER (number, items ? get_string(stage, "numbers") : NULL) {
+			if (json_is_null(json_array_get(items, position)))
+				json_array_set(items, position,
+				    json_object_getn(known, (char *)&number, sizeof number));
+			position++;
+		}
+	}
+}
+
+static void
+replace_stages(json_t *job, json_t *whole)
+{
+	json_t *shared = json_object();
+
+	restore_items(json_object_get(job, "stages"), json_object_get(whole, "stages"));
+	json_object_update(shared, json_object_get(whole, "shared"));
+	copy_members(copy_members(shared, job, RUN_FIELDS), json_object_get(job, "shared"), RUN_FIELDS " left_out");
+	put_value(job, "shared", shared);
+	for (const struct field_rules *rules = definition_fields + 1; rules < definition_fields + KEY_COUNT; rules++)
+		if (rules->job && !rules->fixed) {
+			json_object_del(job, rules->name);
+			copy_members(job, whole, rules->name);
+		}
+	copy_members(job, whole, "stages max_running max_fails");
+}
+
+/* Returns a new object with the command of a task or layer. */
+static json_t *
+copy_command(const json_t *task)
+{
+	json_t *command = json_object();
+
+	for (const struct field_rules *rules = definition_fields + 1; rules < definition_fields + KEY_COUNT; rules++)
+		if (rules->group == GROUP_COMMAND)
+			copy_members(command, task, rules->name);
+	return command;
+}
+
+/* Returns whether an array member would need its item for a field of the layer. */
+static bool
+may_use_item(json_t *layer)
+{
+	const char *key;
+	json_t *value;
+	bool uses = json_is_string(layer) && strchr(json_string_value(layer), '{');
+
+	EACH_ITEM (element, layer)
+		uses |= may_use_item(element);
+	json_object_foreach (layer, key, value)
+		uses |= may_use_item(value);
+	return uses;
+}
+
+static int
+check_layer(struct zkq_call *call, const json_t *stages, json_t *layer)
+{
+	json_auto_t *command = copy_command(layer),
+		    *first = copy_command(json_object_get(json_array_get(stages, 0), "task"));
+	const bool needs_item = json_object_size(command) || may_use_item(layer);
+
+	EACH_ITEM (stage, stages) {
+		const json_t *task = json_object_get(stage, "task");
+		json_auto_t *own = copy_command(task);
+
+		if (needs_item && json_object_get(task, "index"))
+			return call_fail(call, ZKQ_EINVAL, "the correction needs the items, but " UNSTORED_MESSAGE);
+		if (json_object_size(command) && !json_equal(own, first))
+			return call_fail(call, ZKQ_EINVAL,
+			    "the new command would replace several different ones; correct the job's file, and use "
+			    "--reread");
+	}
+	return ZKQ_OK;
+}
+
+static int
+apply_to_stages(struct zkq_call *call, json_t *job, json_t *layer)
+{
+	json_auto_t *of_job = json_object();
+	const bool has_files = inputs_include(layer, INPUT_ARCHIVE);
+	json_t *shared = put_value(job, "shared", json_copy(json_object_get(job, "shared")));
+	int error = check_layer(call, json_object_get(job, "stages"), layer);
+
+	definition_move_job_fields(layer, of_job);
+	replace_contents(job, definition_merge(job, of_job, ZKQ_MERGE_REPLACE));
+	json_auto_t *entry = job_entry_of(job);
+
+	if (error == ZKQ_OK)
+		error = apply_layer(call, entry, NULL);
+	if (has_files) {
+		inputs_move(shared, INPUT_ARCHIVE, NULL);
+		inputs_move(layer, INPUT_ARCHIVE, shared);
+		put_bool(layer, "job_files", true);
+	}
+	EACH_ITEM (stage, json_object_get(job, "stages")) {
+		json_t *task = put_value(stage, "task", json_copy(json_object_get(stage, "task")));
+
+		if (has_files)
+			inputs_move(task, INPUT_ARCHIVE, NULL);
+		if (error == ZKQ_OK)
+			error = apply_layer(call, task, layer);
+	}
+	return error;
+}
+
+int
+correction_apply_to_job(struct zkq_call *call, const struct retry_task *old, json_t *job)
+{
+	json_auto_t *whole = NULL, *layer = NULL;
+	int error = read_correction(call, old, lineage_edit(job), &whole, &layer);
+
+	if (error == ZKQ_OK && find_given(call, old))
+		error = number_job(call, old->id.queue, whole, job);
+	if (error == ZKQ_OK && whole)
+		replace_stages(job, whole);
+	return error == ZKQ_OK && json_object_size(layer) ? apply_to_stages(call, job, layer) : error;
+}
