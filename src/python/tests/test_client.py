@@ -122,7 +122,7 @@ def test_hold_update_release_and_dependencies(client, name):
 
 def test_units():
     options = dict(time_limit="1h30m", kill_grace=datetime.timedelta(minutes=1), mem="1.5G", array=[3, 1], cpus=None)
-    assert zkq._definition.make_task(options) == dict(time_limit=5400, kill_grace=60, mem=3 << 29, array="3,1")
+    assert zkq._definition.make_task(options) == dict(time_limit="1h30m", kill_grace=60, mem=3 << 29, array="3,1")
 
 
 @pytest.mark.short
@@ -380,7 +380,7 @@ def test_any_method(client):
         (zkq.NotFound, "no such task", lambda c: c.task("default.0.aaaaaaaaaaaa")),
         (zkq.Invalid, "cpu", lambda c: c.submit(["true"], cpu=1)),
         (zkq.Invalid, "not a size", lambda c: c.submit(["true"], mem="much")),
-        (zkq.Invalid, "not a duration", lambda c: c.submit(["true"], time_limit="soon")),
+        (zkq.Invalid, "time_limit: ", lambda c: c.submit(["true"], time_limit="soon")),
         (zkq.Invalid, "argv", lambda c: c.submit([])),
         (zkq.Invalid, "items", lambda c: c.map(["true"], [])),
         (zkq.Invalid, "relative", lambda c: c.submit(["true"], files={"../a": ""})),

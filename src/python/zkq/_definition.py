@@ -27,12 +27,8 @@ ALTERNATIVES = {
     "text": "use Task.output().decode()",
     "timeout": "time_limit limits the run time, and Task.wait(timeout) the time that you wait",
 }
-DURATIONS = {"kill_grace", "pause_limit", "retry_delay", "retry_max_delay", "start_in", "time_limit", "warn_before"}
 LISTS = {"after", "after_any", "after_fail", "ids", "no_retry_on", "not_on", "notify", "retry_on", "return", "secrets"}
 LISTS |= {"from", "receive", "receive_each", "send", "states"}
-# These fields apply to a job as a whole, and all others to each of its members.
-JOB_FIELDS = {"after", "after_any", "after_fail", "hold", "idempotency_key", "max_fails", "max_running", "name"}
-JOB_FIELDS |= {"all_workers", "drained", "notify", "on_done", "on_end", "on_fail", "start_at", "start_in"}
 DATA_FIELDS = {"files_base64", "files_digest", "idempotency_key", "inputs", "send", "stdin", "stdin_base64"}
 SECONDS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
 NUMBER = r"(\d+(?:\.\d+)?)"
@@ -149,8 +145,6 @@ def make_task(options: Mapping[str, Any], defaults: Mapping[str, Any] | None = N
     for name in ALTERNATIVES.keys() & task.keys():
         raise TypeError(f"there is no option {name}; {ALTERNATIVES[name]}")
     argv = _add_command(task, task.pop("command"), inherited) if "command" in task else []
-    for name in DURATIONS & task.keys():
-        task[name] = to_seconds(name, task[name])
     if isinstance(task.get("cwd"), str) and not os.path.isabs(task["cwd"]):
         task["cwd"] = os.path.join(os.getcwd(), task["cwd"])
     if isinstance(task.get("mem"), str):
@@ -190,9 +184,9 @@ def _format_indexes(indexes: list[int]) -> str:
 
 def make_job(tasks: list[Json], defaults: Json) -> Json:
     """Return a job of zkq-jobs(7). The arguments are results of make_task()."""
-    job = {name: value for name, value in defaults.items() if name in JOB_FIELDS}
-    shared = {name: value for name, value in defaults.items() if name not in JOB_FIELDS}
-    return {**job, "tasks": tasks, "defaults": shared}
+    # libzkq gives the job the defaults that apply to it as a whole. The client itself may add an idempotency key.
+    key = {name: defaults.pop(name) for name in {"idempotency_key"} & defaults.keys()}
+    return {**key, "tasks": tasks, "defaults": defaults}
 
 
 def make_graph(tasks: Iterable[Mapping[str, Any]], options: Mapping[str, Any], origin: Json | None = None) -> Json:
@@ -213,8 +207,5 @@ def make_graph(tasks: Iterable[Mapping[str, Any]], options: Mapping[str, Any], o
 def make_single_stage_job(options: Mapping[str, Any]) -> Json:
     """Return a job that runs one command for each of the "items" or for each index of the "array"."""
     defaults = make_task(options)
-    own = {"argv", "argv_base64", "array", "items", "script", "shell", "shell_base64"} & defaults.keys()
-    stage = {name: defaults.pop(name) for name in own}
-    if "name" in defaults:
-        stage["name"] = defaults["name"]
+    stage = {name: defaults.pop(name) for name in {"array", "items"} & defaults.keys()}
     return make_job([stage], defaults)

@@ -22,7 +22,7 @@ from airflow.sdk import BaseOperator, Connection, Context
 
 from ._async import run_blocking
 from ._client import Client
-from ._definition import DURATIONS, Command
+from ._definition import Command
 from ._errors import Conflict, Error, NotFound, OutcomeUnknown, OutputIncomplete
 from ._outage import Backoff, repeat, report_waiting
 from ._task import Task
@@ -36,7 +36,7 @@ LINE_MAX = 65536
 # A cancellation is repeated for this long, which outlasts a restart of a server. Airflow may kill the process sooner.
 CANCEL_WAIT_S = 60
 # Templates render as strings. These options need numbers, or collections of them, and these need booleans.
-NUMBERS = DURATIONS | {"cpus", "limits", "mem", "nice", "no_retry_on", "priority", "resources", "retries", "retry_on"}
+NUMBERS = {"cpus", "limits", "mem", "nice", "no_retry_on", "priority", "resources", "retries", "retry_on"}
 FLAGS = {"hold", "preemptible"}
 
 
