@@ -77,6 +77,18 @@ manifest_add(struct manifest *manifest, const struct manifest_entry *entry)
 	return append_entry(manifest, &copy);
 }
 
+void
+manifest_add_data(struct manifest *manifest, const char *path, const char *data, size_t len, unsigned flags)
+{
+	manifest_add(manifest,
+	    &(struct manifest_entry){ .path = (char *)path,
+		.type = ENTRY_FILE,
+		.flags = flags | ENTRY_EXTERNAL | ENTRY_NO_TIME,
+		.mode = 0755,
+		.size = len,
+		.data = (char *)data });
+}
+
 /* ---- order ---- */
 
 static int
@@ -261,6 +273,24 @@ manifest_select(const struct manifest *manifest, const char *const *paths, bool 
 		free(top);
 	}
 	manifest_sort(selected, &(struct manifest_report){ 0 });
+}
+
+void
+manifest_select_member(const struct manifest *manifest, const json_t *task, struct manifest *selected)
+{
+	const json_t *encoded = json_object_get(task, "send_each_base64");
+	const json_t *list = encoded ? encoded : json_object_get(task, "send_each");
+	char **paths = xcalloc(json_array_size(list) + 1, sizeof *paths);
+
+	EACH_ITEM (item, list) {
+		json_auto_t *holder = json_pack("{sO}", encoded ? "path_base64" : "path", item);
+
+		paths[item_index] = get_bytes(holder, "path", &(size_t){ 0 });
+	}
+	manifest_select(manifest, (const char *const *)paths, false, selected);
+	for (size_t i = 0; i < json_array_size(list); i++)
+		free(paths[i]);
+	free(paths);
 }
 
 uint64_t

@@ -39,7 +39,8 @@ piece_cache_get(void *context, const struct extent *extent)
 static bool
 fail_changed(const struct manifest_entry *entry, struct manifest_report *report)
 {
-	return manifest_fail(report, MANIFEST_INVALID, "%.300s changed while it was being read", entry->path);
+	return manifest_fail(report, MANIFEST_INVALID,
+	    "%.300s changed while it was being read; wait until it is complete, or leave it out", entry->path);
 }
 
 /* The inode shows that this is the file that the scan has found, and that no link has taken its place. */

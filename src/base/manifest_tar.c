@@ -217,16 +217,33 @@ tar_read(struct manifest *manifest, const char *data, size_t len, piece_put_fn *
 	return manifest_sort(manifest, report);
 }
 
-bool
-tar_get_inline(struct manifest *manifest, const json_t *task, struct manifest_report *report)
+/* Frees newer. */
+static void
+add_layer(struct manifest *manifest, struct manifest *newer, const struct manifest_report *report)
 {
-	size_t len;
-	char *archive = get_bytes(task, "files", &len);
+	if (report->status == MANIFEST_OK && newer->count)
+		manifest_overlay(manifest, newer);
+	manifest_free(newer);
+}
 
+bool
+manifest_load_sent(struct manifest *manifest, const json_t *task, piece_get_fn *get, void *context,
+    struct manifest_report *report)
+{
+	struct manifest layer = { 0 };
+	size_t len;
+
+	EACH_ITEM (input, get ? json_object_get(task, "inputs") : NULL) {
+		if (has_string(input, "as", "archive"))
+			manifest_load(&layer, get_string_or(input, "sha256", ""), NULL, get, context, report);
+		add_layer(manifest, &layer, report);
+	}
+	char *archive = get_bytes(task, "files", &len);
 	if (archive)
-		tar_read(manifest, archive, len, NULL, NULL, report);
+		tar_read(&layer, archive, len, NULL, NULL, report);
 	else if (get_string(task, "files_base64"))
 		manifest_fail(report, MANIFEST_INVALID, "files_base64: must be base64");
+	add_layer(manifest, &layer, report);
 	free(archive);
 	return report->status == MANIFEST_OK;
 }

@@ -30,5 +30,9 @@ bool tar_write(struct manifest *manifest, const struct extent_source *source, co
  * memory. Fails with MANIFEST_TOO_LARGE if they do not fit in a task. The same files always give the same bytes.
  */
 bool tar_put_inline(struct manifest *manifest, json_t *task, struct manifest_report *report);
-/* Like tar_read() without put, for the field files_base64 of a task. Without that field, the manifest stays empty. */
-bool tar_get_inline(struct manifest *manifest, const json_t *task, struct manifest_report *report);
+/*
+ * Reads all files that are sent with a task, or with the member "shared" of a job, into an empty manifest: those of its
+ * "inputs", as by manifest_load(), and those of files_base64, as by tar_read(). If get is NULL, reads only the latter.
+ */
+bool manifest_load_sent(struct manifest *manifest, const json_t *task, piece_get_fn *get, void *context,
+    struct manifest_report *report);

@@ -269,9 +269,11 @@ tarball_checksum_finish(struct tarball_checksum *checksum, char text[TARBALL_DIG
 {
 	uint8_t digest[SHA256_DIGEST_SIZE];
 
-	if (checksum->piece_len > 0)
+	const bool is_small = checksum->pieces.count == 0 && checksum->pieces.index == 0;
+
+	if (!is_small && checksum->piece_len > 0)
 		end_piece(checksum);
-	sha256_digest(&checksum->pieces, sizeof digest, digest);
+	sha256_digest(is_small ? &checksum->piece : &checksum->pieces, sizeof digest, digest);
 	tarball_format_digest(digest, text);
 }
 

@@ -3,7 +3,8 @@
  * input.h: the inputs of a task that are kept in zkq-store.
  *
  * An input consists of pieces, each of which is named by its SHA-256. Its piece list has one line "SHA256 SIZE" for
- * each piece, and is itself stored as a piece. The task has the name of that list, and so determines every byte.
+ * each piece, and is itself stored as a piece. The task has the name of that list, and so determines every byte. A tree
+ * of files has a manifest (base/manifest.h) in place of the list.
  */
 #pragma once
 
@@ -16,11 +17,12 @@
 #include "core/util/arena.h"
 
 #define PIECE_MAX (8 << 20)          /* every process holds a whole piece in memory */
-#define INPUTS_MAX 64                /* bounds the size of a task; further paths share one archive */
+#define INPUTS_MAX 64                /* bounds the size of a task */
+#define SEND_EACH_MAX 64             /* paths of one member */
 #define INLINE_STDIN_MAX (64 * 1024) /* larger standard input becomes an input */
 
 enum input_kind {
-	INPUT_ARCHIVE, /* a tar archive, which may be compressed with gzip; the name is only for messages */
+	INPUT_ARCHIVE, /* a tree of files; the name is only for messages */
 	INPUT_STDIN,
 	INPUT_FILE, /* the contents of the file with the input's name, which has no directory */
 };
@@ -29,7 +31,7 @@ struct task_input {
 	const char *name;
 	enum input_kind as;
 	int64_t size;
-	const char *sha256; /* of the piece list */
+	const char *sha256; /* of the piece list, or of the root piece of a manifest */
 };
 
 struct piece {

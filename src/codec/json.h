@@ -66,10 +66,12 @@ struct task_spec {
 	size_t files_len;
 	const struct task_input *inputs; /* unpacked in order, before files; a later file replaces an earlier one */
 	int input_count;
-	const char *files_digest;   /* identifies the files in all archives, whatever their times; NULL = unknown */
-	bool script;                /* argv[0] is relative to the scratch directory */
-	const char *const *returns; /* NULL-terminated patterns of the files to return; NULL = none */
-	int script_returns;         /* the first patterns, this many, come from a script and select no hidden files */
+	const char *const *send_each; /* NULL-terminated paths of the files that only this member gets; NULL = none */
+	const char *const *excluded;  /* NULL-terminated patterns that the client has not sent; NULL = none */
+	const char *files_digest;     /* identifies the files in all archives, whatever their times; NULL = unknown */
+	bool script;                  /* argv[0] is relative to the scratch directory */
+	const char *const *returns;   /* NULL-terminated patterns of the files to return; NULL = none */
+	int script_returns;           /* the first patterns, this many, come from a script and select no hidden files */
 	/*
 	 * A JSON object with the fields that select the files to receive: "receive", "receive_each" and
 	 * "receive_stages", and the "job_id" and "index" that they refer to. NULL = the task receives nothing.

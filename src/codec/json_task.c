@@ -295,6 +295,38 @@ write_files(struct text *text, const void *record)
 	text_base64(text, spec->files, spec->files_len);
 }
 
+static int
+count_strings(const char *const *strings)
+{
+	int count = 0;
+
+	while (strings && strings[count])
+		count++;
+	return count;
+}
+
+static void
+write_selection(struct text *text, const void *record)
+{
+	const struct task_spec *spec = record;
+	const int count = count_strings(spec->send_each);
+
+	if (count_strings(spec->excluded))
+		text_strings(text, "excluded", spec->excluded, count_strings(spec->excluded));
+	if (count == 0)
+		return;
+	if (all_utf8(spec->send_each)) {
+		text_strings(text, "send_each", spec->send_each, count);
+		return;
+	}
+	text_key(text, "send_each_base64");
+	for (int i = 0; i < count; i++) {
+		text_append(text, i ? "," : "[");
+		text_base64(text, spec->send_each[i], strlen(spec->send_each[i]));
+	}
+	text_append(text, "]");
+}
+
 static void
 write_returns(struct text *text, const void *record)
 {
@@ -665,6 +697,22 @@ task_return_error(struct arena *arena, const char *pattern)
 	if (has_brace_expansion(pattern))
 		return "braces are not expanded; give one pattern for each name, or write \\{ for a brace in a name";
 	return strstr(enclosed, "**") ? "** is not supported; name a directory to return all that is below it" : NULL;
+}
+
+static void
+read_selection(struct reader *reader, void *record)
+{
+	struct task_spec *spec = record;
+	const bool plain = read_field(reader, "send_each"), base64 = read_field(reader, "send_each_base64");
+
+	if (plain && base64)
+		reader_fail(reader, "send_each", "given twice, plain and in base64");
+	else if (plain || base64)
+		spec->send_each = read_strings(reader, plain ? "send_each" : "send_each_base64", base64);
+	if (count_strings(spec->send_each) > SEND_EACH_MAX)
+		reader_fail(reader, "send_each", "at most 64 paths are allowed");
+	if (read_field(reader, "excluded"))
+		spec->excluded = read_strings(reader, "excluded", false);
 }
 
 static void

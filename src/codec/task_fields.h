@@ -106,6 +106,15 @@
 	/* base64: A tar archive with gzip that is unpacked into the scratch directory. More than 64 KiB is moved \
 	   to the file store. */ \
 	INTERNAL(files_base64, (.group = GROUP_FILES), (.write = write_files, .read = read_files)) \
+	/* strings: The paths that select the sent files of this member among those that are marked as belonging \
+	   to members. In an array, they contain replacement strings. Set by the client that packs the files. */ \
+	INTERNAL(send_each, (.group = GROUP_FILES, .auxiliary = true), \
+	    (.write = write_selection, .read = read_selection)) \
+	/* strings: Replaces send_each if a path is not UTF-8. Each element is in Base64. */ \
+	INTERNAL(send_each_base64, (.group = GROUP_FILES, .auxiliary = true), ()) \
+	/* strings: The patterns of the local files that were not sent, and that returned files do not replace. \
+	   Set by the client that packs the files. */ \
+	INTERNAL(excluded, (.group = GROUP_FILES, .auxiliary = true, .neutral = true), ()) \
 	/* boolean or string: True if the first element of argv is relative to the scratch directory, even with \
 	   cwd. Over HTTP, also the text of a script to run instead of argv. */ \
 	INTERNAL(script, (.group = GROUP_COMMAND, .auxiliary = true), (MEMBER(FIELD_BOOL, script))) \

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "codec/input.h"
 #include "codec/json_fields.h"
 #include "codec/shell_text.h"
 #include "core/util/array.h"
@@ -582,6 +583,24 @@ expand_list(struct expansion *expansion, const char *key, const char *const *tex
 	return result;
 }
 
+static const char *const *
+expand_sent_paths(struct expansion *expansion, const char *const *templates)
+{
+	struct arguments paths = { 0 };
+
+	if (!templates)
+		return NULL;
+	for (; *templates; templates++)
+		expand_word(expansion, *templates, SYNTAX_PLAIN, &paths);
+	if (paths.count > SEND_EACH_MAX)
+		expansion->why = "send: a member can have at most 64 paths of its own; send a directory instead";
+	const char **result = arena_alloc(expansion->arena, ((size_t)paths.count + 1) * sizeof *result);
+	for (int i = 0; i < paths.count; i++)
+		result[i] = paths.words[i];
+	free(paths.words);
+	return result;
+}
+
 /* Expands the task name. It is only for display, so it is truncated and made printable rather than rejected. */
 static const char *
 expand_name(struct expansion *expansion, const char *pattern)
@@ -624,6 +643,7 @@ template_expand(struct arena *arena, struct task_spec *spec, const struct templa
 	spec->returns = expand_list(&expansion, "return", spec->returns, SYNTAX_GLOB);
 	expansion.escapes_dollars = false;
 	spec->name = expand_name(&expansion, spec->name);
+	spec->send_each = expand_sent_paths(&expansion, spec->send_each);
 	return expansion.why;
 }
 

@@ -15,6 +15,7 @@ dist_zkqpython_DATA = \
 	%D%/zkq/_future.py \
 	%D%/zkq/_http.py \
 	%D%/zkq/_library.py \
+	%D%/zkq/_manifest.py \
 	%D%/zkq/_modules.py \
 	%D%/zkq/_outage.py \
 	%D%/zkq/_payload.py \

@@ -17,6 +17,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/manifest.h"
 #include "codec/input.h"
 #include "core/util/alloc.h"
 
@@ -29,8 +30,9 @@
 struct sweep {
 	const char *space;
 	struct references *references;
-	struct name_set pieces; /* those in the referenced piece lists */
+	struct name_set pieces; /* those in the referenced piece lists and manifests */
 	struct name_set marked;
+	uint64_t manifest_bytes; /* that have been read of the current manifest */
 	uint64_t *deleted_bytes;
 	enum backend_status status;
 };
@@ -110,19 +112,48 @@ is_used(struct sweep *sweep, const char *digest)
 	    name_set_has(&sweep->pieces, digest, strlen(digest));
 }
 
+/* Adds the pieces that an object names. Returns its contents, which the caller frees, or NULL. */
+static char *
+read_references(struct sweep *sweep, const char *name, uint64_t size)
+{
+	char *text = size && size <= PIECE_MAX ? xmalloc(size) : NULL;
+
+	if (text && succeeded(sweep, backend.read(name, 0, text, size))) {
+		name_set_add_digests(&sweep->pieces, text, size);
+		return text;
+	}
+	free(text);
+	return NULL;
+}
+
+/* No client can load a longer manifest, so the limit only keeps a forged one from stalling the sweep. */
+static void
+read_manifest_part(void *context, const char *digest)
+{
+	struct sweep *sweep = context;
+	char name[OBJECT_NAME_SIZE];
+	struct object_info info;
+
+	snprintf(name, sizeof name, "%s/in/%.2s/%s", sweep->space, digest, digest);
+	if (sweep->status != BACKEND_OK || sweep->manifest_bytes > MANIFEST_TEXT_MAX ||
+	    !succeeded(sweep, backend.stat(name, &info)))
+		return;
+	sweep->manifest_bytes += info.size;
+	free(read_references(sweep, name, info.size));
+}
+
 static void
 read_piece_list(void *context, const char *name, const struct object_info *info)
 {
 	struct sweep *sweep = context;
 	const char *digest = digest_of(sweep, name);
 
-	if (!digest || !info->size || info->size > PIECE_MAX ||
-	    !name_set_has(&sweep->references->inputs, digest, strlen(digest)))
+	if (!digest || !name_set_has(&sweep->references->inputs, digest, strlen(digest)))
 		return;
-	char *list = xmalloc(info->size);
-
-	if (succeeded(sweep, backend.read(name, 0, list, info->size)))
-		name_set_add_digests(&sweep->pieces, list, info->size);
+	char *list = read_references(sweep, name, info->size);
+	sweep->manifest_bytes = 0;
+	if (list)
+		manifest_list_parts(list, info->size, read_manifest_part, sweep);
 	free(list);
 }
 

@@ -9,12 +9,10 @@
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
-#include <unistd.h>
 
 #include "base/directive.h"
 #include "base/foreign.h"
-#include "base/tarball.h"
+#include "base/manifest_tar.h"
 #include "base/words.h"
 #include "core/util/alloc.h"
 #include "zkq.h"
@@ -54,7 +52,7 @@ warn_about_slurm(json_t *warnings, const char *name, const char *script)
 
 /* Like add_file(), returns NULL or what is wrong. */
 static const char *
-add_script(struct tarball_writer *writer, json_t *task, json_t *warnings)
+add_script(struct manifest *manifest, json_t *task, json_t *warnings)
 {
 	size_t len;
 	char *script = get_bytes(task, "script", &len);
@@ -66,7 +64,7 @@ add_script(struct tarball_writer *writer, json_t *task, json_t *warnings)
 	if (json_object_get(json_object_get(task, "files"), SCRIPT_NAME))
 		problem = "files: the name '" SCRIPT_NAME "' is used for the script";
 	if (!problem) {
-		tarball_add_program(writer, SCRIPT_NAME, script, len);
+		manifest_add_data(manifest, SCRIPT_NAME, script, len, ENTRY_PROGRAM);
 		warn_about_slurm(warnings, SCRIPT_NAME, script);
 		json_array_extend(put_value(task, "argv", json_pack("[s]", "./" SCRIPT_NAME)), (json_t *)arguments);
 		put_bool(task, "script", true);
@@ -88,15 +86,15 @@ is_below_file(const json_t *files, const char *path)
 
 /* Also adds the text of the file to scripts, by name. */
 static const char *
-add_file(struct tarball_writer *writer, const json_t *files, const char *path, json_t *file, json_t *scripts)
+add_file(struct manifest *manifest, const json_t *files, const char *path, json_t *file, json_t *scripts)
 {
 	json_auto_t *object = json_is_string(file) ? json_pack("{sO}", "data", file) : json_incref(file);
-	char *name = tarball_name_of(path);
+	char *name = path_normalize(path);
 	const char *problem = NULL;
 	size_t len;
 	char *data = json_object_size(object) == 1 ? get_bytes(object, "data", &len) : NULL;
 
-	if (!tarball_path_is_below(path) || !*name || strcmp(name, path) != 0)
+	if (!path_is_below(path) || !*name || strcmp(name, path) != 0)
 		problem = "files: each name must be a relative path without '.' and '..'";
 	else if (strlen(path) >= PATH_MAX)
 		problem = "files: a name is longer than a path can be";
@@ -105,7 +103,7 @@ add_file(struct tarball_writer *writer, const json_t *files, const char *path, j
 	else if (!data)
 		problem = "files: each file must be a string, or an object with data_base64";
 	else
-		tarball_add_program(writer, name, data, len);
+		manifest_add_data(manifest, name, data, len, 0);
 	if (!problem)
 		json_object_set_new(scripts, path, json_string_nocheck(data));
 	free(data);
@@ -114,50 +112,61 @@ add_file(struct tarball_writer *writer, const json_t *files, const char *path, j
 }
 
 static bool
-on_checked_piece(void *draft, const char *data, size_t len, const char *sha256)
+fail_packing(struct draft *draft, const struct manifest_report *report)
 {
-	(void)data, (void)len, (void)sha256;
-	return draft_charge(draft, 0);
+	static const char *const codes[] = {
+		[MANIFEST_INVALID] = "Invalid", [MANIFEST_TOO_LARGE] = "TooLarge", [MANIFEST_FAILED] = "System"
+	};
+
+	return draft_fail(draft, codes[report->status], "cannot send the files: %s", report->message);
+}
+
+/* libzkq validates such an archive, and turns it into pieces for the store. */
+static bool
+set_large_archive(struct draft *draft, json_t *task, const char *data, size_t len)
+{
+	put_value(task, "files", json_stringn_nocheck(data, len));
+	return draft_charge(draft, len);
 }
 
 bool
 request_set_archive(struct draft *draft, json_t *task, const char *data, size_t len)
 {
-	static const char *const codes[] = { [TARBALL_OK] = "System",
-		[TARBALL_INVALID] = "Invalid",
-		[TARBALL_EXISTS] = "Invalid",
-		[TARBALL_TOO_LARGE] = "TooLarge",
-		[TARBALL_FAILED] = "System" };
-	char archive[TARBALL_SENT_MAX];
-	const int fd = memfd_create("files", MFD_CLOEXEC);
-	struct tarball_report report = { 0 };
-	struct tarball_writer *writer = tarball_create(fd, true, &report);
+	struct manifest_report report = { 0 };
+	struct manifest manifest = { 0 };
 
-	tarball_add_archive(writer, data, len);
-	const bool fits = tarball_finish(writer) && pread(fd, archive, report.bytes, 0) == (ssize_t)report.bytes;
-	close(fd);
-	/* libzkq uploads a larger archive as it is. This pass validates it, and computes its digest. */
-	if (!fits) {
-		report = (struct tarball_report){ 0 };
-		writer = tarball_create_pieces(on_checked_piece, draft, &report);
-		tarball_add_archive(writer, data, len);
-		if (!tarball_finish(writer))
-			return !draft->error_code &&
-			    draft_fail(draft, codes[report.status], "cannot send the files: %s", report.message);
-	}
-	put_string(task, "files_digest", report.digest);
-	if (fits)
-		put_value(task, "files_base64", encode_base64(archive, report.bytes));
-	else
-		put_value(task, "files", json_stringn_nocheck(data, len));
-	return draft_charge(draft, fits ? report.bytes : len);
+	if (tar_read(&manifest, data, len, NULL, NULL, &report))
+		tar_put_inline(&manifest, task, &report);
+	manifest_free(&manifest);
+	if (report.status == MANIFEST_TOO_LARGE)
+		return set_large_archive(draft, task, data, len);
+	return report.status ? fail_packing(draft, &report) : draft_charge(draft, TAR_INLINE_MAX);
 }
 
 static bool
-on_piece(void *file, const char *data, size_t len, const char *sha256)
+on_archive_data(void *file, const char *data, size_t len)
 {
-	(void)sha256;
 	return fwrite(data, 1, len, file) == len;
+}
+
+static bool
+set_files(struct draft *draft, json_t *task, struct manifest *manifest)
+{
+	struct manifest_report report = { 0 };
+	char *archive;
+	size_t len;
+
+	if (manifest_sort(manifest, &report) && tar_put_inline(manifest, task, &report))
+		return draft_charge(draft, json_string_length(json_object_get(task, "files_base64")));
+	if (report.status != MANIFEST_TOO_LARGE)
+		return fail_packing(draft, &report);
+	report = (struct manifest_report){ 0 };
+	FILE *out = xcheck(open_memstream(&archive, &len));
+	tar_write(manifest, NULL, on_archive_data, out, &report);
+	fclose(out);
+	const bool packed = report.status ? fail_packing(draft, &report) : set_large_archive(draft, task, archive, len);
+	free(archive);
+	return packed;
 }
 
 /* Returns false after draft_fail(). task may be NULL or invalid, which libzkq reports. */
@@ -166,32 +175,20 @@ pack_files(struct draft *draft, json_t *task, json_t *scripts)
 {
 	const bool has_script = get_string(task, "script") || get_string(task, "script_base64");
 	json_t *files = json_object_get(task, "files"), *file;
-	struct tarball_report report = { 0 };
+	struct manifest manifest = { 0 };
 	const char *path;
-	char *archive;
-	size_t len;
 
 	if (!has_script && !files)
 		return true;
 	if ((files && !json_is_object(files)) || json_object_get(task, "files_base64"))
 		return draft_fail(draft, "Invalid",
 		    "files: must be an object; neither it nor the text of a script can be combined with files_base64");
-	FILE *out = xcheck(open_memstream(&archive, &len));
-	struct tarball_writer *writer = tarball_create_pieces(on_piece, out, &report);
-	const char *problem = has_script ? add_script(writer, task, draft->warnings) : NULL;
+	const char *problem = has_script ? add_script(&manifest, task, draft->warnings) : NULL;
 	json_object_foreach (files, path, file)
-		problem = problem ? problem : add_file(writer, files, path, file, scripts);
-	tarball_end_pieces(writer);
-	bool packed = tarball_finish(writer);
-	fclose(out);
+		problem = problem ? problem : add_file(&manifest, files, path, file, scripts);
 	json_object_del(task, "files");
-	if (problem)
-		packed = draft_fail(draft, "Invalid", "%s", problem);
-	else if (!packed)
-		draft_fail(draft, "System", "cannot send the script and files: %s", report.message);
-	else
-		packed = request_set_archive(draft, task, archive, len);
-	free(archive);
+	const bool packed = problem ? draft_fail(draft, "Invalid", "%s", problem) : set_files(draft, task, &manifest);
+	manifest_free(&manifest);
 	return packed;
 }
 
@@ -206,7 +203,7 @@ static bool
 lookup_script(void *context, const char *word, bool is_first)
 {
 	const struct packing *packing = context;
-	char *name = tarball_name_of(word);
+	char *name = path_normalize(word);
 	const char *text = word[0] == '/' ? NULL : get_string(packing->scripts, name);
 	const bool found = text && directive_in_text(text);
 

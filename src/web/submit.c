@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/tarball.h"
+#include "base/manifest_tar.h"
 #include "core/util/alloc.h"
 #include "web/handlers.h"
 #include "web/request.h"
@@ -26,7 +26,7 @@ read_definitions(struct draft *draft)
 	json_t *definitions = json_array();
 	json_error_t error;
 
-	if (tarball_is_archive(body, len)) {
+	if (tar_is_archive(body, len)) {
 		add_value(definitions, json_object());
 		return definitions;
 	}
@@ -207,7 +207,7 @@ prepare_archive_task(struct draft *draft, json_t *task)
 static bool
 build_submission(struct draft *draft)
 {
-	const bool is_archive = tarball_is_archive(draft->body, draft->body_len);
+	const bool is_archive = tar_is_archive(draft->body, draft->body_len);
 	char text[BODY_LIMIT_TEXT];
 
 	if (!is_archive && draft->body_len > settings.max_body)

@@ -5,11 +5,8 @@
  */
 #include "config.h"
 
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
-#include <unistd.h>
 
 #include "codec/input.h"
 #include "core/util/alloc.h"
@@ -18,7 +15,7 @@
 #include "workerd/receive.h"
 #include "workerd/stager.h"
 
-#define DOWNLOADS_MAX 4 /* at once; each holds a piece in memory */
+#define DOWNLOADS_MAX 4 /* at once */
 
 /*
  * The last request has found the store down. So that waiting tasks do not keep other tasks from the slots, requests
@@ -51,72 +48,77 @@ request_piece(struct feed *feed, const char *sha256, char *buffer, size_t *size)
 }
 
 static int
-download_piece(struct feed *feed, const struct blob *blob, int fd)
+download_piece(struct feed *feed, const char *sha256, char *buffer, size_t *len)
 {
 	struct turn turn;
-	char *buffer = NULL;
-	size_t size = 0;
 	int error = feed_await_turn(feed, &turn, "download", DOWNLOADS_MAX);
 
-	if (error == ZKQ_OK) {
-		buffer = xmalloc(PIECE_MAX);
-		error = request_piece(feed, blob->sha256, buffer, &size);
-	}
-	errno = ENOSPC; /* the cause of a short write */
-	if (error == ZKQ_OK && write(fd, buffer, size) != (ssize_t)size)
-		error = call_fail(feed->call, ZKQ_ESYSTEM, "%s: cannot write to the cache: %s", feed->object.name,
-		    strerror(errno));
-	free(buffer);
+	if (error == ZKQ_OK)
+		error = request_piece(feed, sha256, buffer, len);
 	feed_end_turn(&turn);
 	return error;
 }
 
-/* Sends the pieces that the file list_fd lists. */
+/* Sends standard input, or a single file. */
 static int
-send_pieces(struct feed *feed, int list_fd, uint64_t size)
+send_pieces(struct feed *feed, enum object_kind kind, const char *name, const char *list, int64_t size)
 {
-	struct blob blob = { .space = feed->store.space, .download = download_piece };
 	struct arena arena = { 0 };
-	struct piece *pieces;
-	char *text = xmalloc(PIECE_MAX);
-	const ssize_t len = pread(list_fd, text, PIECE_MAX, 0);
-	const int count = piece_list_parse(&arena, text, (size_t)MAX(len, 0), (int64_t)size, &pieces);
-	int error = ZKQ_OK;
+	struct piece *pieces = NULL;
+	const char *data = NULL;
+	size_t len = 0;
+	int error = feed_expect(feed, (uint64_t)size);
 
-	free(text);
+	if (error == ZKQ_OK)
+		error = feed_get_piece(feed, list, &data, &len);
+	const int count = error ? 0 : piece_list_parse(&arena, data, len, size, &pieces);
 	if (count < 0)
-		error = call_fail(feed->call, ZKQ_EDAMAGED, "%s has an invalid list of pieces", feed->object.name);
+		error = call_fail(feed->call, ZKQ_EDAMAGED, "%s has an invalid list of pieces", name);
+	if (error == ZKQ_OK)
+		error = feed_begin(feed, kind, name, (uint64_t)size);
 	for (int i = 0; i < count && error == ZKQ_OK; i++) {
-		blob.sha256 = pieces[i].sha256;
-		error = feed_send(feed, &blob, pieces[i].size);
+		error = feed_get_piece(feed, pieces[i].sha256, &data, &len);
+		if (error == ZKQ_OK && len != pieces[i].size)
+			error = call_fail(feed->call, ZKQ_EDAMAGED, "%s: its size differs from the recorded one", name);
+		if (error == ZKQ_OK)
+			error = feed_write(feed, data, len);
 	}
 	arena_free(&arena);
 	return error;
 }
 
+/* paths selects the files of the member. */
 static int
-send_input(struct feed *feed, const json_t *input)
+send_tree(struct feed *feed, const char *name, const char *root, const char *const *paths)
 {
-	const struct blob list = {
-		.sha256 = get_string(input, "sha256"), .space = feed->store.space, .download = download_piece
-	};
-	const uint64_t size = (uint64_t)get_count(input, "size");
-	int fd,
-	    error =
-		feed_begin(feed, (enum object_kind)get_count(input, "kind"), get_string_or(input, "name", ""), size);
+	struct manifest manifest = { 0 };
+	int error = feed_load_tree(feed, name, root, paths, &manifest);
 
-	/* A cached piece needs a space, but no running store. A request waits until a new queue has its space. */
-	if (error == ZKQ_OK && !feed->store.space[0])
-		store_discover(&feed->store);
-	if (error == ZKQ_OK && !feed->store.space[0])
-		error = request_piece(feed, list.sha256, NULL, NULL);
 	if (error == ZKQ_OK)
-		error = feed_fetch(feed, &list, &fd);
+		error = feed_expect(feed, manifest_size(&manifest));
+	if (error == ZKQ_OK)
+		error = feed_send_tree(feed, OBJECT_ARCHIVE, name, &manifest);
+	manifest_free(&manifest);
+	return error;
+}
+
+static int
+send_input(struct feed *feed, const json_t *input, const char *const *paths)
+{
+	const char *name = get_string_or(input, "name", ""), *sha256 = get_string(input, "sha256");
+	const enum object_kind kind = (enum object_kind)get_count(input, "kind");
+
+	snprintf(feed->object.name, sizeof feed->object.name, "%s", name);
+	feed->origin = (struct piece_origin){ .space = feed->store.space, .download = download_piece };
+	/* A cached piece needs a space, but no running store. A request waits until a new queue has its space. */
+	if (!feed->store.space[0])
+		store_discover(&feed->store);
+	const int error = feed->store.space[0] ? ZKQ_OK : request_piece(feed, sha256, NULL, NULL);
 	if (error != ZKQ_OK)
 		return error;
-	error = send_pieces(feed, fd, size);
-	close(fd);
-	return error;
+	if (kind == OBJECT_ARCHIVE)
+		return send_tree(feed, name, sha256, paths);
+	return send_pieces(feed, kind, name, sha256, get_count(input, "size"));
 }
 
 static int
@@ -124,15 +126,17 @@ run_download(struct zkq_call *call, const json_t *request)
 {
 	const json_t *inputs = json_object_get(request, "inputs");
 	struct feed feed;
-	uint64_t bytes = 0;
+	const char *paths[SEND_EACH_MAX + 1] = { NULL };
 	int error = feed_open(&feed, call, get_string(request, "queue"));
 
-	EACH_ITEM (input, inputs)
-		bytes += (uint64_t)get_count(input, "size");
-	if (error == ZKQ_OK)
-		error = feed_expect(&feed, bytes);
+	for (size_t i = 0; i < SEND_EACH_MAX && get_element(request, "send_each", i); i++) {
+		char *path = get_bytes(get_element(request, "send_each", i), "path", &(size_t){ 0 });
+
+		paths[i] = arena_string(&call->arena, path);
+		free(path);
+	}
 	for (size_t i = 0; i < json_array_size(inputs) && error == ZKQ_OK; i++)
-		error = send_input(&feed, json_array_get(inputs, i));
+		error = send_input(&feed, json_array_get(inputs, i), paths);
 	if (error == ZKQ_OK && get_string(request, "receive"))
 		error = receive_feed(&feed, get_string(request, "receive"), get_count(request, "attempt"));
 	feed_close(&feed);
@@ -142,6 +146,7 @@ run_download(struct zkq_call *call, const json_t *request)
 static const struct param params[] = {
 	{ .name = "queue", .type = PARAM_STRING, .required = true },
 	{ .name = "inputs", .type = PARAM_ARRAY },
+	{ .name = "send_each", .type = PARAM_ARRAY },
 	{ .name = "receive", .type = PARAM_STRING },
 	{ .name = "attempt", .type = PARAM_INTEGER, .max = UINT32_MAX },
 	{ 0 },

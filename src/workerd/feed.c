@@ -12,6 +12,7 @@
 #include <limits.h>
 #include <nettle/base16.h>
 #include <nettle/sha2.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/sendfile.h>
@@ -21,6 +22,7 @@
 
 #include "base/log.h"
 #include "codec/input.h"
+#include "core/util/alloc.h"
 #include "io/directory.h"
 #include "workerd/cache.h"
 #include "workerd/options.h"
@@ -67,6 +69,7 @@ feed_close(struct feed *feed)
 {
 	if (feed->cache_fd >= 0)
 		close(feed->cache_fd);
+	free(feed->piece);
 }
 
 /* ---- turns ---- */
@@ -217,7 +220,7 @@ download_blob(struct feed *feed, const struct blob *blob, const char *name, int 
 	return error;
 }
 
-int
+static int
 feed_fetch(struct feed *feed, const struct blob *blob, int *fd)
 {
 	char name[NAME_MAX + 1];
@@ -234,10 +237,90 @@ feed_fetch(struct feed *feed, const struct blob *blob, int *fd)
 	return error;
 }
 
+struct cached_piece {
+	int cache_fd;
+	const char *name, *sha256;
+	char *data;
+	size_t len;
+	bool intact;
+};
+
+/* Runs in a thread. */
+static void
+read_cached(void *context)
+{
+	struct cached_piece *piece = context;
+	const int fd = openat(piece->cache_fd, piece->name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+	char sha256[SHA256_HEX_SIZE];
+
+	if (fd < 0)
+		return;
+	futimens(fd, NULL);
+	const ssize_t len = read(fd, piece->data, PIECE_MAX);
+	close(fd);
+	piece->len = (size_t)MAX(len, 0);
+	sha256_hex(piece->data, piece->len, sha256);
+	piece->intact = strcmp(sha256, piece->sha256) == 0;
+}
+
+/* The file needs neither a temporary name nor fsync(), because an incomplete one fails its verification. */
+static __attribute__((noinline)) int
+write_cached(struct feed *feed, const struct cached_piece *piece)
+{
+	const int fd = openat(feed->cache_fd, piece->name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+	int error = ZKQ_OK;
+
+	if (fd < 0)
+		return fail_cache(feed);
+	untrimmed_bytes += MAX(piece->len, TRIM_EVERY_BYTES / TRIM_EVERY_FILES);
+	errno = ENOSPC; /* the cause of a short write */
+	if (write(fd, piece->data, piece->len) != (ssize_t)piece->len) {
+		error = call_fail(feed->call, ZKQ_ESYSTEM, "%s: cannot write to the cache: %m", feed->object.name);
+		unlinkat(feed->cache_fd, piece->name, 0);
+	}
+	close(fd);
+	return error;
+}
+
+static int
+download_to_cache(struct feed *feed, struct cached_piece *piece)
+{
+	if (unlinkat(feed->cache_fd, piece->name, 0) == 0)
+		log_warning("stager: the cached file %s is incomplete or damaged; downloading it again", piece->name);
+	log_debug("stager: downloading %s", piece->name);
+	const int error = feed->origin.download(feed, piece->sha256, piece->data, &piece->len);
+	return error == ZKQ_OK ? write_cached(feed, piece) : error;
+}
+
+int
+feed_get_piece(struct feed *feed, const char *sha256, const char **data, size_t *len)
+{
+	char name[NAME_MAX + 1];
+	struct turn turn;
+
+	if (!sha256_ok(sha256))
+		return call_fail(feed->call, ZKQ_EDAMAGED, "%s: invalid checksum", feed->object.name);
+	snprintf(name, sizeof name, "%s.%s", feed->origin.space, sha256);
+	if (!feed->piece)
+		feed->piece = xmalloc(PIECE_MAX);
+	struct cached_piece piece = { .cache_fd = feed->cache_fd, .name = name, .sha256 = sha256, .data = feed->piece };
+	make_room(feed);
+	int error = feed_await_turn(feed, &turn, name, 1);
+	if (error == ZKQ_OK)
+		call_blocking(feed->call, read_cached, &piece);
+	if (error == ZKQ_OK && !piece.intact)
+		error = download_to_cache(feed, &piece);
+	feed_end_turn(&turn);
+	report_progress(feed);
+	*data = piece.data;
+	*len = piece.len;
+	return error;
+}
+
 /* ---- the transfer ---- */
 
 /* Handles the errno of a failed write to the transfer. Returns ZKQ_OK if the write can be repeated. */
-static int
+static __attribute__((noinline)) int
 await_transfer(struct feed *feed)
 {
 	if (errno == EAGAIN)
@@ -245,23 +328,91 @@ await_transfer(struct feed *feed)
 	return errno == EPIPE || errno == ECONNRESET ? ZKQ_ECANCELLED : fail_cache(feed);
 }
 
-int
-feed_begin(struct feed *feed, enum object_kind kind, const char *name, uint64_t size)
+static int
+write_all(struct feed *feed, const char *data, size_t len)
 {
 	int error = ZKQ_OK;
 
+	for (size_t sent = 0; error == ZKQ_OK && sent < len;) {
+		const ssize_t part = write(feed->files->passed_fd, data + sent, len - sent);
+
+		if (part < 0) {
+			error = await_transfer(feed);
+			continue;
+		}
+		sent += (size_t)part;
+		report_progress(feed);
+		error = call_yield(feed->call);
+	}
+	return error;
+}
+
+int
+feed_begin(struct feed *feed, enum object_kind kind, const char *name, uint64_t size)
+{
 	memset(&feed->object, 0, sizeof feed->object);
 	feed->object.kind = kind;
 	feed->object.size = size;
 	snprintf(feed->object.name, sizeof feed->object.name, "%s", name);
-	for (size_t sent = 0; error == ZKQ_OK && sent < sizeof feed->object;) {
-		const ssize_t len =
-		    write(feed->files->passed_fd, (char *)&feed->object + sent, sizeof feed->object - sent);
+	return write_all(feed, (const char *)&feed->object, sizeof feed->object);
+}
 
-		if (len < 0)
-			error = await_transfer(feed);
-		else
-			sent += (size_t)len;
+int
+feed_write(struct feed *feed, const char *data, size_t len)
+{
+	feed->sent_bytes += len;
+	return write_all(feed, data, len);
+}
+
+/* ---- trees ---- */
+
+static const char *
+on_piece_needed(void *context, const char *sha256, size_t *len)
+{
+	struct feed *feed = context;
+	const char *data = NULL;
+
+	feed->piece_error = feed_get_piece(feed, sha256, &data, len);
+	return feed->piece_error ? NULL : data;
+}
+
+static int
+fail_tree(struct feed *feed, const char *why)
+{
+	return feed->piece_error ? feed->piece_error
+				 : call_fail(feed->call, ZKQ_EDAMAGED, "%s: %s", feed->object.name, why);
+}
+
+int
+feed_load_tree(struct feed *feed, const char *name, const char *root, const char *const *paths,
+    struct manifest *manifest)
+{
+	struct manifest_report report = { 0 };
+
+	snprintf(feed->object.name, sizeof feed->object.name, "%s", name);
+	if (manifest_load(manifest, root, paths, on_piece_needed, feed, &report))
+		return ZKQ_OK;
+	return fail_tree(feed, report.message);
+}
+
+int
+feed_send_tree(struct feed *feed, enum object_kind kind, const char *name, const struct manifest *manifest)
+{
+	struct piece_cache cache = { .get = on_piece_needed, .context = feed };
+	size_t len;
+	char *text = manifest_format(manifest, &len);
+	int error = feed_begin(feed, kind, name, len);
+
+	if (error == ZKQ_OK)
+		error = write_all(feed, text, len);
+	free(text);
+	EACH_ENTRY (entry, manifest) {
+		for (size_t i = 0; error == ZKQ_OK && i < entry->extent_count; i++) {
+			const char *data = piece_cache_get(&cache, &entry->extents[i]);
+
+			error = data ? feed_write(feed, data, entry->extents[i].len)
+				     : fail_tree(feed, "a piece is shorter than its list of files states");
+		}
 	}
 	return error;
 }

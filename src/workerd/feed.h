@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * feed.h: in the stager, writes the input of one attempt to the transfer that unpacks it (transfer.h). The input is a
- * sequence of objects, each of which consists of blobs. A blob is named by its SHA-256, is downloaded into the cache
- * (cache.h) by one call at a time, and is verified whenever it is used. Only the current blob has to be on the disk, so
- * the input can be larger than the cache.
+ * sequence of objects, which are made from pieces. A piece is named by its SHA-256, and is downloaded into the cache
+ * (cache.h) by one call at a time. Whenever it is used, it is read into memory, verified, and sent from there, so no
+ * change on the disk can come between. Only the current piece is needed, so the input can be larger than the cache.
  *
  * The functions block the call. They return ZKQ_OK, or an error after call_fail(). ZKQ_ENOENT, ZKQ_EDAMAGED and
  * ZKQ_EINVAL fail the task. ZKQ_ECANCELLED means that the transfer has ended. After any other error, the task returns
@@ -11,13 +11,25 @@
  */
 #pragma once
 
+#include "base/manifest.h"
 #include "lib/methods/store/client.h"
 #include "workerd/transfer.h"
+
+struct feed;
+
+/* Where the pieces that the cache lacks come from. */
+struct piece_origin {
+	const char *space; /* pieces are shared only within this space (codec/store.h) */
+	/* Reads a piece into buffer, which has PIECE_MAX bytes, and verifies it. Returns as the functions below do. */
+	int (*download)(struct feed *feed, const char *sha256, char *buffer, size_t *len);
+	void *context;
+};
 
 struct feed {
 	struct zkq_call *call;
 	struct store_client store;     /* for the task's queue */
 	uint64_t total_bytes;          /* of all objects, as far as they are known; see feed_expect() */
+	struct piece_origin origin;    /* for the next objects */
 	struct transfer_object object; /* the current one; its size is what remains to be sent */
 
 	/* Private: */
@@ -25,6 +37,8 @@ struct feed {
 	int cache_fd;
 	uint64_t sent_bytes;
 	int64_t reported_ms;
+	char *piece;
+	int piece_error;
 };
 
 struct blob {
@@ -47,12 +61,19 @@ int feed_open(struct feed *feed, struct zkq_call *call, const char *queue);
 void feed_close(struct feed *feed);
 /* Announces objects of this total size. Fails if the disk has no room for them. */
 int feed_expect(struct feed *feed, uint64_t bytes);
-/* Begins an object. The sizes of the blobs that follow must add up to size. */
+/* Begins an object. The calls of feed_write() that follow must add up to size. */
 int feed_begin(struct feed *feed, enum object_kind kind, const char *name, uint64_t size);
+/* Sets *data to a verified piece, which is valid until the next one is requested. */
+int feed_get_piece(struct feed *feed, const char *sha256, const char **data, size_t *len);
+/* Sends the next bytes of the object. */
+int feed_write(struct feed *feed, const char *data, size_t len);
+/* Like manifest_load(). name is for messages. */
+int feed_load_tree(struct feed *feed, const char *name, const char *root, const char *const *paths,
+    struct manifest *manifest);
+/* Sends a tree as an object: the text of the manifest, and then the contents of its files. */
+int feed_send_tree(struct feed *feed, enum object_kind kind, const char *name, const struct manifest *manifest);
 /* Sends a blob, which must have this size, as the next part of the object. */
 int feed_send(struct feed *feed, const struct blob *blob, uint64_t size);
-/* Opens a blob without sending it. After ZKQ_OK, the caller closes *fd. */
-int feed_fetch(struct feed *feed, const struct blob *blob, int *fd);
 /*
  * Waits until fewer than limit earlier turns have this name, which is borrowed. Call feed_end_turn() even after an
  * error.

@@ -9,6 +9,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -156,6 +157,8 @@ build_params(const struct attempt *attempt)
 	put_string(params, "queue", attempt->claim.queue);
 	put_string(params, "receive", spec->receive);
 	put_int(params, "attempt", attempt->claim.run);
+	for (const char *const *path = spec->send_each; path && *path; path++)
+		put_bytes(add_value(ensure_array(params, "send_each"), json_object()), "path", *path, strlen(*path));
 	for (int i = 0; i < spec->input_count; i++) {
 		json_t *input = add_value(ensure_array(params, "inputs"), json_object());
 
@@ -198,6 +201,7 @@ staging_start(struct attempt *attempt, mode_t umask, staging_callback *on_event)
 		.directory = setup->directory ? setup->directory : "/",
 		.archive_fd = spawn_input(attempt->spec.files, attempt->spec.files_len),
 		.stdin_fd = setup->stdin_fd,
+		.send_each = attempt->spec.send_each,
 		.confinement = &attempt->confinement,
 		.umask = umask,
 		.on_done = on_unpacked,

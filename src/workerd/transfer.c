@@ -24,6 +24,7 @@
 #include <utlist.h>
 
 #include "base/exit_codes.h"
+#include "base/manifest_tar.h"
 #include "core/limits.h"
 #include "core/util/alloc.h"
 #include "io/directory.h"
@@ -38,7 +39,7 @@
 #define STDIN_FILE_FD 5
 #define FEED_FD STDIN_FILENO
 #define EXIT_OUT_OF_MEMORY 2 /* exit code of the child */
-#define ARGUMENTS_MAX (RETURN_PATTERNS_MAX + 6)
+#define ARGUMENTS_MAX (MAX(RETURN_PATTERNS_MAX, SEND_EACH_MAX) + 6)
 
 /* Timeouts are counted in polls, so that time during which the runner itself was stalled does not count. */
 #define POLL_MS 1000
@@ -51,7 +52,7 @@
 
 /* Copies an object to fd, and rewinds and closes that. Without a valid fd, fails with the current errno. */
 static void
-copy_object(const struct transfer_object *object, int fd, struct tarball_report *report)
+copy_object(const struct transfer_object *object, int fd, struct manifest_report *report)
 {
 	static char buffer[128 * 1024];
 	FILE *file = fd >= 0 ? fdopen(fd, "w") : NULL;
@@ -66,21 +67,86 @@ copy_object(const struct transfer_object *object, int fd, struct tarball_report 
 	}
 	if (file && left == 0 && fflush(file) == 0 && lseek(fd, 0, SEEK_SET) == 0 && fclose(file) == 0)
 		return;
-	report->status = errno == EEXIST ? TARBALL_INVALID : TARBALL_FAILED;
-	snprintf(report->message, sizeof report->message, "%s: %s", object->name, strerror(errno));
+	manifest_fail(report, errno == EEXIST ? MANIFEST_INVALID : MANIFEST_FAILED, "%s: %m", object->name);
+}
+
+/* Returns the next len bytes of the stream, which are valid until the next call, or NULL if it ends early. */
+static const char *
+receive_bytes(size_t len)
+{
+	static char *buffer;
+	ssize_t part = 1;
+
+	buffer = xrealloc(buffer, len);
+	for (size_t done = 0; done < len && part > 0; done += (size_t)part)
+		part = recv(FEED_FD, buffer + done, len - done, MSG_WAITALL);
+	return part > 0 ? buffer : NULL;
+}
+
+static const char *
+receive_extent(void *context, const struct extent *extent)
+{
+	(void)context;
+	return receive_bytes(extent->len);
+}
+
+static const struct extent_source feed_source = { .get = receive_extent };
+
+/* Reads the manifest of a tree. Its contents must then be read from feed_source. */
+static bool
+receive_tree(const struct transfer_object *object, struct manifest *manifest, struct manifest_report *report)
+{
+	const char *text = receive_bytes(object->size);
+
+	return text ? manifest_parse(manifest, text, object->size, report)
+		    : manifest_fail(report, MANIFEST_FAILED, "%s: the list of files ends early", object->name);
+}
+
+/* Writes a tree, and adds it to placed. Frees the manifest. */
+static void
+place_tree(struct manifest *manifest, int directory_fd, struct manifest *placed, struct manifest_report *report)
+{
+	manifest_unpack(manifest, directory_fd, &feed_source, report);
+	EACH_ENTRY (entry, manifest) {
+		free(entry->data);
+		entry->data = NULL;
+	}
+	if (report->status == MANIFEST_OK)
+		manifest_overlay(placed, manifest);
+	manifest_free(manifest);
 }
 
 static void
-unpack_object(const struct transfer_object *object, const struct tarball_target *target, struct tarball_report *report)
+unpack_object(const struct transfer_object *object, int directory_fd, struct manifest *placed,
+    struct manifest_report *report)
 {
+	struct manifest manifest = { 0 };
+
 	if (object->kind == OBJECT_STDIN) {
 		copy_object(object, STDIN_FILE_FD, report);
 	} else if (object->kind == OBJECT_FILE) {
 		unlink(object->name);
 		copy_object(object, open(object->name, O_WRONLY | O_CREAT | O_EXCL, 0666), report);
 	} else {
-		tarball_unpack_stream(FEED_FD, object->size, target, report);
+		receive_tree(object, &manifest, report);
+		place_tree(&manifest, directory_fd, placed, report);
 	}
+}
+
+/* Unpacks the files that are part of the task, if it has any. */
+static void
+unpack_inline(const char *const *send_each, int directory_fd, struct manifest *placed, struct manifest_report *report)
+{
+	static char archive[TAR_INLINE_MAX];
+	const ssize_t len = pread(ARCHIVE_FD, archive, sizeof archive, 0);
+	struct manifest all = { 0 }, selected = { 0 };
+
+	if (len < 0)
+		manifest_fail(report, MANIFEST_FAILED, "cannot read the archive: %m");
+	if (len > 0 && tar_read(&all, archive, (size_t)len, NULL, NULL, report))
+		manifest_select(&all, send_each, false, &selected);
+	manifest_free(&all);
+	place_tree(&selected, directory_fd, placed, report);
 }
 
 /* The name of the object is the id of the task that has returned it. */
@@ -99,31 +165,33 @@ unpack_received(const struct transfer_object *object, int directory_fd, struct t
 	    report->status == TARBALL_EXISTS ? "; sent and received files must not have the same path" : "");
 }
 
-/* Returns false at the end of the stream, if there is none, or after an error. */
+/* Returns false at the end of the stream, or if there is none. */
 static bool
-next_object(struct transfer_object *object, const struct tarball_report *report)
+next_object(struct transfer_object *object)
 {
-	return report->status == TARBALL_OK && recv(FEED_FD, object, sizeof *object, MSG_WAITALL) == sizeof *object;
+	return recv(FEED_FD, object, sizeof *object, MSG_WAITALL) == sizeof *object;
 }
 
 /* The files within the task replace those from the store. Received files replace neither. */
 static void
-unpack(struct tarball_report *report)
+unpack(const char *const *send_each, struct tarball_report *result)
 {
-	const struct tarball_target target = {
-		.directory_fd = open(".", O_PATH | O_DIRECTORY), .sent = true, .trusted = true
-	};
+	const int directory_fd = open(".", O_PATH | O_DIRECTORY);
+	struct manifest_report report = { 0 };
+	struct manifest placed = { 0 };
 	struct transfer_object object;
-	struct stat archive;
-	bool more;
+	bool more = false;
 
-	while ((more = next_object(&object, report)) && object.kind != OBJECT_RECEIVED)
-		unpack_object(&object, &target, report);
-	const bool is_empty = fstat(ARCHIVE_FD, &archive) == 0 && archive.st_size == 0;
-	if (report->status != TARBALL_OK || (!is_empty && !tarball_unpack(ARCHIVE_FD, &target, report)))
-		return;
-	for (; more; more = next_object(&object, report))
-		unpack_received(&object, target.directory_fd, report);
+	while (!report.status && (more = next_object(&object)) && object.kind != OBJECT_RECEIVED)
+		unpack_object(&object, directory_fd, &placed, &report);
+	unpack_inline(send_each, directory_fd, &placed, &report);
+	if (report.status) {
+		result->status = report.status == MANIFEST_FAILED ? TARBALL_FAILED : TARBALL_INVALID;
+		memcpy(result->message, report.message, sizeof result->message);
+	}
+	for (; more && !result->status; more = !result->status && next_object(&object))
+		unpack_received(&object, directory_fd, result);
+	manifest_finish_directories(&placed, directory_fd);
 }
 
 /* Calls add for the files that match pattern. Returns whether there was a match. */
@@ -253,7 +321,7 @@ transfer_run(char **arguments)
 	signal(SIGXFSZ, SIG_IGN);
 	setlocale(LC_CTYPE, "C.UTF-8"); /* the client checks the names against the patterns in this locale */
 	if (strcmp(kind, "unpack") == 0)
-		unpack(&report.archive);
+		unpack((const char *const *)arguments + 1, &report.archive);
 	else if (strcmp(kind, "collect") == 0 && arguments[1] && arguments[2])
 		collect(arguments + 1, &report);
 	else if (strcmp(kind, "remove") == 0 && arguments[1])
@@ -347,7 +415,9 @@ static int
 build_arguments(const struct transfer_conf *conf, const char **arguments)
 {
 	if (conf->kind == TRANSFER_UNPACK) {
-		*arguments = "unpack";
+		*arguments++ = "unpack";
+		for (int i = 0; conf->send_each && conf->send_each[i] && i < SEND_EACH_MAX; i++)
+			*arguments++ = conf->send_each[i];
 		return UNPACK_POLLS;
 	}
 	if (conf->kind == TRANSFER_REMOVE) {

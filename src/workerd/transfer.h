@@ -31,7 +31,7 @@ enum object_kind {
 	OBJECT_RECEIVED, /* the archive that another task has returned; these come last */
 };
 
-/* In the stream from the stager (feed.h): the header of size bytes. */
+/* In the stream from the stager (feed.h): the header of size bytes. For a tree, its contents follow those. */
 struct transfer_object {
 	enum object_kind kind;
 	uint64_t size;
@@ -63,6 +63,7 @@ struct transfer_conf {
 	enum transfer_kind kind;
 	const char *directory;
 	const char *const *patterns;           /* glob patterns of the files to pack, NULL-terminated; may be NULL */
+	const char *const *send_each;          /* selects the files of the member in the archive; may be NULL */
 	const char *const *output_files;       /* two paths, each of which may be NULL; NULL = none */
 	int archive_fd;                        /* the archive to write or read, or -1; the caller keeps ownership */
 	int feed_fd;                           /* likewise, a stream of objects to unpack; 0 = none */
@@ -88,7 +89,7 @@ bool transfer_has_child(pid_t pid);
 void transfer_reaped(pid_t pid, int status);
 
 /*
- * The main function of the child. The arguments after HELPER_TRANSFER are "unpack", "remove" with a directory, or
- * "collect" with the two output files ("" = none) and the patterns.
+ * The main function of the child. The arguments after HELPER_TRANSFER are "unpack" with the paths of send_each,
+ * "remove" with a directory, or "collect" with the two output files ("" = none) and the patterns.
  */
 _Noreturn void transfer_run(char **arguments);

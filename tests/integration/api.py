@@ -132,8 +132,10 @@ class Api(unittest.TestCase):
             self.assertTrue(call("input.put", sha256=stored["sha256"])["stored"])
             call("input.get", sha256=stored["sha256"], size=stored["size"], fd=fetched.fileno())
             self.assertEqual(os.pread(fetched.fileno(), 80000, 0), b"x" * 70000)
-            read = call("input.read", queue="default", sha256=stored["sha256"], size=stored["size"])
-            self.assertEqual(base64.b64decode(read["data_base64"]), b"x" * 70000)
+            text = os.urandom(70000).hex()
+            tree, = call("task.attach", task={}, files=[{"name": "a", "data": text}], manifest=True)["task"]["inputs"]
+            read = call("input.read", queue="default", sha256=tree["sha256"], path="./a")
+            self.assertEqual(base64.b64decode(read["data_base64"]), text.encode())
 
     def use_tasks(self, call):
         tasks = [{"argv": ["sh", "-c", "echo hello; printf '\\377' >a"], "return": ["a"]},

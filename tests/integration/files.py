@@ -88,7 +88,7 @@ def check_round_trip(test, client, data):
     os.symlink("in/shared", client.path("alias"))
     for _ in range(2):
         client.zkq("run", "--send=alias", "--send=in", "--return=best", "--return=out", "--shell",
-                   "test -L alias && test ! -u in/sub/tool && cp -a in out && ln -s out/shared best")
+                   "test ! -L alias && test ! -u in/sub/tool && cp -a in out && ln -s out/shared best")
     os.chmod(client.path("in/sub/tool"), 0o750)
     os.utime(client.path("out"), (0, 1000000000))  # the second run has replaced their files
     os.utime(client.path("out/sub"), (0, 1000000000))
@@ -194,7 +194,6 @@ class Files(unittest.TestCase):
         client.write("a/same", "a")
         client.write("b/same", "b")
         os.mkfifo(client.path("fifo"))
-        os.symlink(client.path("a"), client.path("a/loop"))
         for script, code, message in (
                 ("echo x\n", 65, "must name an interpreter"), ("", 65, "must name an interpreter"),
                 ("\ufeff#!/bin/sh\n", 65, "byte order mark"),
@@ -210,7 +209,7 @@ class Files(unittest.TestCase):
         client.zkq("wait", job)
         for options, code, message in (
                 (["--send", "random"], 65, "enable --now zkq-store"), (["--send", "missing"], 66, "No such file"),
-                (["--send", "fifo"], 66, "neither a regular file"), (["--send", "a"], 66, "circular"),
+                (["--send", "fifo"], 66, "it is a socket, a pipe or a device"),
                 (["--send", client.path("a/same"), "--send", client.path("b/same")], 66, "would have the name same"),
                 (["--script", "missing"], 66, "No such file"), (["--return", "../x"], 64, "below the task's working"),
                 (["--return", "/x"], 64, "below the task's working"), (["--return", "**/x"], 64, "not supported"),
@@ -224,11 +223,8 @@ class Files(unittest.TestCase):
         names = ["-rf", "a b\n", "$(x)*", "é" * 120, "\udcff\udcfe", ".hidden", "deep/" * 40 + "file"]
         for name in names:
             client.write("in/" + name, os.fsencode(name))
-        client.write("target", "linked")
-        os.symlink("../target", client.path("in/link"))
         client.zkq("run", "--send", "in", "--return", "o*", "cp", "-r", "in", "out")
         self.assertEqual(subprocess.run(["diff", "-r", "in", "out"], cwd=client.directory, check=False).returncode, 0)
-        self.assertFalse(os.path.islink(client.path("out/link")))
 
     @stories.sanitized
     def test_modes_times_and_links_are_kept(self):
@@ -356,7 +352,6 @@ class Files(unittest.TestCase):
         hostile = [
             archive(("../" * 12 + outside, regular, b"x")), archive((outside, regular, b"x")),
             archive(("l", tarfile.SYMTYPE, self.client.directory), ("l/outside", regular, b"x")),
-            archive(("d/l", tarfile.SYMTYPE, "../..")), archive(("l", tarfile.SYMTYPE, "."), ("m", tarfile.SYMTYPE, "l/..")),
             archive(("l", tarfile.SYMTYPE, "."), ("l/m", tarfile.SYMTYPE, "..")),
             archive(("l", tarfile.LNKTYPE, "/etc/passwd")), archive(("null", tarfile.CHRTYPE, "")),
             archive(("a", regular, b""), ("a/b", regular, b"")), archive(("x" * 300, regular, b"")),

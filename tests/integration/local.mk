@@ -115,6 +115,7 @@ EXTRA_DIST += \
 	%D%/secret.py \
 	%D%/secured.py \
 	%D%/securedservers.py \
+	%D%/sending.py \
 	%D%/services.py \
 	%D%/sharedserver.py \
 	%D%/sharing.py \

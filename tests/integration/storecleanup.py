@@ -68,6 +68,11 @@ class Cleanup(unittest.TestCase):
             with open(cluster.folder + "/job.jsonl", "w", encoding="ascii") as file:
                 json.dump(self.task_with(b"job"), file)
             self.zkq("submit", "--file", file.name)
+            os.mkdir(cluster.folder + "/tree")
+            for number in range(1000):  # the manifest of so many files has several parts
+                with open("%s/tree/%d" % (cluster.folder, number), "wb") as file:
+                    file.write(os.urandom(100))
+            self.zkq("submit", "--send", cluster.folder + "/tree", "true")
             cluster.daemons[0].terminate()
             cluster.client.create(stories.QUEUE + "/inbox/t-", json.dumps(self.task_with(b"inbox")).encode(), sequence=True)
             cluster.client.create(stories.QUEUE + "/schedules/s", json.dumps({"times": "@yearly", "task": self.task_with(b"cron")}).encode())

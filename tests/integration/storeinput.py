@@ -25,9 +25,13 @@ def sha256(data):
 
 
 def is_uploading(pid):
-    """Returns whether a client has the file "data" open, and has already found that it is too large for the task."""
-    names = subprocess.run(["ls", "-l", "/proc/%d/fd" % pid], capture_output=True, text=True, check=False).stdout
-    return "/data\n" in names and "memfd:files" not in names
+    """Returns whether a client has read more of the file "data" than fits in a task."""
+    with contextlib.suppress(OSError):
+        for fd in os.listdir("/proc/%d/fd" % pid):
+            if os.readlink("/proc/%d/fd/%s" % (pid, fd)).endswith("/data"):
+                with open("/proc/%d/fdinfo/%s" % (pid, fd), encoding="ascii") as info:
+                    return int(info.readline().split()[1]) > MIB
+    return False
 
 
 class Input(unittest.TestCase):
@@ -78,7 +82,7 @@ class Input(unittest.TestCase):
         client.write("job.sh", "#!/bin/sh\nwc -c <$1")
         os.utime(client.path("project/data"), (1, 1))
         self.assertEqual(client.zkq("run", *command).stdout, "%d\n" % (9 * MIB))
-        self.assertLess(self.take_uploaded(), 20000)
+        self.assertLess(self.take_uploaded(), 40000)  # the script and the manifest
         self.create("project/small/0", 200000)
         client.zkq("run", *command)
         self.assertLess(self.take_uploaded(), 5 * MIB)
@@ -245,8 +249,8 @@ class Input(unittest.TestCase):
         for cut in pack()[:1024], pack("--blocking-factor=1")[:-1024]:
             for body in cut, gzip.compress(cut):
                 self.assertIn(b"truncated", web.submit(body, "?arg=true", None).body)
-        os.symlink("/etc/passwd", self.client.path("link"))
-        self.assertIn(b"link leads out", web.submit(pack(), "?arg=true", None).body)
+        os.mkfifo(self.client.path("pipe"))
+        self.assertIn(b"special file", web.submit(pack(), "?arg=true", None).body)
         self.assertEqual(self.take_uploaded(), 0)
         self.assertEqual(web.submit(task, "?wait=1m")["task"]["tail"], "400000\n")
         failed = web.submit({"argv": ["wc", "-c", "a"]}, "?wait=1m")["id"]

@@ -2,14 +2,12 @@
 """Tests how a worker downloads the input of tasks: its cache, and failures before the command starts."""
 import glob
 import hashlib
-import io
 import os
 import pathlib
 import random
 import shutil
 import signal
 import subprocess
-import tarfile
 
 import conditions
 import stories
@@ -48,6 +46,12 @@ class StoreWorker(TeamCase):
             self.cluster.objects.write(self.object_name(piece), piece)
         return {"name": "data", "as": kind, "size": len(data), "sha256": sha256(listing)}
 
+    def put_forged_tree(self):
+        root = b"zkq-tree 1\nf - 644 0.0 1 %s - data %s:0:1\n" % (sha256(b"a").encode(), sha256(b"b").encode())
+        for piece in b"b", root:
+            self.cluster.objects.write(self.object_name(piece), piece)
+        return {"name": "data", "as": "archive", "size": 1, "sha256": sha256(root)}
+
     def submit_input(self, entry, *options, command="sha256sum <data", count=1, **fields):
         return self.cluster.submit_many([{"argv": ["sh", "-c", command], "inputs": [entry], **fields}] * count, *options)
 
@@ -81,23 +85,17 @@ class StoreWorker(TeamCase):
                 self.expect_data(self.submit_input({**entry, "as": "stdin"}, command=command), data)
             self.assertEqual(self.worker.log().count("stager: downloading"), 6)
 
-            archive, member = io.BytesIO(), tarfile.TarInfo("data")
-            member.size = len(data)
-            with tarfile.open(fileobj=archive, mode="w") as writer:
-                writer.addfile(member, io.BytesIO(data))
-            self.expect_data(self.submit_input(self.put(archive.getvalue(), "archive")), data)
-
     @stories.sanitized
     def test_bad_input_fails_before_the_command(self):
         with Cluster() as cluster:
             self.start_daemons(cluster)
             missing, damaged = random_bytes(MIB + 10), random_bytes(MIB + 20)
-            entries = self.put(missing), self.put(damaged), self.put(random_bytes(2 * MIB), "archive")
+            entries = self.put(missing), self.put(damaged), self.put_forged_tree()
             tasks = [self.submit_input(entry, "--hold")[0] for entry in entries]
             cluster.objects.remove(self.object_name(missing[MIB:]))
             cluster.objects.write(self.object_name(damaged[MIB:]), bytes(20))
             cluster.zkq("release", *tasks)
-            expected = ("InputLost", "data is missing"), ("InputLost", "data is damaged"), ("Invalid", "cannot unpack")
+            expected = ("InputLost", "data is missing"), ("InputLost", "data is damaged"), ("Invalid", "match its checksum")
             for task, (code, text) in zip(tasks, expected):
                 result = cluster.result(task, 120)
                 self.assertEqual((result["state"], result["reason_code"], result["exit"]), ("failed", code, None))

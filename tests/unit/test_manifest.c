@@ -144,8 +144,8 @@ START_TEST(a_tree_arrives_as_it_is_through_tar)
 
 	run(ODD_TREE);
 	scan_in(&sent);
-	ck_assert_msg(tar_put_inline(&sent, task, &report) && tar_get_inline(&loaded, task, &report), "%s",
-	    report.message);
+	ck_assert_msg(tar_put_inline(&sent, task, &report) && manifest_load_sent(&loaded, task, NULL, NULL, &report),
+	    "%s", report.message);
 	ck_assert(unpack(&loaded));
 	assert_same_trees();
 	char *archive = get_bytes(task, "files", &len);

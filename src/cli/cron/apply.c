@@ -12,7 +12,6 @@
 #include <unistd.h>
 
 #include "base/exit_codes.h"
-#include "base/tarball.h"
 #include "base/words.h"
 #include "cli/common/local_files.h"
 #include "cli/submit/files.h"
@@ -21,9 +20,8 @@
 #include "cli/yaml/mapping.h"
 #include "core/util/alloc.h"
 
-#define WORKER_CHECKS_MAX 20           /* each one reads all workers, which would make a large file slow */
-#define NAMED_FILES_MAX 20             /* for each schedule; more would hide its other differences */
-#define COMPARED_BYTES_MAX (256 << 20) /* a larger input is not downloaded only to name its changed files */
+#define WORKER_CHECKS_MAX 20 /* each one reads all workers, which would make a large file slow */
+#define NAMED_FILES_MAX 20   /* for each schedule; more would hide its other differences */
 
 static bool dry, prune;
 
@@ -84,17 +82,12 @@ static int
 summarize_files(json_t *mapping, const char *stage, const json_t *files, void *wanted)
 {
 	json_auto_t *task = copy_members(json_object(), files, "files_digest");
-	const char *digest = get_string_or(files, "files_digest", TARBALL_DIGEST_MERGED), *field;
-	bool is_unknown = wanted && files_are_sent(files) && has_prefix(digest, TARBALL_DIGEST_MERGED);
-	json_t *value;
-
-	json_object_foreach (wanted, field, value)
-		is_unknown &=
-		    !json_is_string(value) || strncmp(json_string_value(value), digest, TARBALL_DIGEST_SIZE / 2) != 0;
-	/* Archives that were merged, or packed by another program, have no comparable digest. */
+	/* An archive that another program has packed has no digest. */
+	const bool is_unknown = wanted && files_are_sent(files) && !get_string(files, "files_digest");
 	const int code = is_unknown ? files_read_digest(cron_queue, files, task) : 0;
+
 	if (files_are_sent(files))
-		put_format(mapping, "files", "%.*s", TARBALL_DIGEST_SIZE / 2,
+		put_format(mapping, "files", "%.*s", MANIFEST_SHA256_SIZE / 2,
 		    get_string_or(task, "files_digest", "unknown"));
 	EACH_ITEM (input, json_object_get(files, "inputs"))
 		if (!has_string(input, "as", "archive"))
@@ -188,9 +181,6 @@ read_checksums(json_t *mapping, const char *stage, const json_t *files, void *co
 {
 	json_auto_t *task = json_object();
 
-	EACH_ITEM (input, json_object_get(files, "inputs"))
-		if (has_string(input, "as", "archive") && get_count(input, "size") > COMPARED_BYTES_MAX)
-			return EXIT_NO;
 	return files_are_sent(files) ? files_read_digest(cron_queue, files, task) : 0;
 }
 

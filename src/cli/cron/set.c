@@ -113,7 +113,8 @@ static bool
 changes_inputs(void)
 {
 	return options_given("send") || options_given("array") || options_given("each") || options_given("colsep") ||
-	    options_given("null") || options_given("all-workers") || options_given("env-file");
+	    options_given("null") || options_given("all-workers") || options_given("env-file") ||
+	    options_given("exclude");
 }
 
 /*
@@ -133,6 +134,8 @@ keep_origin(const json_t *given, struct definition *definition)
 		delete_members(local, LAYER_COMMANDS " args commands file");
 	if (options_given("send"))
 		json_object_del(local, "send");
+	if (options_given("exclude"))
+		json_object_del(local, "exclude");
 	if (json_object_get(local, "each") && !options_given("colsep") && !options_given("null")) {
 		put_value(local, "each", json_pack("[s]", "-"));
 		definition->items = json_object_get(get_element(json_object_get(given, "job"), "tasks", 0), "items");

@@ -14,6 +14,7 @@
 #include "cli/submit/job_options.h"
 #include "cli/submit/task_options.h"
 #include "core/util/alloc.h"
+#include "core/util/utf8.h"
 
 /* ---- the script ---- */
 
@@ -173,16 +174,33 @@ assembly_complete(struct assembly *assembly, bool needs_command)
 json_t *
 assembly_list_sent(const struct assembly *assembly, int *code)
 {
-	json_auto_t *sent = json_array();
+	json_auto_t *sent = json_object();
+	json_t *files = ensure_array(sent, "files"), *excluded = ensure_array(sent, "exclude");
 
-	EACH_ITEM (layer, assembly->stack)
+	EACH_ITEM (layer, assembly->stack) {
 		EACH_ITEM (path, layer_values(layer, "send")) {
 			const char *text = json_string_value(path);
 
 			if (!strchr(text, '{') && (*code = layer_check_path(layer, "send", text)))
 				return NULL;
-			copy_members(add_value(sent, json_pack("{sO}", "path", path)), layer, "directory confined");
+			copy_members(add_value(files, json_pack("{sO}", "path", path)), layer, "directory confined");
 		}
+		EACH_ITEM (pattern, layer_values(layer, "exclude")) {
+			const char *text = json_string_value(pattern);
+
+			/* Such a pattern would silently send what the user wants to keep back. */
+			if (!utf8_ok(text, strlen(text)) || !text[strspn(text, "./")] || strstr(text, "**") ||
+			    text[0] == '!' || (strchr(text, '{') && strchr(text, '}')) ||
+			    !path_is_below(text + strspn(text, "/"))) {
+				*code = layer_fail(layer, "exclude",
+				    "'%s' is not supported; give a name or a relative path with *, ? or [...], and "
+				    "repeat the option for each pattern",
+				    text);
+				return NULL;
+			}
+			add_string(excluded, text);
+		}
+	}
 	return json_incref(sent);
 }
 

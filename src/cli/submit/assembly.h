@@ -22,7 +22,7 @@ struct assembly {
 int assembly_load_script(struct assembly *assembly, size_t position);
 /* Reads the files that the directives name, sets the command and the output files, and checks the result. */
 int assembly_complete(struct assembly *assembly, bool needs_command);
-/* Returns a new array of the paths that the layers send, for files_send(), or NULL after setting *code. */
+/* Returns a new object with what the layers send and exclude, for files_send(), or NULL after setting *code. */
 json_t *assembly_list_sent(const struct assembly *assembly, int *code);
 /* Adds the members that files_send() has set in files to those of a layer, whose standard input may be stored, too. */
 void assembly_add_files(json_t *layer, json_t *files);

@@ -63,7 +63,7 @@ add_files(struct definition *definition, const struct assembly *assembly, const 
 	int code = 0;
 	json_auto_t *files = json_object(), *sent = assembly_list_sent(assembly, &code);
 
-	if (code || (code = files_send(files, assembly->script, sent)))
+	if (code || (code = files_send(files, assembly->script, sent, member)))
 		return code;
 	assembly_warn_if_unsent(assembly, files, json_object_get(member, "items"));
 	assembly_add_files(assembly->own, files);

@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "base/exit_codes.h"
+#include "base/manifest_tar.h"
 #include "base/size.h"
 #include "base/tarball.h"
 #include "base/words.h"
@@ -25,7 +26,6 @@
 #define ELF_MAGIC "\177ELF"
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
 
-#define READ_BYTES (64 * 1024)
 #define PROGRESS_TERMINAL_MS 500
 #define PROGRESS_LOG_MS 5000 /* elsewhere, each report takes a line */
 
@@ -37,14 +37,9 @@ static struct {
 	char *queue;
 	bool dry_run;
 } destination;
+static json_t *packed;                   /* the texts of the manifests that this command has made, by their digests */
 static json_t *sent_checksums;           /* of the files that this command has sent, by their names */
 static struct option_list named_returns; /* see files_set_returns(); ends with NULL */
-
-static void
-on_file(void *names, const char *name)
-{
-	add_string(names, name);
-}
 
 static void
 warn_about_hidden(const char *name, const char *option)
@@ -130,12 +125,30 @@ on_progress(void *verb, json_t *item)
 }
 
 static void
-add_checksums(json_t *checksums)
+add_checksums(const struct manifest *manifest)
 {
-	if (sent_checksums)
-		json_object_update(sent_checksums, checksums);
-	else
-		sent_checksums = json_incref(checksums);
+	if (!sent_checksums)
+		sent_checksums = json_object();
+	EACH_ENTRY (entry, manifest)
+		if (entry->type != ENTRY_DIRECTORY)
+			json_object_set_new_nocheck(sent_checksums, entry->path,
+			    json_string_nocheck(entry->link ? entry->link : entry->checksum));
+}
+
+static void
+remember_packed(const json_t *reply)
+{
+	json_t *text = json_object_get(reply, "manifest");
+	struct manifest manifest = { 0 };
+
+	if (!text)
+		return;
+	if (!packed)
+		packed = json_object();
+	json_object_set(packed, get_string(json_object_get(reply, "task"), "files_digest"), text);
+	manifest_parse(&manifest, json_string_value(text), json_string_length(text), &(struct manifest_report){ 0 });
+	add_checksums(&manifest);
+	manifest_free(&manifest);
 }
 
 /* Completes the request of task.attach, of which it takes ownership, and replaces the contents of the task. */
@@ -155,14 +168,17 @@ attach(json_t *task, json_t *request)
 	if (error != ZKQ_OK)
 		return cli_report(reply);
 	warn_about_hidden(get_string_or(reply, "hidden", ""), "send");
-	add_checksums(json_object_get(reply, "checksums"));
+	if (get_string(reply, "special"))
+		cli_message_once("warning: %s%s was not sent, because it is a socket, a pipe or a device",
+		    get_string(reply, "special"), get_count(reply, "special_count") > 1 ? " (and others)" : "");
+	remember_packed(reply);
 	json_object_clear(task);
 	json_object_update(task, json_object_get(reply, "task"));
 	return 0;
 }
 
 int
-files_send(json_t *task, const struct script *script, const json_t *sent)
+files_send(json_t *task, const struct script *script, const json_t *sent, const json_t *member)
 {
 	json_auto_t *files = json_array();
 
@@ -179,10 +195,14 @@ files_send(json_t *task, const struct script *script, const json_t *sent)
 		else
 			put_bytes(file, "data", each->data, each->len);
 	}
-	json_array_extend(files, (json_t *)sent);
+	json_array_extend(files, json_object_get(sent, "files"));
+	if (get_element(sent, "exclude", 0))
+		json_object_set(task, "excluded", json_object_get(sent, "exclude"));
 	if (json_array_size(files) == 0)
 		return 0;
-	return attach(task, json_pack("{sO sO sb}", "files", files, "within", local_roots(), "checksums", true));
+	json_t *request = json_pack("{sO sO sb}", "files", files, "within", local_roots(), "manifest", true);
+	put_value(request, "member", copy_members(json_object(), member, "items array"));
+	return attach(task, copy_members(request, sent, "exclude"));
 }
 
 json_t *
@@ -209,46 +229,30 @@ files_are_sent(const json_t *task)
 	return json_object_get(task, "files_base64") != NULL;
 }
 
-/* Returns a descriptor of the archive that is sent with a task, or -1 if there is none. task may be NULL. */
-static int
-open_sent(const json_t *task)
-{
-	size_t len;
-	char *archive = get_bytes(task, "files", &len);
-	int fd = archive ? memfd_create("files", MFD_CLOEXEC) : -1;
-
-	if (fd >= 0 && write(fd, archive, len) != (ssize_t)len) {
-		close(fd);
-		fd = -1;
-	}
-	free(archive);
-	return fd;
-}
-
 json_t *
 files_list_sent(const json_t *task)
 {
-	struct tarball_target target = {
-		.directory_fd = -1, .sent = true, .trusted = true, .on_file = on_file, .context = json_array()
-	};
-	const int fd = open_sent(task);
+	struct manifest_report report = { 0 };
+	struct manifest manifest = { 0 };
+	json_t *names = json_array();
 
 	EACH_ITEM (input, json_object_get(task, "inputs"))
-		add_string(target.context, get_string_or(input, "name", ""));
-	if (fd >= 0) {
-		tarball_unpack(fd, &target, &(struct tarball_report){ 0 });
-		close(fd);
-	}
-	return target.context;
+		add_string(names, get_string_or(input, "name", ""));
+	manifest_load_sent(&manifest, task, NULL, NULL, &report);
+	EACH_ENTRY (entry, &manifest)
+		if (entry->type != ENTRY_DIRECTORY)
+			add_string(names, entry->path);
+	manifest_free(&manifest);
+	return names;
 }
 
 bool
 files_match(const json_t *array, const char *path)
 {
-	char *name = tarball_name_of(path);
+	char *name = path_in_manifest(path);
 	bool found = false;
 
-	for (size_t i = 0; i < json_array_size(array) && tarball_path_is_below(path); i++) {
+	for (size_t i = 0; i < json_array_size(array) && path_is_below(path); i++) {
 		const char *entry = json_string_value(json_array_get(array, i));
 
 		found |= strcmp(entry, name) == 0 || fnmatch(entry, name, FNM_PATHNAME | FNM_LEADING_DIR) == 0;
@@ -304,8 +308,8 @@ files_warn_if_unsent(const json_t *task, const char *directory, char *const *arg
 
 		if (!is_local_file(directory, path))
 			continue;
-		char *name = tarball_name_of(path);
-		const bool sent = tarball_path_is_below(path) && files_are_sent(task) && has_sent_file(name);
+		char *name = path_in_manifest(path);
+		const bool sent = path_is_below(path) && files_are_sent(task) && has_sent_file(name);
 		free(name);
 		if (sent || files_match(json_object_get(task, "return"), path))
 			continue;
@@ -539,107 +543,145 @@ files_download_input(const char *queue, const json_t *input, FILE *file)
 	return cli_call("input.get", copy_members(request, input, "name size sha256"), NULL);
 }
 
-/* Downloads an element of a task's "inputs" to a temporary file. The caller closes *file unless it is NULL. */
-static int
-download_archive(const char *queue, const json_t *input, int directory_fd, FILE **file)
+/* The context of get_piece(). Set queue, and zero the rest. */
+struct download {
+	const char *queue;
+	char *piece;
+	int code;
+};
+
+static const char *
+get_piece(void *context, const char *sha256, size_t *len)
 {
-	*file = NULL;
-	if (!has_string(input, "as", "archive"))
-		return cli_fail(EXIT_DATA, "Invalid", NULL, false,
-		    "input %s is not an archive; read it with the method input.get of zkq-api(7)",
-		    get_string(input, "name"));
-	*file = open_temporary(directory_fd, get_count(input, "size"));
-	return *file ? files_download_input(queue, input, *file) : cli_fail_file(EXIT_IO, "create", "a temporary file");
+	struct download *download = context;
+	const int fd = memfd_create("piece", MFD_CLOEXEC);
+
+	if (fd < 0) {
+		download->code = cli_fail_file(EXIT_IO, "create", "a temporary file");
+		return NULL;
+	}
+	download->code = cli_call("input.get",
+	    json_pack("{ss ss ss si}", "queue", download->queue, "name", "the sent files", "sha256", sha256, "fd", fd),
+	    NULL);
+	download->piece = xrealloc(download->piece, MANIFEST_PIECE_MAX);
+	const ssize_t got = pread(fd, download->piece, MANIFEST_PIECE_MAX, 0);
+	close(fd);
+	*len = got > 0 ? (size_t)got : 0;
+	return download->code ? NULL : download->piece;
+}
+
+bool
+files_were_packed(const json_t *task)
+{
+	return json_object_get(packed, get_string_or(task, "files_digest", "")) != NULL;
+}
+
+int
+files_load_sent(const char *queue, const json_t *task, struct manifest *manifest)
+{
+	const char *text = get_string(packed, get_string_or(task, "files_digest", ""));
+	struct download download = { .queue = queue };
+	struct manifest_report report = { 0 };
+
+	if (text)
+		manifest_parse(manifest, text, strlen(text), &report);
+	else
+		manifest_load_sent(manifest, task, get_piece, &download, &report);
+	free(download.piece);
+	if (download.code || report.status == MANIFEST_OK)
+		return download.code;
+	cli_message_once("cannot read the files that were sent earlier: %s", report.message);
+	return FILES_INVALID;
+}
+
+int
+files_read_digest(const char *queue, const json_t *files, json_t *task)
+{
+	char digest[MANIFEST_SHA256_SIZE];
+	struct manifest manifest = { 0 };
+	const int code = files_load_sent(queue, files, &manifest);
+
+	if (code == 0) {
+		manifest_digest(&manifest, digest);
+		put_string(task, "files_digest", digest);
+		add_checksums(&manifest);
+	}
+	manifest_free(&manifest);
+	return code;
+}
+
+/* A .git can make git run any command, and a link could make the next "cron apply" send any local file. */
+static bool
+is_harmless(const struct manifest_entry *entry)
+{
+	char *target = entry->link ? path_resolve_link(entry->path, entry->link) : xstrdup(entry->path);
+	const bool harmless =
+	    target && !confine_is_protected(target, false) && !confine_is_protected(entry->path, false);
+
+	free(target);
+	return harmless || settings.trust_file;
+}
+
+/* Copies the entries to write to accepted. Returns the path of the first that is left out although it differs. */
+static const char *
+accept_entries(const struct manifest *sent, int directory_fd, struct manifest *accepted, json_t *names,
+    struct manifest_report *report)
+{
+	const char *refused = NULL;
+
+	EACH_ENTRY (entry, sent) {
+		const bool is_directory = entry->type == ENTRY_DIRECTORY;
+		struct manifest_entry local;
+		const bool is_known = manifest_read_local(directory_fd, entry->path, &local);
+		const bool is_there = is_known && manifest_same(entry, &local), harmless = is_harmless(entry);
+
+		if (harmless &&
+		    (!is_known || (local.type != ENTRY_DELETED && is_directory != (local.type == ENTRY_DIRECTORY))))
+			manifest_fail(report, MANIFEST_INVALID,
+			    "cannot write %.300s: a symbolic link, or a file of another type, is in the way",
+			    entry->path);
+		manifest_free_entry(&local);
+		if (harmless && entry->type != ENTRY_DELETED)
+			manifest_add(accepted, entry);
+		else if (!is_there && !is_directory && !refused)
+			refused = entry->path;
+		/* A link stays a link only if it is sent as part of its directory. */
+		if (!is_directory && (harmless || is_there) && !(entry->flags & ENTRY_MEMBER))
+			add_string(names, entry->link && !strchr(entry->path, '/') ? "." : entry->path);
+	}
+	return refused;
 }
 
 int
 files_extract(const char *queue, const json_t *task, int directory_fd, const char *directory_name, json_t *names)
 {
-	struct tarball_target target = { .directory_fd = directory_fd,
-		.sent = true,
-		.stored = true,
-		.nested = true,
-		.trusted = settings.trust_file,
-		.on_file = on_file,
-		.context = names };
-	struct tarball_report report = { 0 };
-	int code = 0;
+	struct download download = { .queue = queue };
+	struct piece_cache cache = { .get = get_piece, .context = &download };
+	struct manifest sent = { 0 }, accepted = { 0 };
+	struct manifest_report report = { 0 };
 
-	EACH_ITEM (input, json_object_get(task, "inputs")) {
-		FILE *file = NULL;
-
-		if (code == 0 && !report.status && !has_string(input, "as", "stdin") &&
-		    (code = download_archive(queue, input, directory_fd, &file)) == 0)
-			tarball_unpack(fileno(file), &target, &report);
-		if (file)
-			fclose(file);
-	}
-	if (code)
-		return code;
-	if (!report.status && get_string(task, "files_base64")) {
-		const int fd = open_sent(task);
-
-		target.stored = false;
-		tarball_unpack(fd, &target, &report);
-		close(fd);
-	}
-	if (report.status)
-		return cli_fail(EXIT_IO, "IO", NULL, false, "cannot unpack the files of %s: %s", directory_name,
+	EACH_ITEM (input, json_object_get(task, "inputs"))
+		if (has_string(input, "as", "file"))
+			return cli_fail(EXIT_DATA, "Invalid", NULL, false,
+			    "input %s is not an archive; read it with the method input.get of zkq-api(7)",
+			    get_string(input, "name"));
+	manifest_load_sent(&sent, task, get_piece, &download, &report);
+	const char *refused = accept_entries(&sent, directory_fd, &accepted, names, &report);
+	if (!confine_has_room(directory_fd, accepted.count, manifest_size(&accepted)))
+		manifest_fail(&report, MANIFEST_FAILED, "%s", strerror(ENOSPC));
+	manifest_unpack(&accepted, directory_fd, &(struct extent_source){ piece_cache_get, &cache }, &report);
+	int code = download.code;
+	if (code == 0 && report.status) {
+		code = cli_fail(EXIT_IO, "IO", NULL, false, "cannot unpack the files of %s: %s", directory_name,
 		    report.message);
-	if (report.refused[0])
-		cli_message("%s/%s was not written, because a .git can make git run any command", directory_name,
-		    report.refused);
-	return report.refused[0] ? FILES_KEPT : 0;
-}
-
-static size_t
-read_archive(void *file, uint64_t offset, const void **data)
-{
-	static char block[READ_BYTES];
-	const ssize_t len = pread(fileno(file), block, sizeof block, (off_t)offset);
-
-	*data = block;
-	return len > 0 ? (size_t)len : 0;
-}
-
-static bool
-discard_piece(void *context, const char *data, size_t len, const char *sha256)
-{
-	return true;
-}
-
-/* Of several files with one name, the writer keeps the first and a worker the last, so the order is reversed. */
-int
-files_read_digest(const char *queue, const json_t *files, json_t *task)
-{
-	const json_t *inputs = json_object_get(files, "inputs");
-	json_auto_t *checksums = json_object();
-	struct tarball_report report = { 0 };
-	struct tarball_writer *writer = tarball_create_pieces(discard_piece, NULL, &report);
-	size_t len;
-	char *archive = get_bytes(files, "files", &len);
-	int code = 0;
-
-	tarball_collect_checksums(writer, checksums);
-	if (archive)
-		tarball_add_archive(writer, archive, len);
-	free(archive);
-	for (size_t i = json_array_size(inputs); code == 0 && !report.status && i-- > 0;) {
-		const json_t *input = json_array_get(inputs, i);
-		FILE *file = NULL;
-
-		if (!has_string(input, "as", "stdin") && (code = download_archive(queue, input, AT_FDCWD, &file)) == 0)
-			tarball_copy(writer,
-			    &(struct tarball_source){
-				.len = (size_t)get_count(input, "size"), .read = read_archive, .context = file });
-		if (file)
-			fclose(file);
+	} else if (code == 0 && refused) {
+		cli_message("%s/%s was not written, because a .git can make git run any command, and a link out of the "
+			    "directory can expose any file; if you trust the schedule, add --trust-file",
+		    directory_name, refused);
+		code = FILES_KEPT;
 	}
-	if (!tarball_finish(writer) && code == 0) {
-		cli_message_once("cannot compare the files that were sent earlier: %s", report.message);
-		return FILES_INVALID;
-	}
-	put_string(task, "files_digest", report.digest);
-	add_checksums(checksums);
+	manifest_free(&accepted);
+	manifest_free(&sent);
+	free(download.piece);
 	return code;
 }

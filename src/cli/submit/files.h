@@ -5,16 +5,18 @@
  */
 #pragma once
 
+#include "base/manifest.h"
 #include "cli/common/call.h"
 #include "cli/submit/script.h"
 
 /* Sets where large input is uploaded from now on. With dry_run, nothing is. */
 void files_set_queue(const char *queue, bool dry_run);
 /*
- * Sets the files of a task to the list of scripts and the array sent, whose elements are those of "files" in
- * task.attach. Both may be NULL. The paths must be permitted; see local_files.h.
+ * Sets the files of a task to the list of scripts, which may be NULL, and those of sent, which has the parameters
+ * "files" and "exclude" of task.attach. member is the task of a job with the items for replacement strings, or NULL.
+ * The paths must be permitted; see local_files.h.
  */
-int files_send(json_t *task, const struct script *script, const json_t *sent);
+int files_send(json_t *task, const struct script *script, const json_t *sent, const json_t *member);
 /* Returns the checksums, by name, of the files that were packed since the last call, or NULL. The caller owns them. */
 json_t *files_take_checksums(void);
 /* Appends the rest of fd to the standard input of the task. */
@@ -37,6 +39,13 @@ json_t *files_list_sent(const json_t *task);
  * if a protected file was left out.
  */
 int files_extract(const char *queue, const json_t *task, int directory_fd, const char *directory_name, json_t *names);
+/* Returns whether this process has packed the files of a task, or of the member "shared" of a job. */
+bool files_were_packed(const json_t *task);
+/*
+ * Reads the manifest of those files, for all members, into an empty manifest, which the caller frees. Returns
+ * FILES_INVALID after a message if it is invalid.
+ */
+int files_load_sent(const char *queue, const json_t *task, struct manifest *manifest);
 /*
  * Reads the sent files of an existing task without unpacking them. Sets "files_digest" in task, and collects their
  * checksums for files_take_checksums(). Returns FILES_INVALID after a message if an archive is invalid.

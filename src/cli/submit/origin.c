@@ -11,7 +11,7 @@
 
 #include "base/conf.h"
 #include "base/exit_codes.h"
-#include "base/tarball.h"
+#include "base/manifest.h"
 #include "cli/common/local_files.h"
 #include "cli/submit/job_options.h"
 #include "cli/submit/task_options.h"
@@ -108,7 +108,7 @@ origin_combine(const json_t *stored, const json_t *given)
 	put_value(layer, "fields", json_deep_copy(fields));
 	json_object_foreach (json_object_get(given, "local"), name, values)
 		EACH_ITEM (value, values)
-			if (strcmp(name, "send") != 0 ||
+			if (!has_word("send exclude", name) ||
 			    !contains_string(layer_values(layer, name), json_string_value(value)))
 				layer_add_local(layer, name, json_string_value(value), true);
 	return layer;
@@ -125,7 +125,7 @@ origin_describe(const json_t *layer, const json_t *loaded)
 		if (find_option(name))
 			json_object_set(local, name, values);
 	/* Such a file could not be read again. */
-	if (env_file && (!tarball_path_is_below(env_file) || !local_is_permitted(env_file))) {
+	if (env_file && (!path_is_below(env_file) || !local_is_permitted(env_file))) {
 		json_object_del(local, "env-file");
 		copy_members(json_object_get(origin, "fields"), json_object_get(loaded, "fields"), "env");
 	}

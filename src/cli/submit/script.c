@@ -19,7 +19,7 @@
 #include "base/directive.h"
 #include "base/exit_codes.h"
 #include "base/foreign.h"
-#include "base/tarball.h"
+#include "base/manifest.h"
 #include "base/words.h"
 #include "cli/common/call.h"
 #include "cli/common/cli.h"
@@ -104,7 +104,7 @@ check_read(struct directives *directives, const char *name, const char *argument
 {
 	if (strcmp(argument, "-") == 0)
 		return "it reads your standard input";
-	const char *problem = tarball_check_confined(get_string(directives->layer, "directory"), argument);
+	const char *problem = path_check_confined(get_string_or(directives->layer, "directory", "."), argument);
 	char *path = layer_path(directives->layer, argument);
 
 	if (!problem && !strchr(argument, '{') && access(path, F_OK) != 0)
@@ -126,7 +126,7 @@ screen_option(void *context, const struct option_row *row, const char *argument)
 		return NULL;
 	if (row->directive == DIRECTIVE_REFUSED)
 		return "it does more than describe the task";
-	if (row->directive == DIRECTIVE_WRITES && tarball_path_is_hidden(argument))
+	if (row->directive == DIRECTIVE_WRITES && path_is_hidden(argument))
 		return "the path is hidden, or outside the current directory";
 	if (row->directive == DIRECTIVE_ASSIGNS && !strchr(argument, '='))
 		return "without a value, it copies your environment";
@@ -336,7 +336,7 @@ read_script(struct script *script, const char *written)
 	script->len = fread(data, 1, LOADED_BYTES, in);
 	script->data = xrealloc(data, script->len + 1);
 	script->data[script->len] = '\0';
-	script->name = from_stdin ? xstrdup("script") : tarball_name_of(written);
+	script->name = from_stdin ? xstrdup("script") : path_in_manifest(written);
 	if (from_stdin) {
 		free(script->path);
 		script->path = xstrdup("standard input");
@@ -408,7 +408,7 @@ remember_in_place(const char *path)
 	char *name = in_place ? NULL : confine_resolve(NULL, path);
 
 	/* A hidden directory such as .venv has installed programs. */
-	if (name && !tarball_path_is_hidden(name))
+	if (name && !path_is_hidden(name))
 		in_place = name;
 	else
 		free(name);
@@ -499,7 +499,7 @@ add_script(struct script **end, char *path, int position)
 	if (directive_in_text(script->data))
 		return refuse_directives(path);
 	/* Scripts from different directories may have the same base name. */
-	if (!tarball_path_is_below(path)) {
+	if (!path_is_below(path)) {
 		free(script->name);
 		script->name = xasprintf("zkq-script-%d/%s", position, basename(path));
 	}

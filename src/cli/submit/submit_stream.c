@@ -208,7 +208,7 @@ send_script(json_t *task, const struct script *script)
 	struct stat file;
 
 	if (json_object_get(task, "inputs") || stat(script->path, &file) != 0)
-		return files_send(task, script, NULL);
+		return files_send(task, script, NULL, NULL);
 	char *key = xasprintf("%lld.%ld %lld %s", (long long)file.st_ctime, file.st_ctim.tv_nsec,
 	    (long long)file.st_size, script->path);
 	json_t *fields = json_object_get(state.scripts, key);
@@ -217,7 +217,7 @@ send_script(json_t *task, const struct script *script)
 		if (json_object_size(state.scripts) == SCRIPTS_KEPT)
 			json_object_clear(state.scripts);
 		json_object_set_new_nocheck(state.scripts, key, fields = json_object());
-		code = files_send(fields, script, NULL);
+		code = files_send(fields, script, NULL, NULL);
 	}
 	json_object_update(task, fields);
 	free(key);

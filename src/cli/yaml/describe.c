@@ -21,7 +21,7 @@
 #define DERIVED_MEMBERS \
 	"v by at sig lineage schedule job_files job_size argv argv_base64 script script_returns " \
 	"shell shell_base64 shell_args expand_variables " \
-	"stdin stdin_base64 warn_before " FILE_MEMBERS
+	"stdin stdin_base64 warn_before send_each excluded " FILE_MEMBERS
 
 /* Returns a copy of a value in which the texts are as YAML must have them. task has the value, or is NULL. */
 static json_t *
@@ -153,6 +153,10 @@ describe_task(const json_t *task, json_t *mapping)
 		if (!has_word(DERIVED_MEMBERS, key) && !json_is_null(value) && !json_is_false(value) &&
 		    !describe_member(task, key, value, mapping))
 			json_object_set(rest, key, value);
+	if (json_object_get(task, "send_each"))
+		put_value(mapping, "send", escape_dollars(NULL, json_object_get(task, "send_each")));
+	if (json_object_get(task, "excluded"))
+		put_value(mapping, "exclude", escape_dollars(NULL, json_object_get(task, "excluded")));
 	if (json_object_size(files))
 		json_object_set(mapping, "files", files);
 	char *text = xcheck(json_dumps(rest, JSON_SORT_KEYS));

@@ -13,11 +13,12 @@
 
 #include "base/conf.h"
 #include "base/confine.h"
-#include "base/tarball.h"
+#include "base/manifest.h"
 #include "cli/submit/assembly.h"
 #include "cli/submit/files.h"
 #include "cli/submit/job_options.h"
 #include "cli/submit/task_options.h"
+#include "cli/yaml/describe.h"
 #include "cli/yaml/mapping.h"
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"
@@ -199,7 +200,7 @@ order_list(struct pipeline *pipeline)
 static bool
 is_returned(const char *written, const char *path, bool is_literal)
 {
-	char *pattern = tarball_name_of(written), *name = tarball_name_of(path);
+	char *pattern = path_in_manifest(written), *name = path_in_manifest(path);
 
 	/* An item or a variable can have any value. */
 	for (char *start = pattern, *end; (start = strchr(start, '{')) && (end = strchr(start, '}'));) {
@@ -233,7 +234,7 @@ check_local_file(const struct pipeline *pipeline, const struct stage *stage, con
 		EACH_ITEM (item, other < stage || other->visitor ? other->returns : NULL) {
 			const char *pattern = json_string_value(item);
 
-			if ((tarball_path_is_below(text) && is_returned(pattern, text, is_script)) ||
+			if ((path_is_below(text) && is_returned(pattern, text, is_script)) ||
 			    (name && is_returned(pattern, name, is_script))) {
 				source = other;
 				matched = pattern;
@@ -295,14 +296,14 @@ pack_files(const struct pipeline *pipeline, struct stage *stage)
 	char *paths = json_dumps(sent, JSON_COMPACT);
 	bool is_unique = !paths;
 
-	EACH_ITEM (entry, sent)
+	EACH_ITEM (entry, json_object_get(sent, "files"))
 		is_unique |= strchr(get_string(entry, "path"), '{') != NULL;
 	char *key = is_unique ? xasprintf("%p", (void *)stage)
 			      : xasprintf("%s\n%s\n%s", paths, script ? script->path : "", script ? script->name : "");
 	stage->files = json_object_get(pipeline->packed, key);
 	if (code == 0 && !stage->files) {
 		json_object_set_new_nocheck(pipeline->packed, key, stage->files = json_object());
-		code = files_send(stage->files, script, sent);
+		code = files_send(stage->files, script, sent, stage->fields);
 	}
 	free(paths);
 	free(key);
@@ -357,14 +358,20 @@ static int
 distribute_files(const struct pipeline *pipeline, json_t *shared)
 {
 	const char *digest = choose_shared(pipeline);
-	json_t *common = NULL;
+	json_auto_t *common = json_object();
 	int code = 0;
 
 	for (struct stage *stage = pipeline->stages; code == 0 && stage < pipeline->stages + pipeline->count; stage++) {
-		if (digest && has_string(stage->files, "files_digest", digest))
-			common = stage->files;
-		else if ((code = count_copy(stage->assembly.own, stage->files)) == 0)
-			assembly_add_files(stage->assembly.own, stage->files);
+		json_auto_t *own = json_copy(stage->files);
+
+		/* Stages that have the same files may still select them differently. */
+		if (digest && has_string(stage->files, "files_digest", digest)) {
+			json_object_clear(common);
+			copy_members(common, own, FILE_MEMBERS);
+			delete_members(own, FILE_MEMBERS);
+		}
+		if ((code = count_copy(stage->assembly.own, own)) == 0)
+			assembly_add_files(stage->assembly.own, own);
 	}
 	assembly_add_files(shared, common);
 	return code;

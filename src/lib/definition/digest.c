@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/words.h"
 #include "core/util/alloc.h"
 #include "lib/definition/definition.h"
 
@@ -70,7 +71,7 @@ select_fields(const json_t *task, const json_t *shared)
 
 	json_object_foreach (normal, name, value) {
 		const struct field_rules *rules = definition_find_field(name);
-		const bool is_data = rules &&
+		const bool is_data = rules && !has_prefix(name, "send_each") &&
 		    (rules->group == GROUP_FILES || rules->group == GROUP_STDIN ||
 			rules == &definition_fields[KEY_inputs]);
 

@@ -3,6 +3,7 @@
 import hashlib
 import os
 import random
+import re
 import subprocess
 
 import pytest
@@ -10,6 +11,7 @@ import pytest
 import zkq
 from zkq import _upload
 from zkq._async import run_blocking
+from zkq._definition import make_task
 
 
 @pytest.fixture(autouse=True)
@@ -18,7 +20,7 @@ def in_temporary_directory(tmp_path, monkeypatch):
 
 
 def describe(top):
-    return sorted(subprocess.check_output(["find", top, "-printf", r"%P %y %m %Ts %l\n"]).splitlines())
+    return sorted(subprocess.check_output(["find", top, "-printf", r"%P %y %m %T@ %l\n"]).splitlines())
 
 
 @pytest.mark.parametrize("size", [10, (8 << 20) + 1])
@@ -35,10 +37,35 @@ def test_files_keep_their_attributes(client, tmp_path, name, size):
     os.utime("in/data")
     assert client.submit(**options).id == task.id
 
-    files = _upload.Files(["in"], {})
-    assert max(map(len, files.generate_pieces())) <= _upload.PIECE_BYTES
+
+@pytest.mark.parametrize("count, size", [(3, 10), (3, 1000), (600, 1000), (1, (8 << 20) + 1)])
+def test_python_sends_the_same_trees_as_libzkq(client, count, size):
+    subprocess.run("mkdir -p lib/empty lib/.git in; cd lib; echo '#!/bin/sh' >tool; touch a.o .git/x 'e\u0301 %'; "
+                   "ln -s /etc out; ln -s ../in kept; ln -s lib ../named; mkfifo pipe", shell=True, check=True)
+    items = [f"in/{i}.dat" for i in range(count - 1)] + [os.fsdecode(b"in/\xff.dat")]
+    for item in items:
+        for path in item, item[:-4] + ".idx":
+            with open(path, "wb") as file:
+                file.write(random.Random(os.fsencode(path)).randbytes(size))
+    options = dict(send=["lib", "named", "{}", "{.}.idx"], exclude=["*.o", "lib/.git"])
+    with pytest.warns(UserWarning, match="pipe was not sent"):
+        task = make_task(dict(items=items, **options))
+        job = client.map(["sh", "-c", "find . -mindepth 1 -printf '%P %y %m %T@ %l\\n'", "sh", "{}"], items,
+                         hold=True, **options)
+    assert "send" not in task or max(map(len, task["send"].generate_pieces())) <= _upload.PIECE_BYTES
     with zkq.Client() as native:
-        assert native.call("task.attach", task={}, files=["in"], dry_run=True)["task"]["files_digest"] == files.digest
+        attached = native.call("task.attach", task={}, files=options["send"], exclude=options["exclude"],
+                               member={"items": task["items"]}, dry_run=True)["task"]
+    fields = task["send"].fields if "send" in task else task
+    assert all(attached[name] == fields[name] for name in ("files_digest", "send_each", "excluded"))
+
+    if count > 3:
+        client.call("task.cancel", ids=[f"{job.id}[1-{count - 1}]"])
+    job.release()
+    seen = client.task(f"{job.id}[{count}]").wait(check=True).output().splitlines()
+    local = [line for line in describe(".") if re.match(rb"in/\xff|lib(/(e|tool|out|kept)| )", line)]
+    assert sorted(line for line in seen if not line.startswith((b"named", b"in "))) == local
+    assert any(line.startswith(b"named/tool f 644") for line in seen)
 
 
 def test_large_input_of_jobs_and_schedules(client, name):

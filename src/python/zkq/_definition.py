@@ -28,7 +28,7 @@ ALTERNATIVES = {
     "timeout": "time_limit limits the run time, and Task.wait(timeout) the time that you wait",
 }
 LISTS = {"after", "after_any", "after_fail", "ids", "no_retry_on", "not_on", "notify", "retry_on", "return", "secrets"}
-LISTS |= {"from", "receive", "receive_each", "send", "states"}
+LISTS |= {"exclude", "from", "receive", "receive_each", "send", "states"}
 DATA_FIELDS = {"files_base64", "files_digest", "idempotency_key", "inputs", "send", "stdin", "stdin_base64"}
 SECONDS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
 NUMBER = r"(\d+(?:\.\d+)?)"
@@ -124,6 +124,7 @@ def _add_command(task: Json, command: Any, defaults: Json) -> list[str]:
         # The archive of a member replaces that of the job's defaults.
         if not {"send", "files"} & task.keys():
             task.update(send=defaults.get("send", []), files=defaults.get("files", {}))
+            task.setdefault("exclude", defaults.get("exclude", []))
         task["send"] = [*task.get("send", []), script]
         task["script"] = True
         argv[0] = os.fsencode("./" + _archive.name_of(script))
@@ -141,7 +142,7 @@ def make_task(options: Mapping[str, Any], defaults: Mapping[str, Any] | None = N
     If the options have input or files, the result must pass through _upload.upload_input().
     """
     task = to_request(options)
-    inherited = to_request({name: (defaults or {}).get(name) for name in ("cwd", "files", "send")})
+    inherited = to_request({name: (defaults or {}).get(name) for name in ("cwd", "exclude", "files", "send")})
     for name in ALTERNATIVES.keys() & task.keys():
         raise TypeError(f"there is no option {name}; {ALTERNATIVES[name]}")
     argv = _add_command(task, task.pop("command"), inherited) if "command" in task else []
@@ -165,12 +166,25 @@ def make_task(options: Mapping[str, Any], defaults: Mapping[str, Any] | None = N
     if isinstance(task.get("array"), list):
         task["array"] = _format_indexes(task["array"])
     script = os.path.normpath(argv[0]) if argv and task.get("script") else None
-    files = Files(task.pop("send", []), task.pop("files", {}), script)
+    members = _list_members(task) if any("{" in path for path in task.get("send", [])) else []
+    files = Files(task.pop("send", []), task.pop("files", {}), script, exclude=task.pop("exclude", []), members=members)
     text = os.fsdecode(raw[:INPUT_MAX]) if isinstance(raw, bytes) else ""
     _script.check(argv, task.get("cwd", inherited.get("cwd")), text, files)
     if files.description:
-        task.update(files.pack_inline() or {"send": files})
+        task.update(files.pack())
     return task
+
+
+def _list_members(task: Json) -> list[tuple[int, Any]]:
+    """Return the index and the item of each member of an array. libzkq reports an invalid one."""
+    def decode_item(item: Any) -> Any:
+        if isinstance(item, list):
+            return list(map(decode_item, item))
+        return os.fsdecode(base64.b64decode(item["base64"]) if isinstance(item, dict) else item.encode())
+
+    ranges = re.findall(r"(\d{1,7})(?:-(\d{1,7}))?(?::([1-9]\d*))?", str(task.get("array", "")))
+    indexes = (i for first, last, step in ranges for i in range(int(first), int(last or first) + 1, int(step or 1)))
+    return [*enumerate(map(decode_item, task.get("items", [])), 1), *((index, None) for index in indexes)]
 
 
 def _format_indexes(indexes: list[int]) -> str:

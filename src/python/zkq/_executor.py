@@ -73,7 +73,8 @@ class Executor(concurrent.futures.Executor):
             if not re.search(r"\{id\}|%j|^/dev/null$", str(options.get(stream, os.devnull)).replace("%%", "_")):
                 raise ValueError(f"{stream}: all calls would overwrite the same file; put {{id}} into its name")
         send = [os.path.abspath(path) for path in options.pop("send", [])]
-        self._file_options = FileOptions(send, options.pop("files", {}), os.getcwd() if send else ".")
+        self._file_options = FileOptions(
+            send, options.pop("files", {}), os.getcwd() if send else ".", options.pop("exclude", []))
         modules: set[str] = set()
         setup = pickle_objects([functools.partial(initializer, *initargs)], modules, True) if initializer else None
         self._snapshot = Snapshot(modules, self._file_options)  # reports a missing file early

@@ -50,10 +50,11 @@ class FileOptions(NamedTuple):
     send: list[str]  # absolute paths
     files: Mapping[str, str | bytes]
     directory: str  # to which the names on the worker are relative
+    exclude: list[str]
 
 
 class Bundle:
-    """An immutable archive of the files as they were when a call was submitted."""
+    """An immutable copy of the files as they were when a call was submitted."""
 
     def __init__(self, files: Files, names: list[str]) -> None:
         self.names = names  # for messages
@@ -64,7 +65,7 @@ class Bundle:
             file.seek(0)
             data = memoryview(file.read() if is_small else mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ))
         self.pieces = [data[start : start + size] for start, size in spans]
-        self.digest = files.digest
+        self.digest, self.size = files.fields["files_digest"], files.size
 
 
 class Imported(NamedTuple):
@@ -106,7 +107,7 @@ class Snapshot:
 
     def __init__(self, modules: set[str], options: FileOptions, old: Snapshot | None = None) -> None:
         """The bundle of old is reused if it has the same contents."""
-        sent, contents, directory = options
+        sent, contents, directory, exclude = options
         began = time.time_ns()
         self.modules, self._search_path = modules, list(sys.path)
         self._sources: dict[str, Path] = {}
@@ -121,7 +122,7 @@ class Snapshot:
             log.warning("%s has changed since it was imported; workers use the imported version until you reload it "
                         "with importlib.reload()", path)
         self._contents[_runner.LOCAL_NAMES_FILE] = "\n".join(self.local_paths)
-        files = Files(sent, self._contents, directory=directory)
+        files = Files(sent, self._contents, directory=directory, exclude=exclude)
         for name, path in sorted(self._sources.items()):
             files.add_missing(name, self.edited[path].source if path in self.edited else str(path))
         self._watched += files.list_paths()

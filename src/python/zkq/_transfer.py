@@ -27,7 +27,7 @@ class Sender:
     def __init__(self, client: Client, queue: str) -> None:
         self._client, self._queue = client, queue
         self.has_store = False  # according to the last probe
-        self.uploaded: weakref.WeakKeyDictionary[Blob | Bundle, _upload.Pieces] = weakref.WeakKeyDictionary()
+        self.uploaded: weakref.WeakKeyDictionary[Blob | Bundle, Any] = weakref.WeakKeyDictionary()
 
     async def probe_store(self) -> TooLarge | None:
         """Update has_store. Return the error that explains that there is none. Raise Unreachable if it is down."""
@@ -51,14 +51,17 @@ class Sender:
         if bundle.inline and not self.has_store:
             task.update(bundle.inline)
         else:
-            inputs.append(await self._upload([bundle], "Python modules", "archive"))
+            if bundle not in self.uploaded:
+                pieces, name = map(bytes, bundle.pieces), "Python modules"
+                self.uploaded[bundle] = await _upload.put_tree(self._client, self._queue, pieces, name, bundle.size)
+            inputs.append(self.uploaded[bundle])
         if data := self.compress(parts):
             task["stdin_base64"] = encode(data)
         else:
-            inputs.append(await self._upload(parts, _runner.CALLS_FILE, "file"))
+            inputs.append(await self._upload(parts, _runner.CALLS_FILE))
         return {**task, "inputs": [*task.get("inputs", []), *inputs]} if inputs else task
 
-    async def _upload(self, parts: Sequence[bytes | Blob | Bundle], name: str, kind: str) -> Json:
+    async def _upload(self, parts: Sequence[bytes | Blob], name: str) -> Json:
         """Each part begins a new piece, so that the store and the caches of the workers recognize it in any batch."""
         client, queue = self._client, self._queue
         pieces: _upload.Pieces = []
@@ -67,10 +70,10 @@ class Sender:
                 pieces += await _upload.put_pieces(client, queue, _upload.split_data(client, part), name)
                 continue
             if part not in self.uploaded:
-                data = part.pieces if isinstance(part, Bundle) else _upload.split_data(client, part.data)
+                data = _upload.split_data(client, part.data)
                 self.uploaded[part] = await _upload.put_pieces(client, queue, map(bytes, data), name)
             pieces += self.uploaded[part]
-        return await _upload.put_list(client, queue, pieces, name, kind)
+        return await _upload.put_list(client, queue, pieces, name, "file")
 
 
 class RemoteTraceback(Exception):

@@ -26,7 +26,7 @@ from ._errors import Error, Json, OutcomeUnknown, TooLarge, check_item, escape
 from ._modules import FileOptions, Snapshot, is_installed
 from ._outage import EXPLAIN_MAX_S, EXPLAIN_MIN_S, Backoff, explain_wait, is_temporary, repeat
 from ._task import Task, make_failure
-from ._upload import put_list, put_pieces
+from ._upload import put_tree
 
 # Importing dask-jobqueue installs a handler that makes Ctrl-C exit silently with status 0. Keep the previous one.
 _interrupt_handler = signal.getsignal(signal.SIGINT)
@@ -81,7 +81,8 @@ class _LocalModules:
         """Return the options of a job with one archive that has the modules, and the files of "send" and "files"."""
         task = to_request(options)
         files = {**task.pop("files", {}), LAUNCHER: Path(_dask_worker.__file__).read_bytes()}
-        own = FileOptions([os.path.abspath(path) for path in task.pop("send", [])], files, os.getcwd())
+        sent = [os.path.abspath(path) for path in task.pop("send", [])]
+        own = FileOptions(sent, files, os.getcwd(), task.pop("exclude", []))
         modules = {name.partition(".")[0] for name in list(sys.modules)} - {"zkq"}
         if not self._snapshot or not self._snapshot.covers(modules):
             self._snapshot = Snapshot(modules, own, self._snapshot)
@@ -92,14 +93,13 @@ class _LocalModules:
         self._lock = self._lock or asyncio.Lock()  # in Python 3.9, only the thread of the loop can create it
         try:
             async with self._lock:  # so that only the first job uploads
-                pieces = await put_pieces(client, queue, map(bytes, bundle.pieces), name)
-            archive = await put_list(client, queue, pieces, name, "archive")
+                archive = await put_tree(client, queue, map(bytes, bundle.pieces), name, bundle.size)
         except TooLarge as error:
             if not self._warned:
                 names = ", ".join(self._snapshot.packages + own.send)
                 log.warning("cannot send %s, so Dask workers need a shared file system: %s", names, error)
             self._warned = True
-            return {**task, "send": own.send, "files": files}
+            return {**task, "send": own.send, "exclude": own.exclude, "files": files}
         return {**task, "inputs": [*task.get("inputs", []), archive]}
 
     @staticmethod

@@ -12,13 +12,13 @@ const BLOCK = 512; // of a tar archive
 const MAX_UNPACKED = 1 << 20; // bytes; a small archive can expand a thousandfold
 const MAX_ARCHIVES = 64; // cached; more than one view shows
 const GZIP_MAGIC = '\x1f\x8b';
-const SPILLED_NAME = 'sent files'; // of an inline archive that was moved to the file store
 const ALERTS = ['notify', 'on_fail', 'on_done', 'on_end'];
 /** Fields that have a row of their own, or that only zkq uses. */
 const NOT_OPTIONS = [
 	...ALERTS,
 	'description',
 	'expand_variables',
+	'send_each_base64',
 	'shell',
 	...'argv env name label script files_base64 files_digest inputs job_files job_size lineage schedule by at sig v'.split(
 		' ',
@@ -72,29 +72,29 @@ function listFiles(archive) {
 
 const archives = new Map();
 
-/** Returns { files, note } for the archive that load() yields in base64. The note says why there are no files. */
+/** Returns { files, note } for the files that load() yields. The note says why there are no files. */
 function cachedArchive(key, load) {
 	if (!archives.has(key)) {
 		if (archives.size >= MAX_ARCHIVES) archives.clear();
 		const archive = { files: [], note: T.loading };
 		archives.set(key, archive);
 		load()
-			.then(decodeArchive)
-			.then(data => Object.assign(archive, { files: listFiles(data), note: null }))
+			.then(files => Object.assign(archive, { files, note: null }))
 			.catch(error => (archive.note = S.scriptFailed(error.message)))
 			.then(() => page.redraw());
 	}
 	return archives.get(key);
 }
 
-/** A script that was sent with large files has its own archive in the file store. */
-function storedArchive(inputs, isScript, queue) {
-	const { sha256, size } = inputs.findLast(input => isScript(input) || input.name === SPILLED_NAME) ?? {};
-	if (typeof sha256 !== 'string' || typeof size !== 'number' || size > MAX_UNPACKED) return null;
-	return cachedArchive(`${queue}/${sha256}`, async () => {
-		const { error, data_base64 } = await call('input.read', { queue, sha256, size });
+/** Reads a script that was sent with large files from the file store. */
+function storedScript(inputs, name, queue) {
+	const { sha256 } = inputs.findLast(input => input.as === 'archive') ?? {};
+	if (typeof sha256 !== 'string' || typeof name !== 'string') return null;
+	return cachedArchive(`${queue}/${sha256}/${name}`, async () => {
+		const { error, data_base64 } = await call('input.read', { queue, sha256, path: name });
 		if (error) throw new Error(error.message);
-		return data_base64;
+		const text = new TextDecoder().decode(Uint8Array.from(atob(data_base64), byte => byte.charCodeAt(0)));
+		return [{ name, text: !text.includes('\0') && text }];
 	});
 }
 
@@ -103,10 +103,11 @@ export function inputRows(definition, queue) {
 	const { argv, script, files_base64, inputs, env } = definition ?? {};
 	const isScript = ({ name }) => script && [name, './' + name].includes(argv?.[0]);
 	const stored = [inputs].flat().filter(input => typeof input?.name === 'string');
-	const inline = typeof files_base64 === 'string' ? cachedArchive(files_base64, async () => files_base64) : null;
+	const loadInline = async () => listFiles(await decodeArchive(files_base64));
+	const inline = typeof files_base64 === 'string' ? cachedArchive(files_base64, loadInline) : null;
 	// The inline archive is unpacked last, so its version of the script is the one that runs.
 	const isStored = script && !inline?.note && !inline?.files.some(isScript);
-	const source = isStored ? storedArchive(stored, isScript, queue) : inline;
+	const source = isStored ? storedScript(stored, argv?.[0], queue) : inline;
 	const others = [...(inline?.files ?? []), ...stored].filter(file => !isScript(file));
 	return [
 		[

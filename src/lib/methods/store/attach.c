@@ -1,28 +1,31 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * attach.c: packs and merges the files of tasks; the method task.attach.
+ * attach.c: packs the files of tasks; the method task.attach.
  */
 #include "config.h"
 
 #include "lib/methods/store/attach.h"
 
+#include <fcntl.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/confine.h"
-#include "base/tarball.h"
+#include "base/manifest_tar.h"
+#include "codec/json.h"
+#include "core/model/numbers.h"
 #include "core/util/alloc.h"
+#include "core/util/array.h"
+#include "lib/handle/connect.h"
 #include "lib/handle/method.h"
 
-/* Each path becomes an input, but the last of these takes all further paths. */
-#define PATH_INPUTS_MAX (INPUTS_MAX / 4)
+#define INLINE_MEMBERS_MAX 2048 /* with a file store, a larger tree of members is not unpacked by each of them */
 #define STDIN_NAME "standard input"
 
-_Static_assert(TARBALL_PIECE_MAX == PIECE_MAX, "base cannot include codec");
+_Static_assert(MANIFEST_PIECE_MAX == PIECE_MAX, "base cannot include codec");
 
 /* ---- moving inline input to the store ---- */
 
@@ -51,9 +54,31 @@ static bool
 has_large_archive(const json_t *task)
 {
 	if (get_string(task, "files"))
-		return tarball_is_archive(get_string(task, "files"),
-		    json_string_length(json_object_get(task, "files")));
-	return inline_size(task, "files", "files_base64") > TARBALL_SENT_MAX;
+		return tar_is_archive(get_string(task, "files"), json_string_length(json_object_get(task, "files")));
+	return inline_size(task, "files", "files_base64") > TAR_INLINE_MAX;
+}
+
+static int
+report_packing(const struct upload *upload, const struct manifest_report *report, int invalid)
+{
+	if (upload->error || report->status == MANIFEST_OK)
+		return upload->error;
+	const int error = report->status == MANIFEST_TOO_LARGE ? ZKQ_ESIZE : invalid;
+	return call_fail(upload->client.call, report->status == MANIFEST_FAILED ? ZKQ_EIO : error,
+	    "cannot send the files: %s", report->message);
+}
+
+static int
+upload_archive(struct upload *upload, const char *data, size_t len, json_t *task)
+{
+	struct manifest_report report = { 0 };
+	struct manifest manifest = { 0 };
+	const int error = tar_read(&manifest, data, len, upload_contents, upload, &report)
+	    ? upload_end_tree(upload, &manifest, task)
+	    : report_packing(upload, &report, ZKQ_EINVAL);
+
+	manifest_free(&manifest);
+	return error;
 }
 
 static int
@@ -66,11 +91,14 @@ spill_field(struct upload *upload, json_t *task, enum input_kind kind)
 
 	if (!plain && !decoded)
 		return call_fail(upload->client.call, ZKQ_EINVAL, "%s: must be base64", encoded_key);
-	upload_begin(upload, kind == INPUT_STDIN ? STDIN_NAME : INPUT_SPILLED_NAME, (int64_t)len);
-	upload_bytes(upload, plain ? plain : decoded, len);
+	upload_begin(upload, kind == INPUT_STDIN ? STDIN_NAME : "sent files", (int64_t)len);
+	int error = kind == INPUT_STDIN ? upload_bytes(upload, plain ? plain : decoded, len)
+					: upload_archive(upload, plain ? plain : decoded, len, task);
+	if (error == ZKQ_OK && kind == INPUT_STDIN)
+		error = upload_end(upload, kind, task);
 	free(decoded);
 	json_object_del(task, plain ? key : encoded_key);
-	return upload_end(upload, kind, task);
+	return error;
 }
 
 /* The members that contain tasks. */
@@ -120,158 +148,17 @@ attach_spill(struct zkq_call *call, const char *queue, json_t *value, bool dry_r
 	return spill(&upload, value);
 }
 
-/* ---- merging ---- */
-
-static int
-report_packing(struct zkq_call *call, const struct tarball_report *report)
-{
-	if (report->status == TARBALL_OK)
-		return ZKQ_OK;
-	return call_fail(call, report->status == TARBALL_INVALID ? ZKQ_ENOFILE : ZKQ_EIO, "cannot send the files: %s",
-	    report->message);
-}
-
-/* Completes an archive in fd, which is closed. Unless the report has an error, it becomes that of the task. */
-static void
-finish_inline(struct tarball_writer *writer, int fd, struct tarball_report *report, json_t *task)
-{
-	char archive[TARBALL_SENT_MAX];
-
-	if (tarball_finish(writer) && pread(fd, archive, report->bytes, 0) != (ssize_t)report->bytes)
-		out_of_memory();
-	if (report->status == TARBALL_OK) {
-		put_value(task, "files_base64", encode_base64(archive, report->bytes));
-		put_string(task, "files_digest", report->digest);
-	}
-	close(fd);
-}
-
-static void
-add_inline(struct tarball_writer *writer, const json_t *task)
-{
-	size_t len;
-	char *archive = get_bytes(task, "files", &len);
-
-	if (json_object_get(task, "files_base64"))
-		tarball_add_archive(writer, archive ? archive : "", archive ? len : 0);
-	free(archive);
-}
-
-/* Returns whether the inline files of both are valid and fit into one archive, which is added to merged. */
-static bool
-merge_inline(const json_t *task, const json_t *newer, json_t *merged)
-{
-	const int fd = memfd_create("files", MFD_CLOEXEC);
-	struct tarball_report report = { 0 };
-	struct tarball_writer *writer = tarball_create(fd, true, &report);
-
-	add_inline(writer, newer);
-	add_inline(writer, task);
-	finish_inline(writer, fd, &report, merged);
-	return report.status == TARBALL_OK;
-}
-
-/* As in a plain digest, the first half depends only on what git keeps. */
-static void
-put_merged_digest(struct arena *arena, json_t *task, const char *older, const char *newer)
-{
-	const int half = TARBALL_DIGEST_SIZE / 2;
-	char hashes[2][SHA256_HEX_SIZE];
-
-	for (int i = 0; i < 2; i++) {
-		const char *both = arena_printf(arena, "%.*s %.*s", half * (i + 1), older, half * (i + 1), newer);
-
-		sha256_hex(both, strlen(both), hashes[i]);
-	}
-	memcpy(hashes[0], TARBALL_DIGEST_MERGED, strlen(TARBALL_DIGEST_MERGED));
-	put_format(task, "files_digest", "%.*s%.*s", half, hashes[0], half, hashes[1]);
-}
-
-static bool
-has_stored_files(const json_t *task)
-{
-	EACH_ITEM (input, json_object_get(task, "inputs"))
-		if (!input_is(input, INPUT_STDIN))
-			return true;
-	return false;
-}
-
-/* Makes room for the archives of newer, and sets files_base64 and files_digest. */
-static int
-merge_archives(struct upload *upload, json_t *task, const json_t *newer)
-{
-	json_auto_t *old = json_object(), *merged = copy_members(json_object(), newer, "files_base64 files_digest");
-	const char *old_digest = get_string(task, "files_digest"), *new_digest = get_string(newer, "files_digest");
-	json_auto_t *both = json_object();
-	const bool has_inline = get_string(task, "files_base64") != NULL;
-	const bool fits = has_inline && merge_inline(task, newer, both);
-	int error = ZKQ_OK;
-
-	if (has_inline && (has_stored_files(newer) || !fits)) {
-		/* The inline archive is unpacked last, so it cannot keep the older files unless it gets the newer. */
-		error = spill_field(upload, task, INPUT_ARCHIVE);
-	} else if (has_inline) {
-		if (merge_inline(task, NULL, old) && has_string(both, "files_digest", get_string(old, "files_digest")))
-			return ZKQ_OK;
-		json_object_update(merged, both);
-	}
-	/* It is unknown which of the stored files remain visible, so the digest covers both sets in their order. */
-	if (has_stored_files(task)) {
-		json_object_del(merged, "files_digest");
-		if (old_digest && new_digest)
-			put_merged_digest(&upload->client.call->arena, merged, old_digest, new_digest);
-	}
-	json_object_del(task, "files_digest");
-	json_object_update(task, merged);
-	return error;
-}
-
-/* Adds the files of newer to those of task. A directory that both have gets the files of both. */
-static int
-merge(struct upload *upload, json_t *task, const json_t *newer)
-{
-	int error = ZKQ_OK;
-
-	if (get_string(newer, "files_base64") || has_stored_files(newer))
-		error = merge_archives(upload, task, newer);
-	if (inputs_include(newer, INPUT_STDIN))
-		inputs_move(task, INPUT_STDIN, NULL);
-	inputs_append(task, json_object_get(newer, "inputs"));
-	copy_members(task, newer, "stdin stdin_base64");
-	return error;
-}
-
-int
-attach_merge(struct zkq_call *call, const char *queue, json_t *task, const json_t *given, bool dry_run)
-{
-	json_auto_t *newer = xcheck(json_copy((json_t *)given));
-	struct upload upload;
-
-	upload_init(&upload, call, queue, dry_run);
-	const int error = spill(&upload, newer);
-	return error == ZKQ_OK ? merge(&upload, task, newer) : error;
-}
-
 /* ---- packing local files ---- */
 
-/* An element of the parameter "files". */
-struct source {
-	const char *path;      /* NULL = the contents are in data */
-	const char *name;      /* NULL unless it is a program */
-	const char *directory; /* takes the place of the current one; may be NULL */
-	const char *data;
-	size_t len;
-	bool confined;
-};
-
 struct packing {
-	struct upload *upload;
-	struct source *sources;
-	size_t count;
+	struct zkq_call *call;
 	const json_t *within; /* the roots of confine.h */
-	json_t *checksums;    /* NULL = not requested */
-	json_t *task;         /* receives the fields */
-	struct tarball_report report;
+	struct manifest manifest;
+	struct manifest_report report;
+	struct scan_options options;
+	struct scan_path *paths;
+	int path_count, path_room;
+	json_t *task; /* receives the fields */
 };
 
 static const char *
@@ -284,135 +171,219 @@ copy_bytes(struct arena *arena, const json_t *object, const char *key, size_t *l
 	return copy;
 }
 
-/* Returns whether the element is valid. */
+static void
+add_path(struct packing *packing, const struct scan_path *path)
+{
+	*(struct scan_path *)array_add(&packing->paths, &packing->path_count, &packing->path_room, sizeof *path) =
+	    *path;
+}
+
+/* Returns whether a path has something like a replacement string. If it is none, all members get the same file. */
 static bool
-read_source(struct arena *arena, const json_t *file, struct source *source)
+is_template(const char *path)
+{
+	for (; (path = strchr(path, '{')); path++)
+		if (path[1 + strspn(path + 1, "0123456789#./")] == '}')
+			return true;
+	return false;
+}
+
+/* The paths that one template gives for the members of a stage. */
+struct selection {
+	struct packing *packing;
+	struct scan_path path;
+	json_t *seen;
+	uint32_t member_count;
+};
+
+static bool
+add_member_paths(void *context, struct arena *scratch, uint32_t number, const struct task_spec *spec)
+{
+	struct selection *selection = context;
+	struct packing *packing = selection->packing;
+
+	(void)scratch, (void)number;
+	selection->member_count++;
+	for (const char *const *path = spec->send_each; *path; path++) {
+		if (!path_is_below(*path))
+			return manifest_fail(&packing->report, MANIFEST_INVALID,
+			    "%.300s: the file of a member must have a relative path without '..'; change to a "
+			    "directory above the files",
+			    *path);
+		if (json_object_get(selection->seen, *path))
+			continue;
+		json_object_set_new_nocheck(selection->seen, *path, json_true());
+		selection->path.path = arena_string(&packing->call->arena, *path);
+		add_path(packing, &selection->path);
+	}
+	return true;
+}
+
+/* Items are data, so what they name must stay below the directory, whatever else is permitted. */
+static int
+add_template(struct packing *packing, struct scan_path path, const json_t *member, json_t *roots)
+{
+	const char *directory = path.directory ? path.directory : ".", *array = get_string(member, "array");
+	json_t *items = json_object_get(member, "items");
+	const char *numbers = array ? array : arena_printf(&packing->call->arena, "1-%zu", json_array_size(items));
+	json_auto_t *seen = json_object();
+	/* The same code that later creates the members expands the template. */
+	json_auto_t *stage = json_pack("{ss sb sO* s{sb s[s]}}", "numbers", numbers, "expand", true, "items", items,
+	    "task", "noop", true, "send_each", path.path);
+	struct selection selection = { .packing = packing, .path = path, .seen = seen };
+	const int fd = confine_open(packing->within, directory, O_PATH);
+
+	if (!contains_string(packing->within, "/")) {
+		json_t *own_roots = add_value(roots, json_array());
+
+		if (fd >= 0)
+			confine_add_root(own_roots, directory);
+		selection.path.within = own_roots;
+	}
+	if (fd >= 0)
+		close(fd);
+	selection.path.flags = ENTRY_MEMBER;
+	if (stage)
+		job_stage_visit_specs(stage, add_member_paths, &selection);
+	if (!packing->report.status && (!stage || selection.member_count != numbers_count(numbers)))
+		return call_fail(packing->call, ZKQ_EINVAL,
+		    "send: %s must be UTF-8, and each item must be valid and give at most 64 paths", path.path);
+	add_string(ensure_array(packing->task, "send_each"), path.path);
+	return ZKQ_OK;
+}
+
+/* Adds an element of the parameter "files". roots keeps the arrays of roots that the paths refer to. */
+static int
+add_source(struct packing *packing, const json_t *file, json_t *roots)
+{
+	struct arena *arena = &packing->call->arena;
+	const json_t *member = json_object_get(packing->call->request, "member");
+	size_t len;
+	const struct scan_path path = {
+		.path = json_is_string(file) ? json_string_value(file) : copy_bytes(arena, file, "path", &len),
+		.directory = copy_bytes(arena, file, "directory", &len),
+		.name = copy_bytes(arena, file, "name", &len),
+		.follow = true,
+		.within = packing->within,
+		.no_hidden = get_bool(file, "confined"),
+		.flags = json_object_get(file, "name") || json_object_get(file, "name_base64") ? ENTRY_PROGRAM : 0,
+	};
+	const char *data = copy_bytes(arena, file, "data", &len);
+
+	if (!path.path == !data || (data && !path.name) || (path.name && !path.name[0]))
+		return call_fail(packing->call, ZKQ_EREQUEST,
+		    "files: expected a path, or a relative name with a path or data");
+	if (!path.name && is_template(path.path) && (get_string(member, "array") || get_element(member, "items", 0)))
+		return add_template(packing, path, member, roots);
+	if (data)
+		manifest_add_data(&packing->manifest, path.name, data, len, ENTRY_PROGRAM);
+	else
+		add_path(packing, &path);
+	return ZKQ_OK;
+}
+
+/* Returns the new roots that apply without the parameter "within": the current directory and the named paths. */
+static json_t *
+list_named(const json_t *files)
+{
+	json_t *named = json_array();
+
+	confine_add_root(named, ".");
+	EACH_ITEM (file, files) {
+		char *path =
+		    json_is_string(file) ? xstrdup(json_string_value(file)) : get_bytes(file, "path", &(size_t){ 0 });
+
+		if (path && !get_bool(file, "confined") && !get_string(file, "directory"))
+			confine_add_root(named, path);
+		free(path);
+	}
+	return named;
+}
+
+/* Runs in a thread. Leaves MANIFEST_TOO_LARGE if the files need the store. */
+static void
+scan_and_pack_inline(void *context)
+{
+	struct packing *packing = context;
+
+	if (manifest_scan(&packing->manifest, packing->paths, (size_t)packing->path_count, &packing->options,
+		&packing->report))
+		tar_put_inline(&packing->manifest, packing->task, &packing->report);
+}
+
+static bool
+prefers_store(struct upload *upload, const json_t *task)
+{
+	return !upload->dry_run && json_object_get(task, "send_each") &&
+	    json_string_length(json_object_get(task, "files_base64")) > INLINE_MEMBERS_MAX &&
+	    (upload->error = call_connect(upload->client.call)) == ZKQ_OK && store_discover(&upload->client) == ZKQ_OK;
+}
+
+static int
+pack_stored(struct upload *upload, struct packing *packing, const json_t *files)
+{
+	const json_t *first = json_array_get(files, 0);
+	const char *name = json_is_string(first) ? json_string_value(first)
+						 : get_string_or(first, "name", get_string_or(first, "path", "files"));
+
+	if (json_array_size(files) > 1)
+		name = arena_printf(&packing->call->arena, "%.80s and %zu more", name, json_array_size(files) - 1);
+	else if (strlen(name) >= INPUT_NAME_SIZE)
+		name += strlen(name) - (INPUT_NAME_SIZE - 1);
+	upload_begin(upload, name, (int64_t)manifest_size(&packing->manifest));
+	packing->report = (struct manifest_report){ 0 };
+	json_object_del(packing->task, "files_base64");
+	if (!manifest_pack(&packing->manifest, upload_contents, upload, &packing->report))
+		return ZKQ_OK; /* the caller reports it */
+	return upload_end_tree(upload, &packing->manifest, packing->task);
+}
+
+static void
+describe_packed(const struct packing *packing, json_t *reply)
 {
 	size_t len;
 
-	source->path = json_is_string(file) ? json_string_value(file) : copy_bytes(arena, file, "path", &len);
-	source->name = copy_bytes(arena, file, "name", &len);
-	source->data = copy_bytes(arena, file, "data", &source->len);
-	source->directory = copy_bytes(arena, file, "directory", &len);
-	source->confined = get_bool(file, "confined");
-	if (!source->name)
-		return source->path && !source->data;
-	char *normal = tarball_name_of(source->name);
-	const bool valid = normal[0] && strcmp(normal, source->name) == 0 && !source->path != !source->data;
-	free(normal);
-	return valid;
-}
-
-static void
-declare_sources(const struct packing *packing, struct tarball_writer *writer)
-{
-	tarball_collect_checksums(writer, packing->checksums);
-	tarball_confine(writer, packing->within);
-	for (const struct source *source = packing->sources; source < packing->sources + packing->count; source++) {
-		tarball_set_directory(writer, source->directory);
-		tarball_declare(writer, source->name ? source->name : source->path);
+	if (packing->options.hidden[0])
+		put_format(reply, "hidden", "%s", packing->options.hidden);
+	if (packing->options.special_count) {
+		put_format(reply, "special", "%s", packing->options.special);
+		put_int(reply, "special_count", packing->options.special_count);
 	}
-}
+	if (get_bool(packing->call->request, "manifest")) {
+		char *text = manifest_format(&packing->manifest, &len);
 
-static void
-add_source(struct tarball_writer *writer, const struct source *source)
-{
-	tarball_set_directory(writer, source->directory);
-	if (source->data)
-		tarball_add_program(writer, source->name, source->data, source->len);
-	else if (source->name)
-		tarball_add_program_file(writer, source->name, source->path);
-	else
-		(source->confined ? tarball_add_confined : tarball_add)(writer, source->path);
-}
-
-static void
-pack_inline(void *context)
-{
-	struct packing *packing = context;
-	const int fd = memfd_create("files", MFD_CLOEXEC);
-	struct tarball_writer *writer = tarball_create(fd, true, &packing->report);
-
-	declare_sources(packing, writer);
-	for (size_t i = 0; i < packing->count; i++)
-		add_source(writer, &packing->sources[i]);
-	finish_inline(writer, fd, &packing->report, packing->task);
-}
-
-static bool
-on_piece(void *upload, const char *data, size_t len, const char *sha256)
-{
-	return upload_piece(upload, data, len, sha256) == ZKQ_OK;
-}
-
-static void
-begin_archive(struct upload *upload, const struct source *first, size_t count)
-{
-	const char *name = first->name ? first->name : first->path;
-	struct stat file;
-	const bool is_file = count == 1 && first->path && stat(first->path, &file) == 0 && S_ISREG(file.st_mode);
-
-	if (count > 1)
-		name = arena_printf(&upload->client.call->arena, "%.80s and %zu more", name, count - 1);
-	else if (strlen(name) >= INPUT_NAME_SIZE)
-		name += strlen(name) - (INPUT_NAME_SIZE - 1);
-	upload_begin(upload, name, is_file ? file.st_size : 0);
-}
-
-static void
-pack_stored(struct packing *packing)
-{
-	packing->report = (struct tarball_report){ 0 };
-	struct tarball_writer *writer = tarball_create_pieces(on_piece, packing->upload, &packing->report);
-
-	declare_sources(packing, writer);
-	for (size_t next = 0; next < packing->count && !packing->report.status;) {
-		const size_t end = next + 1 < PATH_INPUTS_MAX ? next + 1 : packing->count;
-
-		begin_archive(packing->upload, &packing->sources[next], end - next);
-		while (next < end)
-			add_source(writer, &packing->sources[next++]);
-		tarball_end_pieces(writer);
-		if (!packing->report.status)
-			upload_end(packing->upload, INPUT_ARCHIVE, packing->task);
+		put_string(reply, "manifest", text);
+		free(text);
 	}
-	tarball_finish(writer);
-	put_string(packing->task, "files_digest", packing->report.digest);
 }
 
 static int
 attach_files(struct upload *upload, const json_t *files, json_t *task)
 {
 	struct zkq_call *call = upload->client.call;
-	const json_t *within = json_object_get(call->request, "within");
-	json_auto_t *packed = json_object(), *named = json_array();
-	struct packing packing = {
-		.upload = upload, .count = json_array_size(files), .within = within ? within : named, .task = packed
-	};
+	json_t *within = json_object_get(call->request, "within"), *exclude = json_object_get(call->request, "exclude");
+	json_auto_t *roots = json_array();
+	struct packing packing = { .call = call,
+		.within = within ? within : add_value(roots, list_named(files)),
+		.options.exclude = exclude,
+		.task = task };
+	int error = ZKQ_OK;
 
-	confine_add_root(named, ".");
-	packing.sources = arena_alloc(&call->arena, packing.count * sizeof *packing.sources);
-	EACH_ITEM (file, files) {
-		struct source *source = &packing.sources[file_index];
-
-		if (!read_source(&call->arena, file, source))
-			return call_fail(call, ZKQ_EREQUEST,
-			    "files: expected a path, or a relative name with a path or data");
-		/* A mistyped path must not be noticed only after a long upload. */
-		if (source->path && !source->directory && access(source->path, R_OK) != 0)
-			return call_fail(call, ZKQ_ENOFILE, "cannot send the files: cannot read %s: %m", source->path);
-		if (source->path && !source->confined && !source->directory && !within)
-			confine_add_root(named, source->path);
-	}
-	if (get_bool(call->request, "checksums"))
-		packing.checksums = put_value(call->reply, "checksums", json_object());
-	call_blocking(call, pack_inline, &packing);
-	if (packing.report.status == TARBALL_TOO_LARGE)
-		pack_stored(&packing);
-	if (packing.report.hidden[0])
-		put_format(call->reply, "hidden", "%s", packing.report.hidden);
-	const int error = upload->error ? upload->error : report_packing(call, &packing.report);
-	return error ? error : merge(upload, task, packed);
+	inputs_move(task, INPUT_ARCHIVE, NULL);
+	delete_members(task, "send_each excluded");
+	if (json_array_size(exclude))
+		put_value(task, "excluded", json_incref(exclude));
+	EACH_ITEM (file, files)
+		error = error ? error : add_source(&packing, file, roots);
+	if (error == ZKQ_OK)
+		call_blocking(call, scan_and_pack_inline, &packing);
+	if (error == ZKQ_OK && (packing.report.status == MANIFEST_TOO_LARGE || prefers_store(upload, task)))
+		error = pack_stored(upload, &packing, files);
+	if (error == ZKQ_OK && (error = report_packing(upload, &packing.report, ZKQ_ENOFILE)) == ZKQ_OK)
+		describe_packed(&packing, call->reply);
+	manifest_free(&packing.manifest);
+	free(packing.paths);
+	return error;
 }
 
 /* ---- standard input ---- */
@@ -493,7 +464,9 @@ const struct method method_task_attach = {
 		{ "files", .type = PARAM_ARRAY },
 		{ "within", .type = PARAM_ARRAY },
 		{ "stdin_fd", PARAM_INTEGER, .max = INT_MAX },
-		{ "checksums", .type = PARAM_BOOLEAN },
+		{ "exclude", .type = PARAM_ARRAY },
+		{ "member", .type = PARAM_OBJECT },
+		{ "manifest", .type = PARAM_BOOLEAN },
 		{ "progress", .type = PARAM_BOOLEAN },
 		{ "dry_run", .type = PARAM_BOOLEAN },
 		{ 0 },

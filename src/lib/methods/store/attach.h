@@ -9,7 +9,5 @@
 
 #include "lib/methods/store/input.h"
 
-/* Adds the files of the task given to task. If given has a standard input, it replaces that of task. */
-int attach_merge(struct zkq_call *call, const char *queue, json_t *task, const json_t *given, bool dry_run);
 /* Moves inline input that exceeds its limit to the store, in a task, a job, a request, or an array of tasks. */
 int attach_spill(struct zkq_call *call, const char *queue, json_t *value, bool dry_run);

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "base/confine.h"
+#include "base/manifest_tar.h"
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"
 #include "lib/handle/connect.h"
@@ -121,7 +122,7 @@ ensure_piece(struct upload *upload, const char *data, size_t len, const char *sh
 	if (error != ZKQ_OK)
 		return error;
 	error = store_has_piece(client, sha256);
-	if (error == ZKQ_ENOENT && data)
+	if (error == ZKQ_ENOENT)
 		error = store_put_piece(client, sha256, data, len);
 	if (error == ZKQ_ENOSTORE)
 		return call_fail(client->call, error, "the input exceeds the 64 KiB that fit in a task, and %s",
@@ -132,27 +133,37 @@ ensure_piece(struct upload *upload, const char *data, size_t len, const char *sh
 	return call_fail(client->call, error, "cannot send %s: %s", upload->name, client->why);
 }
 
-int
+bool
+upload_contents(void *context, const char *data, size_t len, const char *sha256)
+{
+	struct upload *upload = context;
+
+	if (upload->error != ZKQ_OK || (upload->error = ensure_piece(upload, data, len, sha256)) != ZKQ_OK)
+		return false;
+	upload->size += (int64_t)len;
+	if (upload->progress)
+		call_emit(upload->client.call,
+		    json_pack("{ss sI sI}", "name", upload->name, "bytes", (json_int_t)upload->size, "expected_bytes",
+			(json_int_t)upload->expected_size));
+	return true;
+}
+
+static int
 upload_piece(struct upload *upload, const char *data, size_t len, const char *sha256)
 {
 	struct zkq_call *call = upload->client.call;
 
 	assert(len > 0 && len <= PIECE_MAX);
 	if (upload->error == ZKQ_OK && upload->list_len + LINE_SIZE > PIECE_MAX)
-		upload->error = call_fail(call, ZKQ_ESIZE,
-		    "cannot send %s: it has too many pieces; send it as several paths", upload->name);
-	if (upload->error != ZKQ_OK || (upload->error = ensure_piece(upload, data, len, sha256)) != ZKQ_OK)
+		upload->error =
+		    call_fail(call, ZKQ_ESIZE, "cannot send %s: it has too many pieces; split it", upload->name);
+	if (!upload_contents(upload, data, len, sha256))
 		return upload->error;
 	if (upload->list_len + LINE_SIZE > upload->list_room) {
 		upload->list_room = 2 * upload->list_room + LINE_SIZE;
 		upload->list = memcpy(arena_alloc(&call->arena, upload->list_room), upload->list, upload->list_len);
 	}
 	upload->list_len += (size_t)sprintf(upload->list + upload->list_len, "%s %zu\n", sha256, len);
-	upload->size += (int64_t)len;
-	if (upload->progress)
-		call_emit(call,
-		    json_pack("{ss sI sI}", "name", upload->name, "bytes", (json_int_t)upload->size, "expected_bytes",
-			(json_int_t)upload->expected_size));
 	return ZKQ_OK;
 }
 
@@ -169,6 +180,15 @@ upload_bytes(struct upload *upload, const char *data, size_t len)
 	return upload->error;
 }
 
+static void
+add_input(const struct upload *upload, enum input_kind kind, int64_t size, const char *sha256, json_t *task)
+{
+	json_auto_t *inputs = json_pack("[{ss ss sI ss}]", "name", upload->name, "as", input_kind_name(kind), "size",
+	    (json_int_t)size, "sha256", sha256);
+
+	inputs_append(task, inputs);
+}
+
 int
 upload_end(struct upload *upload, enum input_kind kind, json_t *task)
 {
@@ -177,10 +197,82 @@ upload_end(struct upload *upload, enum input_kind kind, json_t *task)
 	if (upload->error != ZKQ_OK)
 		return upload->error;
 	sha256_hex(upload->list, upload->list_len, sha256);
-	json_auto_t *inputs = json_pack("[{ss ss sI ss}]", "name", upload->name, "as", input_kind_name(kind), "size",
-	    (json_int_t)upload->size, "sha256", sha256);
-	inputs_append(task, inputs);
+	add_input(upload, kind, upload->size, sha256, task);
 	return upload->error = ensure_piece(upload, upload->list, upload->list_len, sha256);
+}
+
+static bool
+upload_text(void *context, const char *data, size_t len, const char *sha256)
+{
+	struct upload *upload = context;
+
+	return upload->error == ZKQ_OK && (upload->error = ensure_piece(upload, data, len, sha256)) == ZKQ_OK;
+}
+
+int
+upload_end_tree(struct upload *upload, const struct manifest *manifest, json_t *task)
+{
+	struct manifest_report report = { 0 };
+	char sha256[SHA256_HEX_SIZE];
+
+	if (!manifest_store(manifest, upload_text, upload, sha256, &report))
+		return upload->error
+		    ? upload->error
+		    : call_fail(upload->client.call, ZKQ_ESIZE, "cannot send the files: %s", report.message);
+	add_input(upload, INPUT_ARCHIVE, (int64_t)manifest_size(manifest), sha256, task);
+	manifest_digest(manifest, sha256);
+	put_string(task, "files_digest", sha256);
+	return ZKQ_OK;
+}
+
+/* ---- reading trees ---- */
+
+struct download {
+	struct store_client *client;
+	bool keeps; /* postpone the deletion of each piece */
+	char *piece;
+	int error;
+};
+
+static const char *
+download_piece(void *context, const char *sha256, size_t *len)
+{
+	struct download *download = context;
+	struct store_client *client = download->client;
+
+	if (!download->piece)
+		download->piece = xmalloc(PIECE_MAX);
+	download->error = sha256_ok(sha256) ? call_connect(client->call) : ZKQ_EDAMAGED;
+	snprintf(client->why, sizeof client->why, "cannot request its list of files");
+	if (download->error == ZKQ_OK && download->keeps)
+		download->error = store_has_piece(client, sha256);
+	if (download->error == ZKQ_OK)
+		download->error = store_get_piece(client, sha256, download->piece, PIECE_MAX, len);
+	return download->error ? NULL : download->piece;
+}
+
+/* Frees the memory of a download, and returns as the functions of client.h do. */
+static int
+finish_download(struct download *download, const struct manifest_report *report)
+{
+	free(download->piece);
+	if (download->error || report->status == MANIFEST_OK)
+		return download->error;
+	snprintf(download->client->why, sizeof download->client->why, "%s", report->message);
+	return ZKQ_EDAMAGED;
+}
+
+int
+sent_load(struct zkq_call *call, const char *queue, const json_t *task, struct manifest *manifest)
+{
+	struct store_client client;
+	struct download download = { .client = &client };
+	struct manifest_report report = { 0 };
+
+	store_client_init(&client, call, queue, STORE_READ);
+	manifest_load_sent(manifest, task, download_piece, &download, &report);
+	const int error = finish_download(&download, &report);
+	return error ? store_fail(&client, error, "the sent files") : ZKQ_OK;
 }
 
 /* ---- checking ---- */
@@ -188,14 +280,15 @@ upload_end(struct upload *upload, enum input_kind kind, json_t *task)
 static void
 find_in_value(json_t *value, json_t *found)
 {
-	char identity[SHA256_HEX_SIZE + sizeof "-9223372036854775808"];
+	char identity[SHA256_HEX_SIZE + sizeof "-9223372036854775808 1"];
 	const char *key;
 	json_t *member;
 
 	EACH_ITEM (input, json_object_get(value, "inputs")) {
 		if (!sha256_ok(get_string_or(input, "sha256", "")))
 			continue;
-		snprintf(identity, sizeof identity, "%s %lld", get_string(input, "sha256"), get_count(input, "size"));
+		snprintf(identity, sizeof identity, "%s %lld %d", get_string(input, "sha256"), get_count(input, "size"),
+		    input_is(input, INPUT_ARCHIVE));
 		json_object_set(found, identity, input);
 	}
 	EACH_ITEM (element, value)
@@ -229,10 +322,9 @@ input_read_pieces(struct store_client *client, const json_t *input, struct piece
 }
 
 static int
-check_input(struct store_client *client, const json_t *input)
+check_list(struct store_client *client, const json_t *input)
 {
 	const struct arena_mark mark = arena_mark(&client->call->arena);
-	const char *name = get_string_or(input, "name", "");
 	struct piece *pieces = NULL;
 	int count = 0, error = store_has_piece(client, get_string(input, "sha256"));
 
@@ -241,6 +333,34 @@ check_input(struct store_client *client, const json_t *input)
 	for (int i = 0; error == ZKQ_OK && i < count; i++)
 		error = store_has_piece(client, pieces[i].sha256);
 	arena_release(&client->call->arena, mark);
+	return error;
+}
+
+static int
+check_tree(struct store_client *client, const json_t *input)
+{
+	struct download download = { .client = client, .keeps = true };
+	struct manifest_report report = { 0 };
+	struct manifest manifest = { 0 };
+	const char *previous = "";
+
+	manifest_load(&manifest, get_string(input, "sha256"), NULL, download_piece, &download, &report);
+	int error = finish_download(&download, &report);
+	EACH_ENTRY (entry, &manifest) {
+		for (size_t i = 0; error == ZKQ_OK && i < entry->extent_count; previous = entry->extents[i++].piece)
+			if (strcmp(entry->extents[i].piece, previous) != 0)
+				error = store_has_piece(client, entry->extents[i].piece);
+	}
+	manifest_free(&manifest);
+	return error;
+}
+
+static int
+check_input(struct store_client *client, const json_t *input)
+{
+	const char *name = get_string_or(input, "name", "");
+	const int error = input_is(input, INPUT_ARCHIVE) ? check_tree(client, input) : check_list(client, input);
+
 	if (error == ZKQ_ENOENT || error == ZKQ_EDAMAGED)
 		return call_fail(client->call, ZKQ_EINVAL, "input %s: %s; submit the task with its files again", name,
 		    client->why);
@@ -320,14 +440,15 @@ static int
 run_get(struct zkq_call *call, const json_t *request)
 {
 	struct store_client client;
-	struct piece *pieces = NULL;
+	struct piece only = { .size = PIECE_MAX }, *pieces = &only;
 	char *data = xmalloc(PIECE_MAX);
 	bool written = confine_has_room((int)get_count(request, "fd"), 0, (uint64_t)get_count(request, "size"));
 	size_t len;
-	int count;
+	int count = 1;
 
 	store_client_init(&client, call, get_string_or(request, "queue", "default"), STORE_READ);
-	int error = input_read_pieces(&client, request, &pieces, &count);
+	memcpy(only.sha256, get_string(request, "sha256"), sizeof only.sha256);
+	int error = json_object_get(request, "size") ? input_read_pieces(&client, request, &pieces, &count) : ZKQ_OK;
 	for (int i = 0; error == ZKQ_OK && written && i < count; i++) {
 		error = store_get_piece(&client, pieces[i].sha256, data, pieces[i].size, &len);
 		written = error || write((int)get_count(request, "fd"), data, len) == (ssize_t)len;
@@ -345,7 +466,7 @@ const struct method method_input_get = {
 		{ "queue", PARAM_STRING, .check = check_queue_name },
 		{ "name", .type = PARAM_STRING },
 		{ "sha256", PARAM_STRING, .required = true, .check = check_sha256 },
-		{ "size", PARAM_INTEGER, .required = true, .max = INT64_C(1) << 53 },
+		{ "size", PARAM_INTEGER, .max = INT64_C(1) << 53 },
 		{ "fd", PARAM_INTEGER, .required = true, .max = INT_MAX },
 		{ 0 },
 	    },
@@ -353,26 +474,42 @@ const struct method method_input_get = {
 	.reads = true,
 };
 
+static bool
+append_data(void *out, const char *data, size_t len)
+{
+	return fwrite(data, 1, len, out) == len;
+}
+
 static int
 run_read(struct zkq_call *call, const json_t *request)
 {
-	const size_t size = (size_t)get_count(request, "size");
-	char *data = arena_alloc(&call->arena, size);
+	char *path = path_normalize(get_string(request, "path")), *data;
 	struct store_client client;
-	struct piece *pieces = NULL;
-	size_t used = 0, len = 0;
-	int count;
+	struct download download = { .client = &client };
+	struct piece_cache cache = { .get = download_piece, .context = &download };
+	struct manifest_report report = { 0 };
+	struct manifest manifest = { 0 };
+	size_t len;
+	FILE *out = xcheck(open_memstream(&data, &len));
 
 	store_client_init(&client, call, get_string(request, "queue"), STORE_READ);
-	int error = input_read_pieces(&client, request, &pieces, &count);
-	for (int i = 0; error == ZKQ_OK && i < count; i++) {
-		error = store_get_piece(&client, pieces[i].sha256, data + used, size - used, &len);
-		used += len;
-	}
-	if (error != ZKQ_OK)
-		return store_fail(&client, error, "input");
-	put_value(call->reply, "data_base64", encode_base64(data, used));
-	return ZKQ_OK;
+	manifest_load(&manifest, get_string(request, "sha256"), (const char *[]){ NULL }, download_piece, &download,
+	    &report);
+	struct manifest_entry *entry = manifest_find(&manifest, path);
+	if (entry && entry->type == ENTRY_FILE && entry->size <= READ_MAX)
+		manifest_read_contents(entry, &(struct extent_source){ piece_cache_get, &cache }, append_data, out,
+		    &report);
+	else
+		manifest_fail(&report, MANIFEST_INVALID, "it has no such file of at most 1 MiB");
+	if (fclose(out) != 0)
+		out_of_memory();
+	const int error = finish_download(&download, &report);
+	if (error == ZKQ_OK)
+		put_value(call->reply, "data_base64", encode_base64(data, len));
+	manifest_free(&manifest);
+	free(data);
+	free(path);
+	return error ? store_fail(&client, error, "input") : ZKQ_OK;
 }
 
 const struct method method_input_read = {
@@ -381,7 +518,7 @@ const struct method method_input_read = {
 	    (const struct param[]){
 		{ "queue", PARAM_STRING, .required = true, .check = check_queue_name },
 		{ "sha256", PARAM_STRING, .required = true, .check = check_sha256 },
-		{ "size", PARAM_INTEGER, .required = true, .min = 1, .max = READ_MAX },
+		{ "path", PARAM_STRING, .required = true },
 		{ 0 },
 	    },
 	.run = run_read,

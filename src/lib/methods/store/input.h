@@ -7,11 +7,11 @@
  */
 #pragma once
 
+#include "base/manifest.h"
 #include "codec/input.h"
 #include "lib/methods/store/client.h"
 
-#define INPUT_NAME_SIZE 129             /* as for the name of a task */
-#define INPUT_SPILLED_NAME "sent files" /* of an inline archive that was moved to the store */
+#define INPUT_NAME_SIZE 129 /* as for the name of a task */
 
 /* Uploads one input after another. It owns only memory in the arena of the call. */
 struct upload {
@@ -30,17 +30,25 @@ struct upload {
 void upload_init(struct upload *upload, struct zkq_call *call, const char *queue, bool dry_run);
 /* Begins an input. name is for messages, and may be any bytes. expected_size is 0 if it is unknown. Does not block. */
 void upload_begin(struct upload *upload, const char *name, int64_t expected_size);
-/* Appends a piece of 1 to PIECE_MAX bytes, and uploads it unless the store has it. Without data, it must exist. */
-int upload_piece(struct upload *upload, const char *data, size_t len, const char *sha256);
 /* Appends any number of bytes as pieces. */
 int upload_bytes(struct upload *upload, const char *data, size_t len);
 /* Stores the piece list, and adds the input to the task, whose old array "inputs" is not modified. */
 int upload_end(struct upload *upload, enum input_kind kind, json_t *task);
 
+/* A piece_put_fn for the contents of a tree, whose context is the upload. After false, upload->error is set. */
+piece_put_fn upload_contents;
+/* Like upload_end(), for a tree whose contents have been stored. Also sets files_digest. */
+int upload_end_tree(struct upload *upload, const struct manifest *manifest, json_t *task);
+
 /* Returns whether an element of "inputs" is of this kind. */
 bool input_is(const json_t *input, enum input_kind kind);
 /* Reads the piece list of an input into the arena of the call. Returns as the functions of client.h do. */
 int input_read_pieces(struct store_client *client, const json_t *input, struct piece **pieces, int *count);
+/*
+ * Like manifest_load_sent(), with the store of a queue. Gives ZKQ_ENOENT or ZKQ_EDAMAGED if the manifest is lost or
+ * invalid.
+ */
+int sent_load(struct zkq_call *call, const char *queue, const json_t *task, struct manifest *manifest);
 /* Returns whether a task has an input of this kind, inline or stored. */
 bool inputs_include(const json_t *task, enum input_kind kind);
 /* Removes the inline and stored inputs of a kind from the task, and adds them to the object to unless it is NULL. */
