@@ -14,12 +14,17 @@
 #include "core/util/alloc.h"
 
 #define BLANK " \t\r"
-#define DELIMITERS BLANK ";|&\n'\"`()<>"
+#define SEPARATORS ";|&\n`()" /* of the commands in a shell text */
+#define DELIMITERS BLANK "'\"<>"
 #define DIGITS "0123456789"
-/* The programs that certainly execute the script that follows them. Versions, as in python3.11, are ignored. */
+/* These run the script that follows their options. Versions, as in python3.11, are ignored. */
+#define INTERPRETERS \
+	". ash bash csh dash do elif else exec fish if julia ksh node perl php pipefail python Rscript ruby " \
+	"sh source tcsh then zsh"
+/* These run one of their later arguments. */
 #define LAUNCHERS \
-	". ash bash csh dash do env exec fish julia ksh nice node nohup perl php pipefail python Rscript ruby " \
-	"setsid sh source stdbuf sudo tcsh then time timeout zsh"
+	"chrt doas env flock ionice mpiexec mpirun nice nohup numactl runuser setsid srun stdbuf strace su sudo " \
+	"taskset time timeout xargs"
 
 enum directive_line
 directive_classify(const char *text)
@@ -53,28 +58,76 @@ directive_in_text(const char *text)
 	return false;
 }
 
-/* Returns whether the program is still to come after this word: a launcher, or its option, duration or assignment. */
+/* The state of reading the words of one command. */
+struct search {
+	directive_lookup_fn *lookup;
+	void *context;
+	enum directive_role next; /* of the next word that is not an option, an interpreter or a launcher */
+	bool launches;            /* a launcher has been passed */
+	bool has_program;
+	bool submits; /* the program is zkq, which applies the directives itself */
+};
+
 static bool
-precedes_program(const char *word)
+is_one_of(const char *word, const char *programs)
 {
 	char *name = xstrdup(basename(word)), *version = name + strcspn(name, DIGITS);
 
 	if (!version[strspn(version, DIGITS ".")])
 		*version = '\0';
-	const bool launches = has_word(LAUNCHERS, name);
+	const bool found = has_word(programs, name);
 	free(name);
-	return launches || word[0] == '-' || strchr(word, '=') ||
-	    (isdigit((unsigned char)word[0]) && strlen(word + strspn(word, DIGITS ".")) <= 1);
+	return found;
 }
 
-static char *
-search_shell_command(const char *text, directive_lookup_fn *lookup, void *context)
+/*
+ * Returns whether the word names a script that must be refused. The options of a launcher are unknown, so each later
+ * path may be its program. So may a path that begins with ./, after any program.
+ */
+static bool
+examine_word(struct search *search, const char *word)
 {
-	char *copy = xstrdup(text), *rest, *word = strtok_r(copy, DELIMITERS, &rest);
+	const enum directive_role role = search->next;
+	const bool is_launcher = is_one_of(word, LAUNCHERS);
 
-	while (word && precedes_program(word))
-		word = strtok_r(NULL, DELIMITERS, &rest);
-	char *found = word && lookup(context, word, false) ? xstrdup(word) : NULL;
+	search->launches |= is_launcher;
+	search->submits |= is_one_of(word, "zkq zkq-submit");
+	if (is_launcher || is_one_of(word, INTERPRETERS)) {
+		search->next = ROLE_PROGRAM;
+		return false;
+	}
+	if (search->submits || word[0] == '-' || strchr(word, '=') ||
+	    (isdigit((unsigned char)word[0]) && strlen(word + strspn(word, DIGITS ".")) <= 1))
+		return false;
+	search->next = ROLE_ARGUMENT;
+	const bool is_certain = !search->has_program;
+	search->has_program = true;
+	if (role == ROLE_ARGUMENT && strncmp(word, "./", 2) != 0 && !(search->launches && strchr(word, '/')))
+		return false;
+	return search->lookup(search->context, word, is_certain ? role : ROLE_ARGUMENT);
+}
+
+/* The search ends at the first here-document, which may be the text of another script. */
+static char *
+search_shell_text(const char *text, directive_lookup_fn *lookup, void *context)
+{
+	if (directive_in_text(text))
+		return xstrdup("the shell command");
+	char *copy = xstrdup(text), *found = NULL;
+
+	for (char *lines = copy, *line; !found && (line = strsep(&lines, "\n"));) {
+		if (directive_classify(line) != LINE_COMMAND)
+			continue;
+		if (strstr(line, "<<"))
+			lines = NULL;
+		for (char *command, *rest; !found && (command = strsep(&line, SEPARATORS));) {
+			struct search search = { lookup, context, .next = ROLE_PROGRAM };
+
+			for (char *word = strtok_r(command, DELIMITERS, &rest); word && !found;
+			     word = strtok_r(NULL, DELIMITERS, &rest))
+				found = examine_word(&search, word) ? xstrdup(word) : NULL;
+		}
+	}
 	free(copy);
 	return found;
 }
@@ -83,19 +136,24 @@ char *
 directive_find_script(const json_t *task, directive_lookup_fn *lookup, void *context)
 {
 	const json_t *argv = json_object_get(task, "argv");
-	const char *word;
+	struct search search = { lookup, context, .next = ROLE_FIRST };
+	const char *word = get_string(task, "shell");
+	char *found = word ? search_shell_text(word, lookup, context) : NULL;
 	bool is_code = false; /* the word follows an option such as -c or -ec */
 
-	if ((word = get_string(task, "shell")))
-		return directive_in_text(word) ? xstrdup("the shell command")
-					       : search_shell_command(word, lookup, context);
-	for (size_t i = 0; (word = json_string_value(json_array_get(argv, i))); i++) {
-		if (is_code && word[0] != '-')
-			return directive_in_text(word) ? xstrdup("the shell command")
-						       : search_shell_command(word, lookup, context);
-		if (!precedes_program(word))
-			return lookup(context, word, i == 0) ? xstrdup(word) : NULL;
-		is_code |= word[0] == '-' && word[1] != '-' && strchr(word, 'c');
+	for (size_t i = 0; !found && (word = json_string_value(json_array_get(argv, i))); i++) {
+		const bool runs_code = search.next != ROLE_ARGUMENT || search.launches;
+
+		if (is_code && word[0] != '-') {
+			found = search_shell_text(word, lookup, context);
+			search.next = ROLE_ARGUMENT;
+			search.has_program = true;
+		} else if (examine_word(&search, word)) {
+			found = xstrdup(word);
+		}
+		is_code = word[0] == '-' && (is_code || (runs_code && word[1] != '-' && strchr(word, 'c')));
 	}
-	return argv && directive_in_text(get_string_or(task, "stdin", "")) ? xstrdup("standard input") : NULL;
+	if (!found && argv && !search.has_program && directive_in_text(get_string_or(task, "stdin", "")))
+		return xstrdup("standard input");
+	return found;
 }

@@ -26,14 +26,18 @@ enum directive_line directive_classify(const char *text);
  */
 bool directive_in_text(const char *text);
 
+/* The place of a word in a command. */
+enum directive_role {
+	ROLE_FIRST,    /* it is searched in PATH */
+	ROLE_PROGRAM,  /* it follows an interpreter or a launcher, and may be a file in the working directory */
+	ROLE_ARGUMENT, /* a path that the command may run, or may use as data */
+};
+
+/* Inspects the file that a word names, and returns whether the task must be refused. */
+typedef bool directive_lookup_fn(void *context, const char *word, enum directive_role role);
 /*
- * Inspects the file that a task runs, and returns whether the task must be refused. is_first is true for the first word
- * of the command, which is searched in PATH, whereas an interpreter prefers a file in the working directory.
- */
-typedef bool directive_lookup_fn(void *context, const char *word, bool is_first);
-/*
- * Calls lookup once, for the program of a task's command (zkq-task(5)): the first word that is not a shell, an
- * interpreter, a launcher such as env, or one of their options. If lookup refuses it, or a shell command or the input
- * of an interpreter has directives, returns a name of that script for messages, which the caller frees. Otherwise NULL.
+ * Calls lookup for each word of a task's command (zkq-task(5)) that may be a program. If lookup refuses one, or a shell
+ * text or the input of an interpreter has directives, returns a name of that script for messages, which the caller
+ * frees. Otherwise NULL.
  */
 char *directive_find_script(const json_t *task, directive_lookup_fn *lookup, void *context);

@@ -200,18 +200,17 @@ struct packing {
 };
 
 static bool
-lookup_script(void *context, const char *word, bool is_first)
+lookup_script(void *context, const char *word, enum directive_role role)
 {
 	const struct packing *packing = context;
 	char *name = path_normalize(word);
 	const char *text = word[0] == '/' ? NULL : get_string(packing->scripts, name);
 	const bool found = text && directive_in_text(text);
 
-	(void)is_first; /* the server does not know the PATH of the workers */
-	if (text)
+	if (text && role != ROLE_ARGUMENT)
 		warn_about_slurm(packing->draft->warnings, name, text);
 	/* Many tasks may run one file, so keep only what the next lookup needs. */
-	if (text)
+	if (text && role != ROLE_ARGUMENT)
 		put_string(packing->scripts, name, found ? DIRECTIVE_MARKER : "");
 	free(name);
 	return found;

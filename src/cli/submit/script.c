@@ -395,8 +395,9 @@ script_read_directives(const struct script *script, json_t *layer)
 static int
 refuse_directives(const char *name)
 {
-	return cli_usage("%s has #ZKQ lines, which would be ignored here; submit the script itself with --script, or "
-			 "remove the lines and give their options with the task",
+	return cli_usage(
+	    "%s has #ZKQ lines, which would be ignored here; submit the script itself with --script, or "
+	    "remove the lines and give their options with the task; if it is only data, name it without ./",
 	    name);
 }
 
@@ -430,13 +431,13 @@ struct places {
 
 /* Prints the warnings about a program that is not sent, and returns whether it has directives. */
 static bool
-inspect_program(void *context, const char *program, bool is_first)
+inspect_program(void *context, const char *program, enum directive_role role)
 {
 	static json_t *checked; /* the set of accepted paths; many lines repeat one program */
 	const struct places *places = context;
 	const char *directory = places->cwd, *local = get_string_or(places->layer, "directory", ".");
 	char path[PATH_MAX];
-	const bool is_installed_name = is_first && !strchr(program, '/') && cli_in_path(program, path);
+	const bool is_installed_name = role == ROLE_FIRST && !strchr(program, '/') && cli_in_path(program, path);
 
 	if (!is_installed_name)
 		snprintf(path, sizeof path, "%s/%s", directory ? directory : local, program);
@@ -444,13 +445,16 @@ inspect_program(void *context, const char *program, bool is_first)
 		checked = json_object();
 	if (json_object_get(checked, path))
 		return false;
-	json_object_set_new_nocheck(checked, path, json_true());
+	if (role != ROLE_ARGUMENT)
+		json_object_set_new_nocheck(checked, path, json_true());
 	/* The name of an installed program may also be that of a directory. */
 	char *beside = layer_path(places->layer, program);
 	if ((program[0] == '/' || !is_regular(path)) &&
 	    (strchr(program, '/') || is_regular(beside) || !cli_in_path(program, path)))
 		snprintf(path, sizeof path, "%s", beside);
 	free(beside);
+	if (role == ROLE_ARGUMENT)
+		return has_prefix(peek_file(path, 2), "#!") && directive_in_text(peek_file(path, PEEK_BYTES));
 	char *text = xstrdup(peek_file(path, PEEK_BYTES));
 	const bool refused = directive_in_text(text),
 		   is_own = path[0] != '/' || has_prefix(path, local) || !is_installed(path);

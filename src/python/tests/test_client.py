@@ -209,6 +209,7 @@ def test_directives_are_refused(client, tmp_path, monkeypatch):
     (tmp_path / "job.sh").write_text(text)
     for command, options in ((["./job.sh"], {}), ([tmp_path / "job.sh"], {}), (["bash", "-e", "job.sh"], {}),
                              ("./job.sh >log", {"shell": True}), (["sh"], {"input": text}),
+                             (["sudo", "-u", "x", "./job.sh"], {}), ("date\ncd . && sh job.sh", {"shell": True}),
                              (["./other"], {"files": {"other": text}})):
         with pytest.raises(zkq.Invalid, match="has #ZKQ lines"):
             client.submit(command, **options)

@@ -9,6 +9,7 @@ import os
 import re
 import shutil
 import warnings
+from collections.abc import Iterator
 
 from ._errors import Invalid
 from ._upload import Files
@@ -18,11 +19,12 @@ PEEK_BYTES = 64 << 10
 INSTALLED = re.compile(r"/(bin|etc|lib|nix|opt|sbin|snap|usr)/")
 # A directive, or a comment that resembles one.
 DIRECTIVE = re.compile(r"\s*#(ZKQ(?![A-Za-z0-9_])|\s*[ZKQzkq]{3}[\s:]+-)")
-# The words of a command that can precede the program or script.
-LAUNCHER = re.compile(
-    r"-.*|\d[\d.]*.?|.*=.*|(.*/)?(\.|ash|bash|csh|dash|do|env|exec|fish|julia|ksh|nice|node|nohup|perl|php|pipefail|python"
-    r"|Rscript|ruby|setsid|sh|source|stdbuf|sudo|tcsh|then|time|timeout|zsh)(\d[\d.]*)?"
-)
+# These are followed by a program or script; see src/base/directive.c. A launcher may have other arguments first.
+INTERPRETER = re.compile(r"(.*/)?(\.|ash|bash|csh|dash|do|elif|else|exec|fish|if|julia|ksh|node|perl|php|pipefail|python"
+                         r"|Rscript|ruby|sh|source|tcsh|then|zsh)(\d[\d.]*)?")
+LAUNCHER = re.compile(r"(.*/)?(chrt|doas|env|flock|ionice|mpiexec|mpirun|nice|nohup|numactl|runuser|setsid|srun|stdbuf"
+                      r"|strace|su|sudo|taskset|time|timeout|xargs)")
+OPTION = re.compile(r"-.*|\d[\d.]*.?|.*=.*", re.DOTALL)
 SLURM = re.compile(r"^[ \t]*(#SBATCH)|^[^#\n]*?(SLURMD?_[A-Z_]+)", re.MULTILINE)
 
 
@@ -71,21 +73,36 @@ def _check_text(name: str, text: str) -> None:
         warnings.warn(f"{name}: zkq does not support {found[1] or found[2]}; zkq-cookbook(7) has the equivalents")
 
 
+def _find_programs(words: list[str]) -> Iterator[tuple[str, bool]]:
+    """Yield the words of a command that may be programs, and whether they may also be data."""
+    expected, has_program, launches, is_code = True, False, False, False
+    for word in words:
+        if os.path.basename(word) in ("zkq", "zkq-submit"):
+            return
+        if is_code and not word.startswith("-"):
+            _check_text("the command", word)
+            yield word, True
+            for command in re.split(r"[;|&\n`()]", re.sub(r"(?m)^\s*#.*", "", re.sub(r"(?s)(<<[^\n]*).*", r"\1", word))):
+                yield from _find_programs(re.findall(r"[^\s'\"<>]+", command))
+            expected, has_program = False, True
+        elif LAUNCHER.fullmatch(word) or INTERPRETER.fullmatch(word):
+            expected, launches = True, launches or bool(LAUNCHER.fullmatch(word))
+        elif not OPTION.fullmatch(word):
+            if expected or word.startswith("./") or (launches and "/" in word):
+                yield word, has_program
+            expected, has_program = False, True
+        is_code = word.startswith("-") and (is_code or ((expected or launches) and bool(re.fullmatch(r"-\w*c\w*", word))))
+
+
 def check(argv: list[str], cwd: str | None, stdin: str, files: Files) -> None:
-    """Raise Invalid if the program of the command is a script that has directives. Warn about the remains of Slurm."""
-    for option, code in zip(argv, argv[1:]):
-        if not LAUNCHER.fullmatch(option):
-            break
-        if re.fullmatch(r"-\w*c\w*", option):
-            _check_text("the command", code)
-            argv, stdin = re.findall(r"[^;|&\s'\"`()<>]+", code), ""
-            break
-    program = next((word for word in argv if not LAUNCHER.fullmatch(word)), None)
-    if program is None:
-        _check_text("input", stdin if argv else "")
-        return
-    _check_text(program, os.fsdecode(files.peek(os.path.normpath(program), PEEK_BYTES).partition(b"\0")[0]))
-    for path in os.path.join(cwd or "", program), program, shutil.which(program) or "":
-        if os.path.isfile(path):
-            _check_text(program, _peek(path, PEEK_BYTES))
-            break
+    """Raise Invalid if the command may run a script that has directives. Warn about the remains of Slurm."""
+    programs = list(_find_programs(argv))
+    if argv and not programs:
+        _check_text("input", stdin)
+    for program, may_be_data in programs:
+        texts = [os.fsdecode(files.peek(os.path.normpath(program), PEEK_BYTES).partition(b"\0")[0])]
+        paths = os.path.join(cwd or "", program), program, shutil.which(program) or ""
+        texts += [_peek(path, PEEK_BYTES) for path in paths if os.path.isfile(path)][:1]
+        for text in texts:
+            if not may_be_data or text.startswith("#!"):
+                _check_text(program, text)
