@@ -192,6 +192,7 @@ static const char *const refusals[][2] = {
 	{ "0 2 * * * /opt/backup", "put the command after '--'" },
 	{ "weekly", "Monday in systemd but Sunday in cron" },
 	{ "Mon..Fri 08:00", "systemd are not supported" },
+	{ "25:00", "from 00:00 to 23:59" },
 	{ "mon 08:00", "systemd are not supported" },
 	{ "*-*-01", "systemd are not supported" },
 	{ "*:0/15", "systemd are not supported" },

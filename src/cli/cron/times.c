@@ -93,6 +93,9 @@ times_find_mistake(const char *text)
 		return "the time zone has its own option, --tz";
 	if (strcasecmp(text, "weekly") == 0)
 		return "'weekly' is Monday in systemd but Sunday in cron: write '0 0 * * mon' or '0 0 * * sun'";
+	if (strchr(text, ':') && !text[strspn(text, DIGITS ":")] &&
+	    !timestamp_parse_time_of_day(text, &(struct tm){ 0 }))
+		return "not a time of day; write HH:MM, from 00:00 to 23:59";
 	for (int i = 0; i < 5; i++) {
 		sixth += strcspn(sixth, BLANK);
 		sixth += strspn(sixth, BLANK);
