@@ -687,8 +687,8 @@ expand_entry(struct variables *variables, size_t position)
 	const char *name = arena_copy(expansion->arena, entry, strcspn(entry, "="));
 	if (++variables->depth > VARIABLE_DEPTH_MAX)
 		expansion->why = arena_printf(expansion->arena,
-		    "env: %.64s is part of a cycle of variables, or of a chain of more than %d; give one of them a value",
-		    name, VARIABLE_DEPTH_MAX);
+		    "env: %.64s is in a cycle of variables, or a chain of more than %d; give one of them a value", name,
+		    VARIABLE_DEPTH_MAX);
 	variables->entries[position] = expand_references(variables, name, entry, SYNTAX_PLAIN);
 	variables->depth--;
 	return variables->entries[position];

@@ -339,8 +339,8 @@ find_hint(struct attempt *attempt)
 
 	if (attempt->spec.shell && outcome->exit_code == 128 + SIGPIPE &&
 	    shell_text_has_pipe(attempt->spec.argv[SHELL_TEXT_WORD]))
-		return "a command in a pipe got SIGPIPE, because the next one, such as head or grep -q, stopped reading; "
-		       "use sed -n 1,10p in place of head, or write 'set +o pipefail' before that pipe";
+		return "a command in a pipe got SIGPIPE, because the next one, such as head or grep -q, stopped "
+		       "reading; use sed -n 1,10p in place of head, or write 'set +o pipefail' before it";
 	/* A shell or env(1) cannot find a program such as "python3\r". It prints the name literally, or in quotes. */
 	if (outcome->exit_code == 127 &&
 	    (tail_contains(attempt, "\r: ") || tail_contains(attempt, "\\r'") || tail_contains(attempt, "\\r\u2019")))

@@ -124,3 +124,18 @@ class ShellText(unittest.TestCase):
                 done = cluster.zkq("cron", "run", "-f", "job", "--", "a b", "$c", seconds=60)
                 self.assertEqual((done.returncode == 0, done.stdout), (True, "<a b><$c>") if command in arriving else (False, ""),
                                  (command, done.stderr))
+
+    def test_only_text_from_yaml_is_expanded(self):
+        with Cluster() as cluster:
+            self.start(cluster)
+            literal = "$HOME ${HOME} $$ ${zkq:HOME}"
+            write(cluster.folder + "/p.yaml", """
+env: {DAY: mon, OUT: /data/$DAY, COPY: $GIVEN}
+stages:
+  one: {items: [eu], env: {REGION: '{}-$$-${DAY}'}, command: printenv OUT COPY REGION INHERITED}
+  two: {after: one, shell: [echo first, false && true, echo second]}
+""")
+            cluster.environment["INHERITED"] = "{} " + literal
+            done = cluster.zkq("run", "--here", "-e", "DAY=tue", "-e", "GIVEN=" + literal, "--file", "p.yaml", seconds=60)
+            self.assertEqual((done.returncode, [line.split("\t")[-1] for line in done.stdout.splitlines()]),
+                             (1, ["/data/tue", literal, "eu-$-tue", "{} " + literal, "first"]), done.stderr)

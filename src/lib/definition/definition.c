@@ -396,6 +396,48 @@ has_only_variables(json_t *object)
 	return !is_given(object) || json_is_object(object);
 }
 
+/* Returns a new copy of a value, with each occurrence of text in its strings replaced. */
+static json_t *
+replace_in_strings(const json_t *value, const char *text, const char *replacement)
+{
+	const char *rest = json_string_value(value), *name;
+	json_t *copy = json_copy((json_t *)value), *member;
+
+	if (rest && strstr(rest, text)) {
+		char *result = xmalloc(strlen(rest) * strlen(replacement) + 1), *end = result;
+
+		for (const char *at; (at = strstr(rest, text)); rest = at + strlen(text))
+			end = stpcpy(mempcpy(end, rest, (size_t)(at - rest)), replacement);
+		strcpy(end, rest);
+		json_string_set_nocheck(copy, result);
+		free(result);
+	}
+	EACH_ITEM (element, value)
+		json_array_set_new(copy, element_index, replace_in_strings(element, text, replacement));
+	json_object_foreach ((json_t *)value, name, member)
+		json_object_set_new_nocheck(copy, name, replace_in_strings(member, text, replacement));
+	return copy;
+}
+
+/* The text of a layer without "expand_variables" must stay literal when another layer sets that field. */
+static void
+escape_references(struct definition *definitions, size_t count)
+{
+	bool expands = false;
+
+	for (size_t i = 0; i < count; i++)
+		expands |= json_is_true(definitions[i].values[KEY_expand_variables]);
+	for (struct definition *layer = definitions; expands && layer < definitions + count; layer++) {
+		if (json_is_true(layer->values[KEY_expand_variables]))
+			continue;
+		EACH_KEY(key)
+		if (layer->values[key] &&
+		    (definition_fields[key].expands || key == KEY_inherited_env || key == KEY_override_env))
+			set_value(layer, key,
+			    replace_in_strings(layer->values[key], TASK_REFERENCE, TASK_DOLLAR "{zkq:"));
+	}
+}
+
 /* Leaves "env" as the only member with variables. */
 static void
 join_variables(struct definition *definition)
@@ -414,6 +456,9 @@ join_variables(struct definition *definition)
 				json_object_del(values[KEY_inherited_env], name);
 		}
 	}
+	/* An inherited variable was not written for the job, so it has no replacement strings. */
+	if (values[KEY_inherited_env] && (is_given(values[KEY_items]) || is_given(values[KEY_array])))
+		set_value(definition, KEY_inherited_env, replace_in_strings(values[KEY_inherited_env], "{", "{{}"));
 	json_t *joined = NULL;
 	for (const enum field_key *key = (enum field_key[]){ KEY_inherited_env, KEY_env, KEY_override_env, NO_KEY };
 	     *key; key++) {
@@ -481,6 +526,7 @@ zkq_merge(const json_t *layers, int flags)
 		read_layer(&definitions[layer_index], layer);
 		apply_removals(definitions, &definitions[layer_index]);
 	}
+	escape_references(definitions, count);
 	normalize_layer(definitions);
 	for (size_t i = 1; i < count; i++) {
 		normalize_layer(&definitions[i]);
