@@ -469,6 +469,11 @@ run_command(const struct command *command, int argc, char **argv)
 		complete_arguments(cli_options(), argc - 1, argv + 1, on_placeholder);
 		return EXIT_OK;
 	}
+	static const char *connecting[COMMANDS + 1];
+	for (int i = 0, count = 0; i < COMMANDS; i++)
+		if (!commands[i]->local)
+			connecting[count++] = commands[i]->name;
+	print_set_commands(connecting);
 	const int code = cli_run(command, argc, argv);
 
 	cli_close();

@@ -983,7 +983,8 @@ def explaining():
            out_has='"lost_after_seconds":30,"if_lost":"waiting","lost_at_once":true')
     expect("explain: ended", run(["explain", "default.1.bbbbbbbbbbbb"]), 0, err="",
            out='default.1.bbbbbbbbbbbb  frame.sh  FAILED  exit 2  1.500 s on w1    "no such table: users"\n'
-           "More      zkq show default.1.bbbbbbbbbbbb; zkq logs default.1.bbbbbbbbbbbb\n")
+           "More      zkq show default.1.bbbbbbbbbbbb; zkq logs default.1.bbbbbbbbbbbb\n"
+           "Retry     zkq retry default.1.bbbbbbbbbbbb\n")
     expect("explain -v: ended", run(["explain", "-v", "default.1.bbbbbbbbbbbb"]), 0, err="",
            out_has="\nZnodes    /zkq/queues/default/done/1/bbbbbbbbbbbb\n")
     for command in ("explain", "show"):
@@ -1235,7 +1236,7 @@ def schedules():
     expect("cron list: unreachable", cron(["cron"], "schedule.list=ETIMEOUT"), 69, out="")
     listed = json.loads(cron(["cron", "list", "--json"]).stdout)["items"]
     if [one["name"] for one in listed] != ["hand", "hourly", "nightly"] or listed[1]["paused_by"] != "anna" or \
-            listed[2]["last"] != [
+            [{key: value for key, value in run.items() if key != "ended"} for run in listed[2]["last"]] != [
             {"at": "2026-11-20T08:11:07.000+01:00", "id": "default.1.aaaaaaaaaaaa", "state": "done"}]:
         failures.append("cron list --json: %r" % listed)
     tree = Tree(CLUSTER, more=schedules_fixture())
@@ -1762,7 +1763,7 @@ def keys():
         expect("secure: refused", run(["admin", "secure", "--force", "--json", *conf], locked=[QUEUE + "/keys"]), 1,
                out_has='"refused":1')
         mark = "admin:" + base64.b64encode(hashlib.sha1(text.strip()[7:].encode()).digest()).decode()[:8]
-        expect("key: none", run(["admin", "key", *conf]), 1, err_has="is not protected by a key; run 'zkq admin secure'")
+        expect("key: none", run(["admin", "key", *conf]), 1, err_has="is not protected by a key; run 'zkq admin secure --config=")
         expect("key", run(["admin", "key", *conf], tree=tree), 0, err="",
                out_has=[mark + " ", " may do everything; presented by 0 daemons\nworker:"])
         expect("key --json", run(["admin", "key", "--json", *conf], tree=tree), 0, err="",
@@ -1783,7 +1784,7 @@ def keys():
                 sorted(os.listdir(folder + "/keys")) != ["admin", "store", "worker"]:
             failures.append("key --revoke-old: left is %r" % open(key).read())
         expect("secure: no key", run(["admin", "secure", "--auth-file", folder + "/none"]), 66,
-               err_has="create one with 'zkq admin init --keep-tree'")
+               err_has="create one with 'zkq admin init --auth-file=%s/none --keep-tree'" % folder)
         expect("init: cannot be made", run(["admin", "init", "--auth-file=/proc/x/y"]), 74,
                err_has="cannot make /proc/x: ")
 

@@ -99,6 +99,7 @@ EXTRA_DIST += \
 	%D%/placementcheck.py \
 	%D%/priority.py \
 	%D%/problems.py \
+	%D%/proposals.py \
 	%D%/proxy.py \
 	%D%/randomized.py \
 	%D%/recipes.py \

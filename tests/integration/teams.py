@@ -1307,7 +1307,7 @@ class Teams(TeamCase):
                         client.get(root + "/queues/sales/signing-key")
             self.assertEqual((secured.returncode, imported.returncode), (0, 0))
             self.assertRegex(secured.stderr, "key admin:.* was not added")
-            self.assertIn("zkq admin key sales --new", imported.stderr)
+            self.assertIn("zkq admin key --root=/copy sales --new", imported.stderr)
             self.submit("render", "render", "--root=/copy", "--", "true")
             self.zkq(None, "admin", "key", "sales", "--new", "--root=/copy")
             self.submit("sales", "sales", "--root=/copy", "--", "true")

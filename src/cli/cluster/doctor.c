@@ -103,8 +103,11 @@ print_finding(const json_t *finding, int others)
 	fputs(": ", stdout);
 	terminal_print(get_string(finding, "value"));
 	if (get_string(finding, "next")) {
+		char *next = print_add_connection(get_string(finding, "next"));
+
 		fputs("\n         -> ", stdout);
-		terminal_print(get_string(finding, "next"));
+		terminal_print(next);
+		free(next);
 	}
 	putchar('\n');
 	wrap_end();

@@ -204,8 +204,9 @@ cli_set_location(const char *new_location)
 /* Prints one line on standard error. Returns the text without the prefix; the caller frees it. */
 static char *__attribute__((format(printf, 1, 0))) print_message(const char *format, va_list list)
 {
-	char *text = terminal_message(format, list);
+	char *bare = terminal_message(format, list), *text = print_add_connection(bare);
 
+	free(bare);
 	if (location) {
 		char *prefix = terminal_cut(location, 0), *problem = text;
 
@@ -559,6 +560,24 @@ cli_has_separator(char *const *operands)
 	return first > 0 && strcmp(command_line.items[first - 1], "--") == 0;
 }
 
+/* Options from the environment or from a configuration file also apply to the user's next command. */
+static void
+remember_connection(void)
+{
+	static char *words;
+
+	for (const struct option_row *row = connection_options; row->name; row++) {
+		if (row->kind == OPTION_TIME || !options_given(row->name))
+			continue;
+		char *value = shell_quote(*(const char **)row->into), *before = words;
+
+		words = xasprintf("%s --%s=%s", before ? before : "", row->name, value);
+		free(before);
+		free(value);
+	}
+	print_set_connection(words);
+}
+
 int
 cli_run(const struct command *command, int argc, char **argv)
 {
@@ -576,6 +595,8 @@ cli_run(const struct command *command, int argc, char **argv)
 		return cli_error_exit_code(EXIT_USAGE);
 	if (first == OPTIONS_CONFIG_ERROR)
 		return cli_error_exit_code(EXIT_CONFIG);
+	if (!command->local)
+		remember_connection();
 	as_task = command->as_task;
 	settings.timeout_given = options_given("timeout");
 	if (settings.fields && strcmp(settings.fields, "json") == 0) { /* Accept "-o json", as kubectl does. */

@@ -247,13 +247,17 @@ confirm_name(const struct lookup *lookup)
 			cli_message("%s is %s (%s)", lookup->word, id, state);
 		return EXIT_OK;
 	}
-	if (!isatty(STDIN_FILENO) || !isatty(STDERR_FILENO) || options_given("yes"))
-		return cli_fail(EXIT_DATA, "Ambiguous", NULL, true,
+	if (!isatty(STDIN_FILENO) || !isatty(STDERR_FILENO) || options_given("yes")) {
+		char *name = shell_quote(get_string_or(lookup->selector, "name", lookup->word));
+		const int code = cli_fail(EXIT_DATA, "Ambiguous", NULL, true,
 		    "%s: ambiguous name: %s; give an id, such as %s (%s, by %s); "
-		    "to list them: zkq status --all --%s='%s'",
+		    "to list them: zkq status --all --%s=%s",
 		    lookup->word, lookup->doubt, id, state, by,
-		    get_string(lookup->selector, "name") ? "name" : "schedule",
-		    get_string_or(lookup->selector, "name", lookup->word));
+		    get_string(lookup->selector, "name") ? "name" : "schedule", name);
+
+		free(name);
+		return code;
+	}
 	cli_message("%s: %s", lookup->word, lookup->doubt);
 	if (cli_confirm("Use %s (%s, by %s)?", id, state, by))
 		return EXIT_OK;

@@ -13,10 +13,73 @@
 #include <string.h>
 
 #include "base/terminal.h"
+#include "base/words.h"
 #include "core/util/alloc.h"
 
 #define CONVERSIONS "%cdefgiopsuxEGX"
 #define ARGUMENTS_MAX 3 /* of one conversion: the width, the precision and the value */
+
+static const char *const *command_names;
+static const char *connection;
+
+void
+print_set_commands(const char *const *names)
+{
+	command_names = names;
+}
+
+void
+print_set_connection(const char *options)
+{
+	connection = options;
+}
+
+/* Returns the length of "zkq" and the name of a command at the start of text, or 0. */
+static size_t
+measure_command(const char *text)
+{
+	size_t longest = 0;
+
+	for (const char *const *name = command_names; has_prefix(text, "zkq ") && *name; name++) {
+		const size_t len = strlen("zkq ") + strlen(*name);
+
+		if (has_prefix(text + strlen("zkq "), *name) && strchr(" ',;)\n", text[len]) && len > longest)
+			longest = len;
+	}
+	return longest;
+}
+
+char *
+print_add_connection(const char *text)
+{
+	char *result;
+	size_t size;
+
+	if (!connection || !command_names)
+		return xstrdup(text);
+	FILE *out = xcheck(open_memstream(&result, &size));
+	while (*text) {
+		const size_t len = measure_command(text);
+
+		fwrite(text, 1, len ? len : 1, out);
+		text += len ? len : 1;
+		/* Some proposals repeat the user's command line. */
+		if (len && !memmem(text, strcspn(text, "\n"), connection, strlen(connection)))
+			terminal_write(out, connection, strlen(connection), false);
+	}
+	if (fclose(out) != 0)
+		out_of_memory();
+	return result;
+}
+
+static void
+write_constant(FILE *out, const char *text)
+{
+	char *complete = print_add_connection(text);
+
+	fwrite(complete, 1, strlen(complete), out);
+	free(complete);
+}
 
 static int
 find_in_read_only_segment(struct dl_phdr_info *object, size_t size, void *address)
@@ -66,7 +129,7 @@ write_conversion(FILE *out, const char *conversion, va_list *list)
 	char *text = xvasprintf(conversion, arguments);
 	va_end(arguments);
 	if (is_constant(skip_arguments(conversion, list)))
-		fwrite(text, 1, strlen(text), out);
+		write_constant(out, text);
 	else
 		terminal_write(out, text, strlen(text), false);
 	free(text);
@@ -90,7 +153,7 @@ print_vformat(FILE *out, const char *format, va_list list)
 		if (*format == '%')
 			write_conversion(buffer, piece, &rest);
 		else
-			fwrite(piece, 1, len, buffer);
+			write_constant(buffer, piece);
 		free(piece);
 	}
 	va_end(rest);

@@ -17,6 +17,19 @@
 int print_vformat(FILE *out, const char *format, va_list list) __attribute__((format(printf, 2, 0)));
 int print_format(FILE *out, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
+/*
+ * A command that zkq proposes must reach the same cluster as the running one. names are those of the commands that
+ * connect, such as "cron run", and end with NULL. options is text for a shell that begins with a space; NULL = none.
+ * Both are borrowed.
+ */
+void print_set_commands(const char *const *names);
+void print_set_connection(const char *options);
+/*
+ * Returns a copy of text, which the caller frees, with those options after the name of each command that it mentions.
+ * The functions above do this for formats and constants, but never for other strings, which may be data.
+ */
+char *print_add_connection(const char *text);
+
 #undef printf
 #undef fprintf
 #define printf(...) print_format(stdout, __VA_ARGS__)

@@ -84,7 +84,7 @@ print_outcome(const char *name, const json_t *reply)
 }
 
 static void
-print_warnings(const char *name, const char *script, const json_t *reply)
+print_warnings(const char *queue, const char *name, const char *script, const json_t *reply)
 {
 	const char *used = get_string(reply, "zone");
 	char time[CRON_TEXT];
@@ -103,7 +103,7 @@ print_warnings(const char *name, const char *script, const json_t *reply)
 		cli_message("%s: the schedule keeps a copy of %s; repeat this command after you change the script",
 		    name, script);
 	if (get_bool(reply, "paused"))
-		cli_message("%s: the schedule is paused; to resume it: zkq cron resume %s", name, name);
+		cli_message("%s: the schedule is paused; to resume it: zkq cron resume %s -Q %s", name, name, queue);
 	if (!get_bool(reply, "has_leader"))
 		cli_message("%s: no dispatcher is the leader; tasks will be created once there is one", name);
 }
@@ -248,7 +248,7 @@ store(const char *name, const struct definition *definition, json_t *request)
 		cli_print_json(reply);
 	} else if (!settings.quiet) {
 		print_outcome(name, reply);
-		print_warnings(name, definition->script, reply);
+		print_warnings(get_string(request, "queue"), name, definition->script, reply);
 	}
 	if (!settings.json && get_string(reply, "no_worker"))
 		cli_message("warning: no worker can run the tasks of %s now: %s", name, get_string(reply, "no_worker"));

@@ -208,7 +208,10 @@ print_next_steps(FILE *out, const json_t *event)
 	if (id && has_string(event, "code", "ScheduleOverdue"))
 		print_line(out, "Stop the run: zkq cancel %s", id);
 	if (id && task_has_failed(event))
-		print_line(out, "Run it again: zkq retry %s", id);
+		print_line(out,
+		    has_string(find_cause(event), "reason_code", "InputLost") ? "Next step:    zkq explain %s"
+									      : "Run it again: zkq retry %s",
+		    id);
 	if (!schedule)
 		return;
 	print_line(out, "Recent runs:  zkq status -Q %s --schedule %s", queue, schedule);

@@ -237,6 +237,38 @@ print_drained(const char *id)
 	json_decref(workers);
 }
 
+char *
+job_propose_retry(const char *id, char **refusal)
+{
+	json_auto_t *items = json_array(), *words = json_pack("[ss]", "zkq", "retry");
+	json_t *reply;
+
+	cli_try("task.retry", json_pack("{s[s] sb si}", "ids", id, "dry_run", true, "timeout_seconds", HINT_TIMEOUT_S),
+	    collect_item, items, &reply);
+	const json_t *item = json_array_get(items, 0), *error = json_object_get(item, "error");
+	if (has_string(error, "code", "Invalid") && !get_element(item, "from", 0)) {
+		*refusal = xstrdup(get_string(error, "message"));
+		return NULL;
+	}
+	EACH_ITEM (stage, json_object_get(item, "from"))
+		add_value(words, json_sprintf("--from=%s", json_string_value(stage)));
+	add_string(words, id);
+	return join_command(words);
+}
+
+static void
+print_retry_step(const char *id)
+{
+	char *refusal = NULL, *command = job_propose_retry(id, &refusal);
+
+	if (command)
+		cli_message("to run the members that are not done: %s", command);
+	else
+		cli_message("it cannot be retried as it is: %s", refusal);
+	free(command);
+	free(refusal);
+}
+
 /* Advises a retry of the job, or reports on its latest retry. The items of task.wait do not show retries. */
 static void
 print_retry_advice(const char *id, const char *lost_workers)
@@ -259,8 +291,7 @@ print_retry_advice(const char *id, const char *lost_workers)
 		cli_message("it was retried as %s%s%s", get_string(latest, "id"),
 		    get_string(latest, "state") ? ", which is " : "", task_state_title(latest, title));
 	if (!retried || (task_has_ended(latest) && !has_string(latest, "state", "done")))
-		cli_message("to run the members that are not done: zkq retry %s",
-		    retried ? get_string(latest, "id") : id);
+		print_retry_step(retried ? get_string(latest, "id") : id);
 	if (!retried && lost_workers)
 		cli_message("to continue without a worker that is gone for good: zkq worker remove%s && zkq retry %s",
 		    lost_workers, id);

@@ -21,3 +21,8 @@ void job_progress_erase(void);
  * calls a method, so it must not be used in a callback.
  */
 int job_report_end(const json_t *job, bool print);
+/*
+ * Returns the command that retries an ended task or job, with the stages whose files are lost. If a dry run shows that
+ * a retry would be refused, returns NULL and sets *refusal to the reason. The caller frees the string.
+ */
+char *job_propose_retry(const char *id, char **refusal);

@@ -10,6 +10,8 @@
 #include "base/words.h"
 #include "cli/common/selector.h"
 #include "cli/common/task_detail.h"
+#include "cli/submit/job_progress.h"
+#include "core/util/alloc.h"
 
 static const struct option_row options[] = {
 	SELECTOR_ROWS,
@@ -240,7 +242,10 @@ print_live(const json_t *task)
 	if (get_bool(task, "lost_at_once") || json_object_get(task, "lost_after_seconds"))
 		print_loss(task);
 	if (get_string(task, "remedy")) {
-		print_labelled("To run", "%s", get_string(task, "remedy"));
+		char *remedy = print_add_connection(get_string(task, "remedy"));
+
+		print_labelled("To run", "%s", remedy);
+		free(remedy);
 		putchar('\n');
 	}
 	if (!get_bool(task, "has_leader") && get_string(task, "worker"))
@@ -256,11 +261,28 @@ print_znode_paths(const json_t *paths)
 	}
 }
 
+/* The id of the task if only one was explained, and it can need a retry. No method can be called during a listing. */
+static char *only_failure;
+
+static void
+print_retry(const char *id)
+{
+	char *refusal = NULL, *command = job_propose_retry(id, &refusal);
+	char *text = print_add_connection(command ? command : refusal);
+
+	print_labelled(command ? "Retry" : "No retry", "%s\n", text);
+	free(text);
+	free(command);
+	free(refusal);
+}
+
 static void
 print_explanation(const json_t *task, bool first)
 {
-	const char *id = TASK_ID(task);
+	const char *id = get_string(task, "id"); /* JOB[N] would need quotes */
 
+	free(only_failure);
+	only_failure = first && task_has_failed(task) && !get_string(task, "retried_as") ? xstrdup(id) : NULL;
 	if (!first)
 		putchar('\n');
 	if (task_has_ended(task)) {
@@ -282,7 +304,12 @@ print_explanation(const json_t *task, bool first)
 static int
 cmd_explain(int argc, char **argv)
 {
-	return task_query("task.explain", json_object(), argv, print_explanation);
+	const int code = task_query("task.explain", json_object(), argv, print_explanation);
+
+	if (only_failure)
+		print_retry(only_failure);
+	free(only_failure);
+	return code;
 }
 
 const struct command command_explain = {

@@ -277,6 +277,9 @@ count_failures(struct arena *arena, struct problem *problem, const struct cause 
 	for (const struct failure_facts *failure = cause->first; failure < cause->end; failure++) {
 		problem->count++;
 		problem->retried += failure->retried;
+		problem->input_lost |= failure->input_lost;
+		if (failure->ended_ms > problem->newest_ms)
+			problem->newest_ms = failure->ended_ms;
 		if (!problem->since_ms || failure->ended_ms < problem->since_ms)
 			problem->since_ms = failure->ended_ms;
 	}

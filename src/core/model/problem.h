@@ -80,9 +80,10 @@ struct problem {
 	bool hopeless;             /* the task, which is not in a job, is alone in needing more than any worker has */
 	const struct hooks *hooks; /* on the leader: those of the schedule; may be NULL */
 	/* For failures: */
-	const char *error_hash; /* selects the tasks; NULL = id covers all of them */
-	int64_t retried;        /* the tasks that already have a retry */
-	bool invalid;           /* see failure_facts */
+	const char *error_hash;   /* selects the tasks; NULL = id covers all of them */
+	int64_t newest_ms;        /* when the last of them ended */
+	int64_t retried;          /* the tasks that already have a retry */
+	bool invalid, input_lost; /* see failure_facts */
 };
 
 /* Set the first two members, and zero the third. */
@@ -138,8 +139,9 @@ struct failure_facts {
 	const char *line, *error_hash; /* see error_line.h */
 	int exit_code;
 	int64_t ended_ms;
-	bool retried; /* it has a retry, which has not ended or was cancelled */
-	bool invalid; /* the leader has rejected it as invalid, so it cannot be retried */
+	bool retried;    /* it has a retry, which has not ended or was cancelled */
+	bool invalid;    /* the leader has rejected it as invalid, so it cannot be retried */
+	bool input_lost; /* it needs files that are lost, so a plain retry is refused */
 };
 
 /*

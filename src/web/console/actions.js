@@ -33,7 +33,7 @@ const verbButton = (action, subject) =>
 
 /** The button of a step, and a second one that copies its command. A user who may not act gets only the command. */
 export function control({ command: argv, action }, subject) {
-	if (!argv || REPEATS_PAGE.test(argv.join(' '))) return null;
+	if (!argv || (!action && REPEATS_PAGE.test(argv.join(' ')))) return null;
 	if (!action || !isAllowed(action)) return command({ command: argv });
 	return h(
 		'span.command',
@@ -66,7 +66,8 @@ export const workerStep = (verb, workers) => ({
 });
 
 const TASK_VERBS = {
-	retry: task => (markOf(task.state) === 'failed' || (task.job && task.state === 'cancelled')) && !task.retried_as,
+	retry: task =>
+		(markOf(task.state) === 'failed' || (task.job && task.state === 'cancelled')) && !task.retried_as,
 	release: task => task.state === 'held',
 	hold: task => task.state !== 'held' && (task.job ? isLive(task) : markOf(task.state) === 'waiting'),
 	cancel: isLive,

@@ -138,7 +138,7 @@ export const T = {
 			]),
 		retryEffect({ existed, superseded, stages = {}, left_out, dependent, changed_schedule, kept }) {
 			if (existed) return 'left out: already retried';
-			if (superseded) return 'left out: a later run is retried';
+			if (superseded) return 'left out: a later run is retried or has succeeded';
 			const repeated = Object.entries(stages).map(([name, n]) => `${name} (${members(n)})`);
 			return list(
 				[

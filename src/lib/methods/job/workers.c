@@ -221,6 +221,12 @@ add_tasks(struct selection *selection, json_t *job)
 			add_value(left_out, json_incref(sorted[i]));
 			continue;
 		}
+		if (get_bool(sorted[i], "down"))
+			add_value(ensure_array(call->reply, "warnings"),
+			    json_pack("{ss so}", "code", "WorkerDown", "message",
+				json_sprintf("worker %s is down, so the job fails unless it returns in time; "
+					     "to leave it out, use --not-on=%s",
+				    name, name)));
 		add_string(names, name);
 		add_value(tasks, json_pack("{ss}", "on", name));
 	}

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "core/model/numbers.h"
+#include "lib/methods/schedule/list.h"
 #include "lib/methods/task/manual_runs.h"
 #include "lib/reader/members.h"
 #include "lib/reader/select.h"
@@ -175,6 +176,20 @@ find_hidden_run(struct zkq_call *call, const struct retry_task *run, bool *hidde
 	return ZKQ_OK;
 }
 
+/* Sets *until_ms as schedule_superseded_ms() does for the schedule of a run. Returns ZKQ_OK or the error of a read. */
+static int
+find_later_success(struct zkq_call *call, const struct retry_task *run, int64_t *until_ms)
+{
+	const struct schedule_query query = {
+		.queue = run->id.queue, .name = run->result.schedule, .history = RUNS_KEPT
+	};
+	json_auto_t *schedules = NULL;
+	const int error = worker_name_ok(query.name) ? describe_schedules(call, query, &schedules) : ZKQ_OK;
+
+	*until_ms = schedule_superseded_ms(json_array_get(schedules, 0));
+	return error == ZKQ_ENOAUTH ? ZKQ_OK : error;
+}
+
 /* The latest run counts even if it has been retried, so that repeating a request does not work through the others. */
 static int
 drop_earlier_runs(struct retry_set *set)
@@ -193,11 +208,15 @@ drop_earlier_runs(struct retry_set *set)
 		if (!task->selected || !schedule)
 			continue;
 		bool superseded = task->result.outcome.ended_wall_ms < get_count(latest_ms, schedule);
-		const int error = superseded ? ZKQ_OK : find_hidden_run(set->call, task, &superseded);
+		int error = superseded ? ZKQ_OK : find_hidden_run(set->call, task, &superseded);
+		int64_t success_ms = 0;
 
+		/* A user who names the schedule asks for its failed run. */
+		if (error == ZKQ_OK && !superseded && !get_string(set->call->request, "schedule"))
+			error = find_later_success(set->call, task, &success_ms);
 		if (error != ZKQ_OK)
 			return error;
-		if (!superseded)
+		if (!superseded && task->result.outcome.ended_wall_ms >= success_ms)
 			continue;
 		task->selected = false;
 		task->details = json_pack("{sb}", "superseded", true);

@@ -316,10 +316,10 @@ describe_schedule(struct reading *reading, json_t *item, const struct schedule_z
 static void
 take_state(void *context, int index, json_t *task)
 {
-	put_string(json_array_get(context, (size_t)index), "state", get_string(task, "state"));
+	copy_members(json_array_get(context, (size_t)index), task, "state ended");
 }
 
-/* Adds the state of its task to each past run. If the tasks cannot be read, the states are omitted. */
+/* Adds the state and the end of its task to each past run. If the tasks cannot be read, the states are omitted. */
 static void
 read_states(struct zkq_call *call, const json_t *items)
 {
@@ -386,6 +386,17 @@ describe_schedules(struct zkq_call *call, struct schedule_query query, json_t **
 	free(reading.schedules);
 	arena_free(&reading.arena);
 	return error == ZKQ_OK && reading.denied && json_array_size(*array) == 0 ? ZKQ_ENOAUTH : error;
+}
+
+int64_t
+schedule_superseded_ms(const json_t *schedule)
+{
+	int64_t until_ms = get_time(schedule, "last_done");
+
+	EACH_ITEM (run, json_object_get(schedule, "last"))
+		if (has_any(run, "state", "done expired") && get_time(run, "ended") > until_ms)
+			until_ms = get_time(run, "ended");
+	return until_ms;
 }
 
 int

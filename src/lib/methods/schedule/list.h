@@ -23,6 +23,11 @@ struct schedule_query {
  * call_read().
  */
 int describe_schedules(struct zkq_call *call, struct schedule_query query, json_t **array);
+/*
+ * Returns the end of the last run that has succeeded or expired, or 0. Earlier failures are no problem, and repeating
+ * them could replace newer data. schedule has a history with states, and may be NULL.
+ */
+int64_t schedule_superseded_ms(const json_t *schedule);
 /* Sets the error for a schedule that does not exist, with a hint at a similar name. Returns ZKQ_ENOENT. */
 int fail_no_schedule(struct zkq_call *call, const char *name);
 /* Adds the settings of a record to an item of schedule.list. */

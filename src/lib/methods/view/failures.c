@@ -208,6 +208,7 @@ add_open_failure(struct open_failures *open, const struct ended *ended, const st
 		.exit_code = failure->attempt.has_exit ? failure->attempt.exit_code : 0,
 		.ended_ms = failure->attempt.ended_wall_ms,
 		.invalid = is_invalid(failure),
+		.input_lost = failure->attempt.reason_code == END_INPUT_LOST,
 		.retried = ended->fate == FAILURE_IS_RETRIED };
 	if (job)
 		facts->job = job->failure.id;
@@ -311,25 +312,11 @@ describe_last(const struct grouping *grouping, const struct failure *last)
 static void
 propose_retry(const struct grouping *grouping, const struct group *group, json_t *object)
 {
-	const char *hash = group->last.hash;
-	const bool invalid = is_invalid(&group->last);
-	const bool hours = grouping->period_ms % HOUR_MS == 0;
-	char period[32];
-	json_t *request = json_pack("{ss ss*}", "error", hash, "queue", grouping->queue);
+	json_t *request = json_pack("{ss ss*}", "error", group->last.hash, "queue", grouping->queue);
 
-	snprintf(period, sizeof period, "%lld%s", (long long)(grouping->period_ms / (hours ? HOUR_MS : 1000)),
-	    hours ? "h" : "s");
 	put_time(request, "since", group->first_ms);
-	if (grouping->until_ms != INT64_MAX)
-		put_time(request, "until", grouping->until_ms);
-	PUT_COMMAND(object, "zkq", invalid ? "dismiss" : "retry", "--error", hash, "--since",
-	    grouping->period_ms ? period : get_string(request, "since"), grouping->queue ? "--queue" : NULL,
-	    grouping->queue);
-	if (grouping->until_ms != INT64_MAX) {
-		add_string(json_object_get(object, "command"), "--until");
-		add_string(json_object_get(object, "command"), get_string(request, "until"));
-	}
-	put_action(object, invalid ? "task.dismiss" : "task.retry", request, group->count);
+	put_time(request, "until", group->last.attempt.ended_wall_ms + 1);
+	put_failure_step(object, is_invalid(&group->last), request, group->count);
 }
 
 static void
@@ -371,6 +358,8 @@ describe_group(const struct grouping *grouping, const struct group *group)
 	} else if (token_is_member(group->last.id.token, NULL, NULL) && !find_job(grouping, &group->last.id)) {
 		/* A member cannot be retried before its job has ended. */
 		PUT_COMMAND(object, "zkq", "show", get_string(json_object_get(object, "last"), "id"));
+	} else if (group->last.attempt.reason_code == END_INPUT_LOST) {
+		PUT_COMMAND(object, "zkq", "explain", get_string(json_object_get(object, "last"), "id"));
 	} else {
 		propose_retry(grouping, group, object);
 	}

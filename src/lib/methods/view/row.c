@@ -94,35 +94,46 @@ put_schedule_step(json_t *row, const char *queue, const char *name, const char *
 
 /* ---- problems ---- */
 
-/* A selection is limited by time, so that the failures of an earlier incident do not run again. */
-static void
-put_retry_step(json_t *row, const struct problem_list *list, const struct problem *problem)
+void
+put_failure_step(json_t *row, bool invalid, json_t *request, int64_t count)
 {
-	const char *id = get_string(row, "id"), *queue = problem->queue;
-	const char *verb = problem->invalid ? "dismiss" : "retry";
-	const char *age =
-	    arena_printf(list->arena, "%lldh", (long long)((list->now_ms - problem->since_ms) / HOUR_MS + 1));
-	json_t *request;
+	static const char *const selectors[] = { "error", "schedule", "queue", "since", "until" };
 
+	PUT_COMMAND(row, "zkq", invalid ? "dismiss" : "retry");
+	json_t *command = json_object_get(row, "command");
+	json_array_extend(command, json_object_get(request, "ids"));
+	for (size_t i = 0; i < sizeof selectors / sizeof *selectors; i++)
+		if (get_string(request, selectors[i])) {
+			add_value(command, json_sprintf("--%s", selectors[i]));
+			add_string(command, get_string(request, selectors[i]));
+		}
+	put_action(row, invalid ? "task.dismiss" : "task.retry", request, count);
+}
+
+/* A selection is limited by time, so that it includes no failure of an earlier or a later incident. */
+static void
+put_retry_step(json_t *row, const struct problem *problem)
+{
 	/* A problem names a member only while its job is unfinished, and so cannot be retried. */
 	if (problem->retried == problem->count || token_is_member(problem->id.token, NULL, NULL)) {
-		PUT_COMMAND(row, "zkq", "show", id);
+		PUT_COMMAND(row, "zkq", "show", get_string(row, "id"));
 		return;
 	}
+	json_t *request = json_object();
+
 	if (problem->error_hash) {
-		PUT_COMMAND(row, "zkq", verb, "--error", problem->error_hash, "--since", age, queue ? "-Q" : NULL,
-		    queue);
-		request = json_pack("{ss ss* sO*}", "error", problem->error_hash, "queue", queue, "since",
-		    json_object_get(row, "since"));
+		put_string(request, "error", problem->error_hash);
+		put_time(copy_members(request, row, "queue since"), "until", problem->newest_ms + 1);
 	} else if (problem->code == PROBLEM_ALWAYS_FAILS) {
-		PUT_COMMAND(row, "zkq", verb, "--failed", "--schedule", problem->subject, "--since", age, "-Q", queue);
-		request = copy_members(json_pack("{ss}", "schedule", problem->subject), row, "queue since");
+		put_string(copy_members(request, row, "queue since"), "schedule", problem->subject);
 	} else {
-		PUT_COMMAND(row, "zkq", verb, id);
-		request = json_pack("{s[s]}", "ids", id);
+		add_string(ensure_array(request, "ids"), get_string(row, "id"));
 	}
-	put_action(row, problem->invalid ? "task.dismiss" : "task.retry", request,
+	put_failure_step(row, problem->invalid, request,
 	    problem->code == PROBLEM_ALWAYS_FAILS ? 1 : problem->count - problem->retried);
+	/* Only a dry run of the retry finds the stages that must produce the files again. */
+	if (problem->input_lost)
+		PUT_COMMAND(row, "zkq", "explain", get_string(row, "id"));
 }
 
 static void
@@ -154,7 +165,7 @@ put_step(json_t *row, const struct problem_list *list, const struct problem *pro
 	case PROBLEM_SCHEDULE_FAILED:
 	case PROBLEM_JOB_FAILED:
 	case PROBLEM_TASK_FAILED:
-		put_retry_step(row, list, problem);
+		put_retry_step(row, problem);
 		break;
 	case PROBLEM_SCHEDULE_INVALID:
 	case PROBLEM_SCHEDULE_OVERDUE:

@@ -24,3 +24,8 @@ json_t *describe_problem(const struct problem_list *list, const struct problem *
 const char *describe_pause(struct arena *arena, const json_t *paused);
 /* Adds the step "zkq cron VERB" for a schedule, with the action schedule.VERB. */
 void put_schedule_step(json_t *row, const char *queue, const char *name, const char *verb);
+/*
+ * Adds the step that retries count failures, or dismisses them if they are invalid. The command is made from the
+ * request, which is taken over, so both select the same tasks.
+ */
+void put_failure_step(json_t *row, bool invalid, json_t *request, int64_t count);

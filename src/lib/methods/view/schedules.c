@@ -276,11 +276,8 @@ gather_facts(struct arena *arena, const json_t *schedule, const struct open_fail
 static void
 remove_past_failures(struct open_failures *failures, const json_t *schedule, const struct schedule_facts *facts)
 {
-	int64_t until_ms = get_time(schedule, "last_done");
+	const int64_t until_ms = schedule_superseded_ms(schedule);
 
-	EACH_ITEM (run, json_object_get(schedule, "last"))
-		if (has_any(run, "state", "done expired"))
-			until_ms = MAX(until_ms, get_time(run, "ended"));
 	for (int i = failures->count - 1; i >= 0; i--) {
 		const struct failure_facts *failure = &failures->list[i];
 
