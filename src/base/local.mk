@@ -16,6 +16,7 @@ libbase_a_SOURCES = \
 	%D%/manifest.c %D%/manifest.h \
 	%D%/manifest_contents.c \
 	%D%/manifest_internal.h \
+	%D%/manifest_merge.c %D%/manifest_merge.h \
 	%D%/manifest_path.c \
 	%D%/manifest_scan.c \
 	%D%/manifest_tar.c %D%/manifest_tar.h \
@@ -28,6 +29,7 @@ libbase_a_SOURCES = \
 	%D%/output.c %D%/output.h \
 	%D%/output_path.c %D%/output_path.h \
 	%D%/reason_text.c %D%/reason_text.h \
+	%D%/return_pattern.c %D%/return_pattern.h \
 	%D%/size.c %D%/size.h \
 	%D%/table.c %D%/table.h \
 	%D%/tarball.c %D%/tarball.h \

@@ -4,6 +4,7 @@
  */
 #include "config.h"
 
+#include <errno.h>
 #include <limits.h>
 #include <nettle/base16.h>
 #include <stdarg.h>
@@ -29,6 +30,14 @@ manifest_fail(struct manifest_report *report, enum manifest_status status, const
 	vsnprintf(report->message, sizeof report->message, format, list);
 	va_end(list);
 	return false;
+}
+
+enum manifest_status
+manifest_read_status(int error)
+{
+	const bool of_machine = error == EIO || error == ESTALE || error == ENOMEM || error == ENFILE;
+
+	return of_machine ? MANIFEST_FAILED : MANIFEST_INVALID;
 }
 
 void

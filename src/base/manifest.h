@@ -34,7 +34,7 @@ enum manifest_status {
 	MANIFEST_OK,
 	MANIFEST_INVALID,   /* invalid or altered data, or a local file that cannot be read */
 	MANIFEST_TOO_LARGE, /* a limit is exceeded */
-	MANIFEST_FAILED,    /* writing or a callback has failed, or libarchive is missing */
+	MANIFEST_FAILED,    /* the machine or a callback has failed, or libarchive is missing */
 };
 
 /* The first error of an operation. Initialize it with zeros. The texts contain file names, which can be any bytes. */

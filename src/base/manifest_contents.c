@@ -4,6 +4,7 @@
  */
 #include "config.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <nettle/base16.h>
 #include <stdlib.h>
@@ -67,7 +68,7 @@ read_local_file(const struct manifest_entry *entry, contents_fn *on_data, void *
 		    on_data(context, block, (size_t)len))
 			left -= (uint64_t)len;
 	if (len < 0)
-		manifest_fail(report, MANIFEST_INVALID, "cannot read %.300s: %m", entry->source);
+		manifest_fail(report, manifest_read_status(errno), "cannot read %.300s: %m", entry->source);
 	else if (len > 0 || left > 0 || !is_unchanged(fd, entry))
 		fail_changed(entry, report);
 	if (fd >= 0)

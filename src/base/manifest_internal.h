@@ -47,3 +47,6 @@ contents_fn packer_add;
 void packer_end(struct packer *packer);
 /* Stores the last piece, and frees the memory of the packer. Returns whether the report has no error. */
 bool packer_finish(struct packer *packer);
+
+/* Returns the status for a local file that cannot be read because of this errno value. */
+enum manifest_status manifest_read_status(int error);

@@ -64,8 +64,8 @@ fail_reading(struct scan *scan, const char *path)
 	struct manifest_report *report = scan->report;
 	const char *why = errno == ENOTSUP ? "it is a socket, a pipe or a device" : strerror(errno);
 
-	if (!scan->options->lenient)
-		manifest_fail(report, MANIFEST_INVALID, "cannot read %.300s: %s", path, why);
+	if (!scan->options->lenient || manifest_read_status(errno) == MANIFEST_FAILED)
+		manifest_fail(report, manifest_read_status(errno), "cannot read %.300s: %s", path, why);
 	else if (report->status == MANIFEST_OK && report->left_out++ == 0)
 		snprintf(report->message, sizeof report->message, "cannot read %.300s: %s", path, why);
 }

@@ -24,6 +24,7 @@
 #define TAR_MAGIC_AT 257
 #define NAME_COST 512 /* counted for each component of a path, so that the size limit also limits the inodes */
 #define EXPANSION_MAX (UINT64_C(1) << 30)
+#define PLAIN_SIZE_END (UINT64_C(1) << 33) /* from here on, the size of a file lengthens its header */
 #define FLAGS_GROUP "zkq:" /* the start of a group name that has the flags of an entry; also in _upload.py */
 
 /* ---- libarchive ---- */
@@ -332,6 +333,35 @@ tar_write(struct manifest *manifest, const struct extent_source *source, content
     struct manifest_report *report)
 {
 	return write_archive(manifest, source, false, (struct writing){ NULL, on_data, context, report });
+}
+
+static bool
+count_bytes(void *size, const char *data, size_t len)
+{
+	(void)data;
+	*(uint64_t *)size += len;
+	return true;
+}
+
+/* Writes the headers of empty files, and adds the blocks of the real ones. */
+uint64_t
+tar_measure(const struct manifest *manifest)
+{
+	struct manifest empty = { 0 };
+	uint64_t size = 0;
+	bool is_known = true;
+
+	EACH_ENTRY (entry, manifest) {
+		struct manifest_entry *copy = manifest_add(&empty, entry);
+
+		is_known &= entry->size < PLAIN_SIZE_END;
+		size += roundup(entry->size, TAR_HEADER_SIZE);
+		copy->size = 0;
+		copy->checksum[0] = '\0';
+	}
+	is_known &= tar_write(&empty, NULL, count_bytes, &size, &(struct manifest_report){ 0 });
+	manifest_free(&empty);
+	return is_known ? size : 0;
 }
 
 struct inline_archive {

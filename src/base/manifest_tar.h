@@ -25,6 +25,8 @@ bool tar_read(struct manifest *manifest, const char *data, size_t len, piece_put
 /* Passes an uncompressed archive to on_data, without the deletions. For source, see manifest_read_contents(). */
 bool tar_write(struct manifest *manifest, const struct extent_source *source, contents_fn *on_data, void *context,
     struct manifest_report *report);
+/* Returns the size that tar_write() would produce, without reading a file, or 0 if one has 8 GiB or more. */
+uint64_t tar_measure(const struct manifest *manifest);
 /*
  * Sets the fields files_base64 and files_digest of a task, and the checksums of the files, which are local or in
  * memory. Fails with MANIFEST_TOO_LARGE if they do not fit in a task. The same files always give the same bytes.

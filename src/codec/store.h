@@ -9,7 +9,7 @@
 /* The rights of a token within its queue, in the order of the znodes from NODE_STOREKEY_READ on. */
 enum store_right {
 	STORE_READ,   /* read keys: read input, output and returned files */
-	STORE_INPUT,  /* the queue's key: the same, and write input */
+	STORE_INPUT,  /* the queue's key: the same, and write pieces of files */
 	STORE_OUTPUT, /* worker keys: read input and returned files; write output and returned files */
 	STORE_RIGHTS
 };

@@ -12,8 +12,8 @@
  *         Both streams, in the order of arrival. The response has the header Zkq-Frames and is a sequence of frames:
  *         one byte 1 (stdout) or 2 (stderr), three bytes of length (big-endian), then the data. With lines, the
  *         header Zkq-From-Stderr is the other offset.
- *     GET /log/<id>/<attempt>/files?from=OFFSET
- *         The tar archive of the files that the attempt has returned.
+ *     GET /log/<id>/<attempt>/files?piece=SHA256&from=OFFSET
+ *         Only on a worker: a piece of the returned files (base/manifest.h), unless they went straight to the store.
  *     GET /log/<id>/<attempt>/result?from=OFFSET
  *         The attempt's result data, if it was withheld from ZooKeeper.
  *

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * stored_output.h: the form in which workers upload the files of an attempt, and zkq-store keeps them.
+ * stored_output.h: the form in which workers upload the output of an attempt, and zkq-store keeps it.
  *
  *     PUT /out/<id>/<attempt>/<name>?piece=N[&started=MS]
  *
@@ -24,8 +24,8 @@
 #define STORED_PIECE (4 * STORED_BLOCK) /* each running upload has one in memory */
 #define STORED_PIECES_MAX 1000          /* with three digits, the names sort in the order of the pieces */
 #define STORED_MANIFEST "manifest"
-#define STORED_NAMES 6
+#define STORED_NAMES 5
 
 /* The streams come first, followed by their timestamps in the same order. */
 static const char *const stored_names[STORED_NAMES] = { "stdout", "stderr", "stdout" TIMESTAMPS_SUFFIX,
-	"stderr" TIMESTAMPS_SUFFIX, CAPTURE_FILES_WORD, CAPTURE_RESULT_WORD };
+	"stderr" TIMESTAMPS_SUFFIX, CAPTURE_RESULT_WORD };

@@ -25,7 +25,7 @@ enum capture_stream {
 };
 
 extern const char *const capture_words[CAPTURE_STREAMS]; /* "stdout", "stderr" */
-#define CAPTURE_FILES_WORD "files"                       /* used like a stream name for the archive of returned files */
+#define CAPTURE_FILES_WORD "files"                       /* used like a stream name for the pieces of returned files */
 #define CAPTURE_RESULT_WORD "result"                     /* likewise for result data that contains part of a secret */
 
 struct capture_conf {

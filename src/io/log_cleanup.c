@@ -9,6 +9,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,6 +20,7 @@
 #include <unistd.h>
 
 #include "core/util/alloc.h"
+#include "io/capture.h"
 #include "io/directory.h"
 
 #define STEPS 16              /* histogram buckets per doubling of age, so ages are accurate to 1/16 */
@@ -41,7 +43,8 @@ struct pass {
 	struct task_set in_use, pending;
 	struct sum {
 		uint64_t bytes, inodes;
-	} sums[BUCKETS]; /* disk usage by bucket; the last one is removed first */
+		uint64_t returned_bytes; /* the part of bytes that log_cleanup.bytes_max does not limit */
+	} sums[BUCKETS];                 /* disk usage by bucket; the last one is removed first */
 };
 
 struct measure {
@@ -77,8 +80,10 @@ bucket_of(int64_t age_ms)
 }
 
 static void
-add_file(struct measure *measure, const struct stat *stat)
+add_file(struct measure *measure, const char *name, const struct stat *stat)
 {
+	if (fnmatch("*." CAPTURE_FILES_WORD, name, 0) == 0)
+		measure->sum.returned_bytes += (uint64_t)stat->st_blocks * 512;
 	measure->sum.bytes += (uint64_t)stat->st_blocks * 512;
 	measure->sum.inodes++;
 	if (ms_of(&stat->st_mtim) > measure->newest_ms)
@@ -112,14 +117,14 @@ walk_directory(int parent, const char *name, bool removing, struct measure *meas
 		return false;
 	const int fd = dirfd(directory);
 	if (!removing && fstat(fd, &stat) == 0)
-		add_file(measure, &stat);
+		add_file(measure, "", &stat);
 	while ((entry = readdir(directory))) {
 		if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0)
 			continue;
 		if (removing)
 			unlinkat(fd, entry->d_name, 0);
 		else if (fstatat(fd, entry->d_name, &stat, AT_SYMLINK_NOFOLLOW) == 0)
-			add_file(measure, &stat);
+			add_file(measure, entry->d_name, &stat);
 	}
 	closedir(directory);
 	return !removing || unlinkat(parent, name, AT_REMOVEDIR) == 0;
@@ -240,6 +245,7 @@ scan_tasks(struct pass *pass, bool removing, int from)
 		const int bucket = choose_bucket(pass, entry->d_name, pass->now_ms - measure.newest_ms);
 		if (!removing) {
 			pass->sums[bucket].bytes += measure.sum.bytes;
+			pass->sums[bucket].returned_bytes += measure.sum.returned_bytes;
 			pass->sums[bucket].inodes += measure.sum.inodes;
 		} else if (bucket >= from && walk_directory(logs->fd, entry->d_name, true, NULL)) {
 			logs->removed++;
@@ -260,7 +266,7 @@ first_bucket_to_remove(const struct pass *pass)
 	uint64_t total = 0, bytes = 0, inodes = 0;
 
 	for (int i = 0; i < from; i++) {
-		total += pass->sums[i].bytes;
+		total += pass->sums[i].bytes - pass->sums[i].returned_bytes;
 		if (total > logs->bytes_max)
 			from = i;
 	}

@@ -16,7 +16,7 @@
 struct log_cleanup {
 	int fd;                           /* the directory to clean */
 	int64_t age_max_s;                /* the default; see log_cleanup_set_age() */
-	uint64_t bytes_max;               /* limit of the total disk usage, including the subdirectories themselves */
+	uint64_t bytes_max;               /* limit of the disk usage, with subdirectories but not returned files */
 	uint64_t free_bytes, free_inodes; /* minimum amounts to free, as far as possible */
 	const char **in_use;              /* names of subdirectories to keep */
 	int in_use_count;

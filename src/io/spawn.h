@@ -40,7 +40,7 @@ struct spawn_error {
 	char interpreter[SPAWN_INTERPRETER];
 };
 
-#define SPAWN_PASS_MAX 3
+#define SPAWN_PASS_MAX 4
 
 /* The user and groups of a child. A child that is not root also loses all capabilities. */
 struct identity {

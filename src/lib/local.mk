@@ -67,11 +67,12 @@ libclient_a_SOURCES = \
 	%D%/methods/job/output_files.c %D%/methods/job/output_files.h \
 	%D%/methods/job/submit.c %D%/methods/job/submit.h \
 	%D%/methods/job/workers.c %D%/methods/job/workers.h \
-	%D%/methods/output/archive.c %D%/methods/output/archive.h \
 	%D%/methods/output/fetch.c %D%/methods/output/fetch.h \
+	%D%/methods/output/files.c %D%/methods/output/files.h \
 	%D%/methods/output/items.c %D%/methods/output/items.h \
 	%D%/methods/output/lines.c %D%/methods/output/lines.h \
 	%D%/methods/output/output.c \
+	%D%/methods/output/returned.c %D%/methods/output/returned.h \
 	%D%/methods/retry/correction.c %D%/methods/retry/correction.h \
 	%D%/methods/retry/job.c %D%/methods/retry/job.h \
 	%D%/methods/retry/order.c %D%/methods/retry/order.h \

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * input.c: the requests for /in/QUEUE/SHA256, which are the pieces of input.
+ * input.c: the requests for /in/QUEUE/SHA256, which are the pieces of input and of returned files. A piece is
+ * accepted only under its own checksum, so no writer can alter the files of another.
  *
  * A client that learns that a piece exists does not upload it. So its request sets the modification time, which
  * postpones the deletion, and a damaged piece is removed as soon as it is noticed.
@@ -113,7 +114,7 @@ on_found(struct exchange *exchange)
 void
 input_get(struct exchange *exchange, const char *path)
 {
-	const bool keeps = http_is_head(exchange->request) && exchange->grant.right == STORE_INPUT;
+	const bool keeps = http_is_head(exchange->request) && exchange->grant.right != STORE_READ;
 
 	if (!parse_path(exchange, path))
 		return;
@@ -158,8 +159,8 @@ on_written(struct exchange *exchange)
 void
 input_put(struct exchange *exchange, const char *path)
 {
-	if (exchange->grant.right != STORE_INPUT)
-		exchange_reply(exchange, 403, "this token cannot write input; use the access key of the queue");
+	if (exchange->grant.right == STORE_READ)
+		exchange_reply(exchange, 403, "this token cannot write files; use the access key of the queue");
 	else if (parse_path(exchange, path))
 		exchange_receive(exchange, write_piece, on_written);
 }

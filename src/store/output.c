@@ -20,7 +20,7 @@
 #include "daemon/stored_output.h"
 #include "store/routes.h"
 
-#define MANIFEST_MAX (256 * 1024)   /* holds the checksums of 3 GiB, which is more than an attempt can have */
+#define MANIFEST_MAX (256 * 1024)   /* holds the checksums of far more output than an attempt can have */
 #define UNRESERVED_MAX (32 * 1024)  /* a larger block is not kept while the response waits for memory */
 #define FILES (2 * CAPTURE_STREAMS) /* the parts of a response, and their timestamps */
 
@@ -332,8 +332,10 @@ output_get(struct exchange *exchange, const char *text)
 		exchange_reply(exchange, 400, "the parameter started must be a number");
 	else if (strcmp(path->task.queue, exchange->grant.queue) != 0)
 		exchange_reply(exchange, 403, "this token is valid only for queue %s", exchange->grant.queue);
-	else if (exchange->grant.right == STORE_OUTPUT && strcmp(path->name, CAPTURE_FILES_WORD) != 0)
-		exchange_reply(exchange, 403, "the token of a worker can read only returned files");
+	else if (exchange->grant.right == STORE_OUTPUT)
+		exchange_reply(exchange, 403, "the token of a worker cannot read output");
+	else if (!is_stored_name(path->name))
+		exchange_reply(exchange, 400, "returned files are below /in/; see zkq-store(8)");
 	else
 		exchange_run(exchange, open_download, on_opened);
 }

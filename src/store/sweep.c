@@ -191,7 +191,7 @@ mark_if_unused(void *context, const char *name, const struct object_info *info)
 
 /* ---- output ---- */
 
-/* The leader keeps the results that an unfinished task is to receive. A member's token begins with that of its job. */
+/* A member's token begins with that of its job. */
 static void
 delete_if_expired(void *context, const char *name, const struct object_info *info)
 {

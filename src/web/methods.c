@@ -213,7 +213,8 @@ build_resource_request(struct draft *draft)
 
 	if (!parse_body(draft))
 		return false;
-	rename_to_list(draft->parameters, "id", "ids");
+	if (strcmp(draft->method, "task.manifest") != 0)
+		rename_to_list(draft->parameters, "id", "ids");
 	if (has_word("worker.drain worker.resume", draft->method))
 		rename_to_list(draft->parameters, "worker", "workers");
 	json_object_foreach (draft->parameters, name, value) {

@@ -3,8 +3,8 @@
  * output.c: streams the output and the returned files of a task.
  *
  * The status line is sent before the end is known. A failure after that closes the connection without the last chunk,
- * but some proxies hide this from the client. So success also has a positive proof: a download has the length that the
- * result records, and a run ends with a line that the task cannot imitate.
+ * but some proxies hide this from the client. So success also has a positive proof: a download has the length that
+ * follows from the result, and a run ends with a line that the task cannot imitate.
  */
 #include "config.h"
 
@@ -70,6 +70,8 @@ static void
 on_data(struct exchange *exchange, json_t *item)
 {
 	struct download *download = exchange->state;
+
+	download->length = get_int(item, "size", download->length);
 	const int64_t room = download->length - download->received;
 	size_t len;
 	char *data = get_bytes(item, "data", &len), number[24];
@@ -113,8 +115,6 @@ find_length(const json_t *request, const json_t *task)
 {
 	const int64_t attempt = get_int(task, "attempt", 0);
 
-	if (has_string(request, "stream", "files"))
-		return get_count(task, "files_bytes");
 	if (has_string(request, "stream", "result")) {
 		size_t len;
 
@@ -139,11 +139,6 @@ on_task_read(struct exchange *exchange, json_t *reply)
 		return;
 	download->length = find_length(exchange->parameters, get_element(reply, "items", 0));
 	exchange->on_item = on_data;
-	if (has_string(exchange->parameters, "stream", "files")) {
-		exchange_call(exchange, "task.files", copy_members(json_object(), exchange->parameters, "id"),
-		    on_download_end);
-		return;
-	}
 	json_t *request = json_copy(exchange->parameters);
 	put_bool(request, "raw", true);
 	if (download->length)
@@ -157,8 +152,6 @@ begin_download(struct exchange *exchange, const char *type)
 	struct download *download = exchange->state = xcalloc(1, sizeof *download);
 
 	download->type = type;
-	exchange_call(exchange, "task.get", json_pack("{s[s]}", "ids", get_string(exchange->parameters, "id")),
-	    on_task_read);
 }
 
 void
@@ -171,6 +164,8 @@ serve_output(struct exchange *exchange)
 		return;
 	}
 	begin_download(exchange, TEXT);
+	exchange_call(exchange, "task.get", json_pack("{s[s]}", "ids", get_string(exchange->parameters, "id")),
+	    on_task_read);
 }
 
 void
@@ -178,9 +173,10 @@ serve_files(struct exchange *exchange)
 {
 	if (!require_chunks(exchange))
 		return;
-	put_string(exchange->parameters, "stream", "files");
 	http_header(exchange->http, "Content-Disposition", "attachment");
 	begin_download(exchange, "application/x-tar");
+	exchange->on_item = on_data;
+	exchange_call(exchange, "task.files", copy_members(json_object(), exchange->parameters, "id"), on_download_end);
 }
 
 /* ---- submit and follow ---- */

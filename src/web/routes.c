@@ -47,6 +47,7 @@ static const struct route routes[] = {
 	{ "GET", API "/tasks/{id}", serve_task, .method = "task.get" },
 	{ "GET", API "/tasks/{id}/explain", serve_item, .method = "task.explain" },
 	{ "GET", API "/tasks/{id}/files", serve_files, .method = "task.output", .download = true },
+	{ "GET", API "/tasks/{id}/manifest", serve_call, .method = "task.manifest" },
 	{ "GET", API "/tasks/{id}/output", serve_output, .method = "task.output", .download = true },
 	{ "POST", API "/tasks/{id}/cancel", serve_action, .method = "task.cancel" },
 	{ "POST", API "/tasks/{id}/hold", serve_action, .method = "task.hold" },

@@ -328,7 +328,7 @@ upload_and_end(struct attempt *attempt, const struct upload_marker *marker)
 	const bool stopped = attempt->forgotten || outcome->state == STATE_LOST || outcome->state == STATE_CANCELLED;
 
 	outcome->stored = marker != NULL;
-	if (marker && (outcome->files_bytes || outcome->result_withheld_bytes) && !stopped) {
+	if (marker && (outcome->files_on_worker || outcome->result_withheld_bytes) && !stopped) {
 		attempt_state_enter(&attempt->state, ATTEMPT_UPLOADING);
 		attempt->upload = upload_start(marker, on_upload_over, attempt);
 		return;

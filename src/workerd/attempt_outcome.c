@@ -22,7 +22,8 @@
 #include "workerd/task_io.h"
 #include "workerd/transfer.h"
 
-#define HINT_SIZE 80 /* room for the longest advice of spawn_error_hint() */
+#define MASKED_SIZE 400 /* a sentence with a long path */
+#define HINT_SIZE 80    /* room for the longest advice of spawn_error_hint() */
 
 void
 attempt_outcome_set(struct attempt *attempt, enum task_state state, enum end_reason reason)
@@ -211,7 +212,7 @@ attempt_outcome_evaluate(struct attempt *attempt)
 static const char *
 describe_transfer_error(struct attempt *attempt, const char *what, const char *why)
 {
-	char text[TARBALL_MESSAGE_SIZE];
+	char text[MANIFEST_MESSAGE_SIZE];
 
 	utf8_copy(why, strlen(why), text, sizeof text);
 	return arena_printf(&attempt->arena, "cannot %s on %s: %s", what, attempt->claim.worker, text);
@@ -220,11 +221,11 @@ describe_transfer_error(struct attempt *attempt, const char *what, const char *w
 void
 attempt_outcome_fail_unpacking(struct attempt *attempt, const struct transfer_report *report)
 {
-	assert(report->archive.status != TARBALL_OK);
-	attempt->outcome.reason = describe_transfer_error(attempt, "unpack its files", report->archive.message);
+	assert(report->files.status != MANIFEST_OK);
+	attempt->outcome.reason = describe_transfer_error(attempt, "unpack its files", report->files.message);
 	if (report->out_of_memory)
 		attempt_outcome_set(attempt, STATE_FAILED, END_OUT_OF_MEMORY);
-	else if (report->archive.status == TARBALL_FAILED)
+	else if (report->files.status == MANIFEST_FAILED)
 		attempt_outcome_refuse(attempt, END_UNAVAILABLE, attempt->outcome.reason);
 	else
 		attempt_outcome_set(attempt, STATE_FAILED, END_INVALID);
@@ -251,22 +252,29 @@ fail_return(struct attempt *attempt, const char *reason, bool machine_at_fault)
 	attempt->outcome.reason = reason;
 }
 
+/* Returns valid UTF-8 in the attempt's arena. The text may name a file whose name the task has built from a secret. */
+static const char *
+copy_masked(struct attempt *attempt, const char *text)
+{
+	char *masked = arena_string(&attempt->arena, text), *valid = arena_alloc(&attempt->arena, MASKED_SIZE);
+
+	task_io_mask(attempt->io, masked);
+	utf8_copy(masked, strlen(masked), valid, MASKED_SIZE);
+	return valid;
+}
+
 /* A command that has failed may have filled the disk itself, and keeping its directory would keep the disk full. */
 bool
 attempt_outcome_blames_machine(const struct attempt *attempt, const struct transfer_report *report)
 {
-	return attempt->outcome.state == STATE_DONE && report->archive.status == TARBALL_FAILED &&
+	return attempt->outcome.state == STATE_DONE && report->files.status == MANIFEST_FAILED &&
 	    !report->out_of_memory;
 }
 
 bool
 attempt_outcome_note_delay(struct attempt *attempt, const struct transfer_report *report)
 {
-	char text[TARBALL_MESSAGE_SIZE], why[160];
-
-	task_io_mask(attempt->io, strcpy(text, report->archive.message));
-	utf8_copy(text, strlen(text), why, sizeof why);
-	char *message = xasprintf("waiting to return its files: %s", why);
+	char *message = xasprintf("waiting to return its files: %s", copy_masked(attempt, report->files.message));
 	const bool changed = !attempt->message || strcmp(attempt->message, message) != 0;
 
 	if (changed)
@@ -279,24 +287,27 @@ attempt_outcome_note_delay(struct attempt *attempt, const struct transfer_report
 void
 attempt_outcome_add_files(struct attempt *attempt, const struct transfer_report *transfer)
 {
-	const struct tarball_report *report = &transfer->archive;
-	char message[TARBALL_MESSAGE_SIZE];
+	const struct manifest_report *report = &transfer->files;
+	char message[MANIFEST_MESSAGE_SIZE];
 
 	assert(attempt->state.phase == ATTEMPT_PACKING);
 	task_io_add_tail(attempt->io, transfer->tail, transfer->tail_len, attempt->output_files[1] != NULL);
-	attempt->outcome.files_bytes = report->bytes;
-	memcpy(attempt->outcome.files_sha256, transfer->sha256, SHA256_HEX_SIZE - 1);
+	attempt->outcome.files_bytes = transfer->bytes;
+	attempt->outcome.files_on_worker = transfer->bytes && !transfer->in_store;
+	if (transfer->bytes)
+		strcpy(attempt->outcome.files_sha256, transfer->sha256);
+	if (transfer->warning[0] && attempt->outcome.state == STATE_DONE)
+		attempt->outcome.reason =
+		    arena_printf(&attempt->arena, "warning: %s", copy_masked(attempt, transfer->warning));
 	if (!attempt->spec.returns || !report->message[0])
 		return;
 	/* A command that failed is not expected to have written all its files, so ignore a pattern without a match. */
-	if (attempt->outcome.state != STATE_DONE && report->status == TARBALL_OK && !report->left_out)
+	if (attempt->outcome.state != STATE_DONE && report->status == MANIFEST_OK && !report->left_out)
 		return;
 	memcpy(message, report->message, sizeof message);
-	if (report->status == TARBALL_OK && report->left_out > 1)
+	if (report->status == MANIFEST_OK && report->left_out > 1)
 		snprintf(message, sizeof message, "%.450s (and %u more)", report->message, report->left_out - 1);
-	/* The message may name a file, and the task may have built that name from a secret. */
-	task_io_mask(attempt->io, message);
-	fail_return(attempt, describe_transfer_error(attempt, "return its files", message),
+	fail_return(attempt, describe_transfer_error(attempt, "return its files", copy_masked(attempt, message)),
 	    attempt_outcome_blames_machine(attempt, transfer));
 }
 

@@ -11,18 +11,21 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/log.h"
 #include "codec/shell_text.h"
 #include "codec/template.h"
+#include "core/util/alloc.h"
 #include "io/clock.h"
 #include "workerd/attempt_outcome.h"
 #include "workerd/container.h"
 #include "workerd/environment.h"
 #include "workerd/gpus.h"
 #include "workerd/secrets.h"
+#include "workerd/stager_client.h"
 #include "workerd/users.h"
 #include "workerd/watchdog_client.h"
 
@@ -95,6 +98,7 @@ attempt_start_io(struct attempt *attempt, void (*on_event)(void *context, enum t
 		.needs_cache = staging_is_needed(spec),
 		.needs_stdin = staging_has_stdin(spec),
 		.returns_files = spec->returns != NULL,
+		.compares_files = spec->returns && !spec->cwd && (task_has_files(spec) || spec->receive),
 		.id = attempt->id,
 		.run = attempt->claim.run,
 		.service = spec->restart != NULL,
@@ -126,6 +130,33 @@ attempt_start_unpacking(struct attempt *attempt, staging_callback *on_event)
 	return staging_start(attempt, umask_of(&attempt->spec) & ~(mode_t)S_IRWXU, on_event);
 }
 
+static void
+on_forwarded(void *id, int error, const char *message)
+{
+	if (error)
+		log_warning("task %s: %s", (char *)id, message);
+	free(id);
+}
+
+/* Returns a socket on which the stager takes pieces for the store, or 0. Its call ends when the socket is closed. */
+static int
+connect_stager(const struct attempt *attempt)
+{
+	int ends[2];
+
+	if (!stager_client_has_store() || socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0)
+		return 0;
+	const struct stager_request request = { .method = "forward",
+		.params = json_pack("{ss}", "queue", attempt->claim.queue),
+		.fd = ends[1],
+		.on_done = on_forwarded,
+		.context = xstrdup(attempt->id) };
+
+	if (!stager_call_start(&request))
+		free(request.context);
+	return ends[0];
+}
+
 void
 attempt_start_packing(struct attempt *attempt, transfer_callback *on_done)
 {
@@ -137,17 +168,23 @@ attempt_start_packing(struct attempt *attempt, transfer_callback *on_done)
 	assert(!attempt->transfer);
 	if (process->error->error || interrupted || !(attempt->spec.returns || reads_output))
 		return;
+	const int stager_fd = attempt->spec.returns ? connect_stager(attempt) : 0;
 	attempt->transfer = transfer_start(attempt->host->base,
 	    &(struct transfer_conf){
 		.kind = TRANSFER_COLLECT,
 		.directory = working_directory(attempt),
+		.id = attempt->id,
 		.patterns = attempt->spec.returns,
 		.output_files = reads_output ? attempt->output_files : NULL,
 		.archive_fd = task_io_setup(attempt->io)->archive_fd,
+		.feed_fd = stager_fd,
+		.given_fd = task_io_setup(attempt->io)->given_fd,
 		.confinement = &attempt->confinement,
 		.on_done = on_done,
 		.context = attempt,
 	    });
+	if (stager_fd)
+		close(stager_fd);
 }
 
 /* ---- the main process ---- */

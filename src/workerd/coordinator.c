@@ -72,7 +72,7 @@
 #define TAG_STORE UINT32_MAX /* differs from the tags of the state machine's requests */
 #define TAG_RETENTION (TAG_STORE - 1)
 /*
- * The descriptors that the runner needs. A task has up to 17 for its I/O thread, pipes and files, and a few more while
+ * The descriptors that the runner needs. A task has up to 18 for its I/O thread, pipes and files, and a few more while
  * it starts or stops. The runner itself has about 30, and more while it checks directories or restarts a helper.
  */
 #define DESCRIPTORS_PER_TASK 20

@@ -138,7 +138,7 @@ run_download(struct zkq_call *call, const json_t *request)
 	for (size_t i = 0; i < json_array_size(inputs) && error == ZKQ_OK; i++)
 		error = send_input(&feed, json_array_get(inputs, i), paths);
 	if (error == ZKQ_OK && get_string(request, "receive"))
-		error = receive_feed(&feed, get_string(request, "receive"), get_count(request, "attempt"));
+		error = receive_feed(&feed, request);
 	feed_close(&feed);
 	return error;
 }
@@ -148,6 +148,7 @@ static const struct param params[] = {
 	{ .name = "inputs", .type = PARAM_ARRAY },
 	{ .name = "send_each", .type = PARAM_ARRAY },
 	{ .name = "receive", .type = PARAM_STRING },
+	{ .name = "script", .type = PARAM_STRING },
 	{ .name = "attempt", .type = PARAM_INTEGER, .max = UINT32_MAX },
 	{ 0 },
 };

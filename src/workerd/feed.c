@@ -6,16 +6,12 @@
 
 #include "workerd/feed.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <nettle/base16.h>
-#include <nettle/sha2.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-#include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <unistd.h>
 #include <utlist.h>
@@ -162,80 +158,6 @@ feed_expect(struct feed *feed, uint64_t bytes)
 }
 
 /* ---- the cache ---- */
-
-struct checksum {
-	int fd;
-	char sha256[STORE_DIGEST_SIZE];
-};
-
-/* Runs in a thread. A read error gives a wrong checksum. */
-static void
-compute_checksum(void *context)
-{
-	struct checksum *checksum = context;
-	uint8_t buffer[64 * 1024];
-	struct sha256_ctx hash;
-	ssize_t len;
-
-	sha256_init(&hash);
-	for (off_t offset = 0; (len = pread(checksum->fd, buffer, sizeof buffer, offset)) > 0; offset += len)
-		sha256_update(&hash, (size_t)len, buffer);
-	sha256_digest(&hash, SHA256_DIGEST_SIZE, buffer);
-	base16_encode_update(checksum->sha256, SHA256_DIGEST_SIZE, buffer);
-}
-
-/* Returns a descriptor of the cached file if that is intact, and otherwise -1. */
-static int
-open_cached(struct feed *feed, const struct blob *blob, const char *name)
-{
-	struct checksum checksum = { .fd = openat(feed->cache_fd, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC) };
-
-	if (checksum.fd < 0)
-		return -1;
-	futimens(checksum.fd, NULL);
-	call_blocking(feed->call, compute_checksum, &checksum);
-	if (strcmp(checksum.sha256, blob->sha256) == 0)
-		return checksum.fd;
-	close(checksum.fd);
-	return -1;
-}
-
-/* The file needs neither a temporary name nor fsync(), because an incomplete one fails its verification. */
-static int
-download_blob(struct feed *feed, const struct blob *blob, const char *name, int *fd)
-{
-	if (unlinkat(feed->cache_fd, name, 0) == 0)
-		log_warning("stager: the cached file %s is incomplete or damaged; downloading it again", name);
-	*fd = openat(feed->cache_fd, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-	if (*fd < 0)
-		return fail_cache(feed);
-	log_debug("stager: downloading %s", name);
-	const int error = blob->download(feed, blob, *fd);
-	const off_t size = lseek(*fd, 0, SEEK_END);
-	untrimmed_bytes += (uint64_t)MAX(size, TRIM_EVERY_BYTES / TRIM_EVERY_FILES);
-	if (error != ZKQ_OK) {
-		unlinkat(feed->cache_fd, name, 0);
-		close(*fd);
-	}
-	return error;
-}
-
-static int
-feed_fetch(struct feed *feed, const struct blob *blob, int *fd)
-{
-	char name[NAME_MAX + 1];
-	struct turn turn;
-
-	if (!sha256_ok(blob->sha256))
-		return call_fail(feed->call, ZKQ_EDAMAGED, "%s: invalid checksum", feed->object.name);
-	snprintf(name, sizeof name, "%s.%s", blob->space ? blob->space : feed->store.queue, blob->sha256);
-	make_room(feed);
-	int error = feed_await_turn(feed, &turn, name, 1);
-	if (error == ZKQ_OK && (*fd = open_cached(feed, blob, name)) < 0)
-		error = download_blob(feed, blob, name, fd);
-	feed_end_turn(&turn);
-	return error;
-}
 
 struct cached_piece {
 	int cache_fd;
@@ -414,34 +336,5 @@ feed_send_tree(struct feed *feed, enum object_kind kind, const char *name, const
 				     : fail_tree(feed, "a piece is shorter than its list of files states");
 		}
 	}
-	return error;
-}
-
-int
-feed_send(struct feed *feed, const struct blob *blob, uint64_t size)
-{
-	int fd = -1, error = feed_fetch(feed, blob, &fd);
-
-	if (error != ZKQ_OK)
-		return error;
-	assert(size <= feed->object.size);
-	feed->object.size -= size;
-	report_progress(feed);
-	if (lseek(fd, 0, SEEK_END) != (off_t)size)
-		error = call_fail(feed->call, ZKQ_EDAMAGED, "%s: its size differs from the recorded one",
-		    feed->object.name);
-	for (off_t offset = 0; error == ZKQ_OK && offset < (off_t)size;) {
-		errno = EIO; /* if the file has been truncated */
-		const ssize_t len = sendfile(feed->files->passed_fd, fd, &offset, (size_t)(size - (uint64_t)offset));
-
-		if (len <= 0) {
-			error = await_transfer(feed);
-			continue;
-		}
-		feed->sent_bytes += (uint64_t)len;
-		report_progress(feed);
-		error = call_yield(feed->call);
-	}
-	close(fd);
 	return error;
 }

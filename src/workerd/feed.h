@@ -41,14 +41,6 @@ struct feed {
 	int piece_error;
 };
 
-struct blob {
-	const char *sha256;
-	const char *space; /* blobs are shared only within this space (codec/store.h); NULL = within the queue */
-	/* Writes the blob to the empty file fd, and verifies it. Returns as the functions below do. */
-	int (*download)(struct feed *feed, const struct blob *blob, int fd);
-	void *context;
-};
-
 /* A place in the line for something that few calls may do at once. The members are private. */
 struct turn {
 	const char *name;
@@ -72,8 +64,6 @@ int feed_load_tree(struct feed *feed, const char *name, const char *root, const 
     struct manifest *manifest);
 /* Sends a tree as an object: the text of the manifest, and then the contents of its files. */
 int feed_send_tree(struct feed *feed, enum object_kind kind, const char *name, const struct manifest *manifest);
-/* Sends a blob, which must have this size, as the next part of the object. */
-int feed_send(struct feed *feed, const struct blob *blob, uint64_t size);
 /*
  * Waits until fewer than limit earlier turns have this name, which is borrowed. Call feed_end_turn() even after an
  * error.

@@ -8,6 +8,7 @@ librunner_a_SOURCES = \
 	%D%/attempts.c %D%/attempts.h \
 	%D%/cache.c %D%/cache.h \
 	%D%/capacity.c %D%/capacity.h \
+	%D%/changes.c %D%/changes.h \
 	%D%/confinement.c %D%/confinement.h \
 	%D%/container.c %D%/container.h \
 	%D%/counters.c %D%/counters.h \
@@ -17,6 +18,8 @@ librunner_a_SOURCES = \
 	%D%/health_command.c %D%/health_command.h \
 	%D%/log_server.c %D%/log_server.h \
 	%D%/message.c %D%/message.h \
+	%D%/pack.c %D%/pack.h \
+	%D%/piece_file.c %D%/piece_file.h \
 	%D%/progress.c %D%/progress.h \
 	%D%/receive.c %D%/receive.h \
 	%D%/runner.c %D%/runner.h \

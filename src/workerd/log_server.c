@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <unistd.h>
 #include <uthash.h>
@@ -35,6 +36,7 @@
 #include "io/timer.h"
 #include "workerd/log_server.h"
 #include "workerd/message.h"
+#include "workerd/piece_file.h"
 #include "workerd/users.h"
 #include "zk/trust.h"
 
@@ -62,6 +64,8 @@ struct reader {
 	struct log_response response;
 	char key[KEY_SIZE];
 	struct part parts[CAPTURE_STREAMS];
+	off_t piece_offset; /* the place of the requested piece of returned files; 0 = the whole file is sent */
+	size_t piece_size;
 	bool follow;
 	bool sending; /* a chunk is being sent, or the response has been aborted */
 	struct reader *prev, *next;
@@ -169,7 +173,9 @@ read_part(void *context, int stream, void *data, size_t len, uint64_t offset)
 
 	if (part->fd < 0 && !open_part(reader, stream))
 		return -1;
-	return part->fd < 0 ? 0 : pread(part->fd, data, len, (off_t)offset);
+	if (reader->piece_offset)
+		len = MIN(len, reader->piece_size - MIN(offset, reader->piece_size));
+	return part->fd < 0 ? 0 : pread(part->fd, data, len, reader->piece_offset + (off_t)offset);
 }
 
 static off_t
@@ -299,6 +305,18 @@ has_output(const struct reader *reader)
 	return attempt || reader->parts[0].fd >= 0 || reader->parts[1].fd >= 0;
 }
 
+/* Returns false if a piece of returned files is requested that the worker does not have. */
+static bool
+select_piece(struct reader *reader)
+{
+	const char *sha256 = http_query(reader->request, "piece");
+
+	if (strcmp(reader->response.path.name, CAPTURE_FILES_WORD) != 0)
+		return true;
+	reader->piece_offset = piece_file_find(reader->parts[0].fd, sha256 ? sha256 : "", &reader->piece_size);
+	return reader->piece_offset > 0;
+}
+
 /* Opens the output directory if it is not open yet. Metrics and health are served even if this fails. */
 static void
 open_logs(struct log_server *server)
@@ -335,7 +353,7 @@ serve_log(struct log_server *server, struct http_request *request)
 	} else if (!open_parts(reader)) {
 		snprintf(text, sizeof text, "the output cannot be read now: %s\n", strerror(errno));
 		http_reply(request, 503, text);
-	} else if (!has_output(reader)) {
+	} else if (!has_output(reader) || !select_piece(reader)) {
 		http_reply(request, 404, "no such log\n");
 	} else {
 		log_response_add_headers(&reader->response, request);

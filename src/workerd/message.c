@@ -248,6 +248,7 @@ walk_outcome(struct walk *walk, struct outcome *out)
 	FIELD(walk, out->files_bytes);
 	FIELD(walk, out->files_sha256);
 	walk->failed |= !IS_TERMINATED(out->files_sha256);
+	walk_flag(walk, &out->files_on_worker);
 	walk_flag(walk, &out->stored);
 	walk_flag(walk, &out->files_incomplete);
 	walk_flag(walk, &out->machine_at_fault);

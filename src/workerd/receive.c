@@ -1,14 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * receive.c: downloads the archives that a task receives, from the store or from the workers that have returned them.
+ * receive.c: merges the manifests that a task receives, and then downloads the files that remain, from the store or
+ * from the workers that have returned them.
  */
 #include "config.h"
 
 #include "workerd/receive.h"
 
 #include <stdlib.h>
+#include <string.h>
 
-#include "lib/methods/output/archive.h"
+#include "base/manifest_merge.h"
+#include "core/util/utf8.h"
+#include "lib/methods/output/returned.h"
 #include "lib/reader/sources.h"
 
 /*
@@ -16,58 +20,164 @@
  * many attempts take about two minutes. The task then fails.
  */
 #define WORKER_WAIT_ATTEMPTS 8
+#define PATHS_MAX 2000000 /* of all sources together; they take about 1 GB of memory */
+
+struct receiver {
+	struct feed *feed;
+	struct sources sources;
+	struct manifest_merge merge;
+	struct manifest_report report;
+	/* The source that is being read: */
+	char id[ID_MAX + 1];
+	struct returned_tree tree;
+};
 
 static int
-download_archive(struct feed *feed, const struct blob *blob, int fd)
+fail_source(const struct receiver *receiver, int error)
 {
-	const struct returned_archive *archive = blob->context;
-	const int error = archive_download(&feed->store, archive, fd);
-
-	if (error == ZKQ_OK)
-		return error;
-	return call_fail(feed->call, error, "from %s: %s%s", archive->id, feed->store.why,
+	return call_fail(receiver->feed->call, error, "from %s: %s%s", receiver->id, receiver->feed->store.why,
 	    error == ZKQ_ENOENT || error == ZKQ_EDAMAGED ? "; run that task again" : "");
 }
 
 static int
-send_archive(struct feed *feed, const struct source *source)
+download_piece(struct feed *feed, const char *sha256, char *buffer, size_t *len)
 {
-	char id[ID_MAX + 1];
-	struct returned_archive archive = {
-		.id = id,
-		.worker = source->worker,
-		.sha256 = source->sha256,
-		.attempt = (int)source->attempt,
-		.started_wall_ms = source->started_wall_ms,
-		.bytes = source->bytes,
-		.stored = source->stored,
-	};
-	/*
-	 * The archive is cached under its task, whose id is never reused. Otherwise a forged result could name a cached
-	 * file of a deleted queue.
-	 */
-	const struct blob blob = {
-		.sha256 = source->sha256, .space = id, .download = download_archive, .context = &archive
-	};
+	struct receiver *receiver = feed->origin.context;
+	const int error = returned_get_piece(&receiver->tree, sha256, buffer, len);
 
-	id_write(&source->id, id);
-	const int error = feed_begin(feed, OBJECT_RECEIVED, id, source->bytes);
-	return error == ZKQ_OK ? feed_send(feed, &blob, source->bytes) : error;
+	return error == ZKQ_OK ? ZKQ_OK : fail_source(receiver, error);
+}
+
+static const char *
+get_piece(void *context, const char *sha256, size_t *len)
+{
+	struct receiver *receiver = context;
+	const char *data = NULL;
+
+	receiver->tree.error = feed_get_piece(receiver->feed, sha256, &data, len);
+	return receiver->tree.error == ZKQ_OK ? data : NULL;
+}
+
+static void
+select_source(struct receiver *receiver, int number)
+{
+	const struct source *source = &receiver->sources.list[number];
+	struct feed *feed = receiver->feed;
+
+	id_write(&source->id, receiver->id);
+	receiver->tree = (struct returned_tree){ .store = &feed->store,
+		.id = receiver->id,
+		.worker = source->worker,
+		.root = source->sha256,
+		.bytes = source->bytes,
+		.attempt = (int)source->attempt };
+	/*
+	 * Without a store, a piece is cached under its task, whose id is never reused. Otherwise a forged result could
+	 * name a cached piece of a deleted queue.
+	 */
+	feed->origin = (struct piece_origin){ .space = feed->store.space[0] ? feed->store.space : receiver->id,
+		.download = download_piece,
+		.context = receiver };
+}
+
+/* ---- merging ---- */
+
+/* The message may name a file, which can be any bytes. */
+static int
+fail_invalid(struct receiver *receiver, const char *other_id, const char *advice)
+{
+	char text[MANIFEST_MESSAGE_SIZE / 2];
+
+	utf8_copy(receiver->report.message, strlen(receiver->report.message), text, sizeof text);
+	return call_fail(receiver->feed->call, ZKQ_EINVAL, "from %s%s%s: %s; %s", receiver->id, other_id ? " and " : "",
+	    other_id ? other_id : "", text, advice);
+}
+
+static int
+fail_conflict(struct receiver *receiver)
+{
+	char other[ID_MAX + 1];
+
+	select_source(receiver, receiver->merge.conflict[0]);
+	id_write(&receiver->sources.list[receiver->merge.conflict[1]].id, other);
+	return fail_invalid(receiver, other, "give the files of each task a name of their own");
+}
+
+/* Removes the entries that would replace or delete the script. Fails if one would take the place of its directory. */
+static int
+spare_script(struct receiver *receiver, struct manifest *tree, const char *script)
+{
+	size_t count = 0;
+
+	EACH_ENTRY (entry, tree) {
+		const bool is_above = path_is_within(script, entry->path);
+
+		if (path_is_within(entry->path, script) || (is_above && entry->type == ENTRY_DELETED)) {
+			manifest_free_entry(entry);
+			continue;
+		}
+		if (is_above && entry->type != ENTRY_DIRECTORY)
+			manifest_fail(&receiver->report, MANIFEST_INVALID, "%s is not a directory, but has the script",
+			    entry->path);
+		tree->entries[count++] = *entry;
+	}
+	tree->count = count;
+	return receiver->report.status ? fail_invalid(receiver, NULL, "move the script elsewhere") : ZKQ_OK;
+}
+
+static int
+merge_source(struct receiver *receiver, int number, const char *script)
+{
+	struct manifest tree = { 0 };
+
+	select_source(receiver, number);
+	int error = returned_load(&receiver->tree, &tree, get_piece, receiver);
+	if (error != ZKQ_OK && receiver->tree.error == ZKQ_OK)
+		fail_source(receiver, error);
+	if (error == ZKQ_OK && script)
+		error = spare_script(receiver, &tree, script);
+	if (error == ZKQ_OK && !manifest_merge_add(&receiver->merge, &tree, number, &receiver->report))
+		error = fail_conflict(receiver);
+	if (error == ZKQ_OK && receiver->merge.count > PATHS_MAX)
+		error = call_fail(receiver->feed->call, ZKQ_EINVAL,
+		    "a task can receive at most %d files; return them in archives", PATHS_MAX);
+	manifest_free(&tree);
+	return error == ZKQ_OK ? call_yield(receiver->feed->call) : error;
+}
+
+/* ---- sending ---- */
+
+static int
+send_source(struct receiver *receiver, int number)
+{
+	struct manifest tree = { 0 };
+
+	select_source(receiver, number);
+	manifest_merge_take(&receiver->merge, number, &tree);
+	const int error = tree.count ? feed_send_tree(receiver->feed, OBJECT_RECEIVED, receiver->id, &tree) : ZKQ_OK;
+	manifest_free(&tree);
+	return error;
 }
 
 int
-receive_feed(struct feed *feed, const char *receive, int64_t attempt)
+receive_feed(struct feed *feed, const json_t *request)
 {
-	struct sources sources = { .call = feed->call, .queue = feed->store.queue };
-	int error = sources_find(&sources, receive);
-	uint64_t bytes = 0;
+	struct receiver receiver = { .feed = feed, .sources = { .call = feed->call, .queue = feed->store.queue } };
+	char *script = get_string(request, "script") ? path_normalize(get_string(request, "script")) : NULL;
+	int error = sources_find(&receiver.sources, get_string(request, "receive"));
 
-	for (int i = 0; i < sources.count; i++)
-		bytes += sources.list[i].bytes;
+	if (error == ZKQ_OK && !feed->store.space[0])
+		store_discover(&feed->store);
+	for (int i = 0; error == ZKQ_OK && i < receiver.sources.count; i++)
+		error = merge_source(&receiver, i, script);
+	if (error == ZKQ_OK && !manifest_merge_finish(&receiver.merge, &receiver.report))
+		error = fail_conflict(&receiver);
 	if (error == ZKQ_OK)
-		error = feed_expect(feed, bytes);
-	for (int i = 0; error == ZKQ_OK && i < sources.count; i++)
-		error = send_archive(feed, &sources.list[i]);
-	free(sources.list);
-	return error == ZKQ_EBUSY && attempt >= WORKER_WAIT_ATTEMPTS ? ZKQ_ENOENT : error;
+		error = feed_expect(feed, receiver.merge.bytes);
+	for (int i = 0; error == ZKQ_OK && i < receiver.sources.count; i++)
+		error = send_source(&receiver, i);
+	manifest_merge_free(&receiver.merge);
+	free(receiver.sources.list);
+	free(script);
+	return error == ZKQ_EBUSY && get_count(request, "attempt") >= WORKER_WAIT_ATTEMPTS ? ZKQ_ENOENT : error;
 }

@@ -32,6 +32,7 @@
 
 static const struct method *const methods[] = {
 	&stager_download,
+	&stager_forward,
 	&method_output_upload,
 	NULL,
 };

@@ -18,7 +18,7 @@ struct stager_files {
 	int state_fd;  /* the state directory */
 };
 
-extern const struct method stager_download;
+extern const struct method stager_download, stager_forward;
 
 /* The main function of the process. fd is the socket to the runner. Returns the exit code. */
 int stager_run(int fd);

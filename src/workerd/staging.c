@@ -80,13 +80,13 @@ finish_if_ended(struct staging *staging)
 {
 	struct attempt *attempt = staging->attempt;
 	const struct transfer_report *report = &staging->report;
-	const bool unpacked = report->archive.status == TARBALL_OK;
+	const bool unpacked = report->files.status == MANIFEST_OK;
 
 	if (staging->call || staging->transfer)
 		return;
 	/* A full disk is retried with the delays of a download, because each attempt may repeat that. */
-	if (report->archive.status == TARBALL_FAILED && !report->out_of_memory && staging_is_needed(&attempt->spec))
-		attempt_outcome_fail_download(attempt, END_INPUT_UNAVAILABLE, report->archive.message);
+	if (report->files.status == MANIFEST_FAILED && !report->out_of_memory && staging_is_needed(&attempt->spec))
+		attempt_outcome_fail_download(attempt, END_INPUT_UNAVAILABLE, report->files.message);
 	else if (!unpacked)
 		attempt_outcome_fail_unpacking(attempt, report);
 	else if (staging->interrupted)
@@ -156,6 +156,7 @@ build_params(const struct attempt *attempt)
 
 	put_string(params, "queue", attempt->claim.queue);
 	put_string(params, "receive", spec->receive);
+	put_string(params, "script", spec->receive && spec->script ? spec->argv[0] : NULL);
 	put_int(params, "attempt", attempt->claim.run);
 	for (const char *const *path = spec->send_each; path && *path; path++)
 		put_bytes(add_value(ensure_array(params, "send_each"), json_object()), "path", *path, strlen(*path));
@@ -200,6 +201,7 @@ staging_start(struct attempt *attempt, mode_t umask, staging_callback *on_event)
 		.kind = TRANSFER_UNPACK,
 		.directory = setup->directory ? setup->directory : "/",
 		.archive_fd = spawn_input(attempt->spec.files, attempt->spec.files_len),
+		.given_fd = setup->given_fd,
 		.stdin_fd = setup->stdin_fd,
 		.send_each = attempt->spec.send_each,
 		.confinement = &attempt->confinement,

@@ -196,21 +196,25 @@ open_scratch(struct task_io *io)
 	return scratch_create_directory(io->conf.scratch_fd, io->directory_name, io->uid, io->gid);
 }
 
-/* Creates what input from the store needs. Returns false with errno. */
+/* Creates a file without a name, which only the task's user can open through /dev/fd. Returns false with errno. */
 static bool
-prepare_download(struct task_io *io)
+create_unnamed(struct task_io *io, int *fd)
 {
-	const int fd = io->conf.scratch_fd;
+	const char *name = scratch_name(&io->arena, &io->confinement, io->task_number, ".unnamed");
 
-	if (io->conf.needs_cache && !cache_create(fd, io->owner ? io->owner->uid : (uid_t)-1))
+	*fd = openat(io->conf.scratch_fd, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+	return *fd >= 0 && unlinkat(io->conf.scratch_fd, name, 0) == 0 && fchown(*fd, io->uid, io->gid) == 0;
+}
+
+/* Creates what the input needs. Returns false with errno. */
+static bool
+prepare_input(struct task_io *io)
+{
+	if (io->conf.needs_cache && !cache_create(io->conf.scratch_fd, io->owner ? io->owner->uid : (uid_t)-1))
 		return false;
-	if (!io->conf.needs_stdin)
-		return true;
-	const char *name = scratch_name(&io->arena, &io->confinement, io->task_number, ".stdin");
-	io->setup.stdin_fd = openat(fd, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-	/* Only the owner can open /dev/stdin. */
-	return io->setup.stdin_fd >= 0 && unlinkat(fd, name, 0) == 0 &&
-	    fchown(io->setup.stdin_fd, io->uid, io->gid) == 0;
+	if (io->conf.needs_stdin && !create_unnamed(io, &io->setup.stdin_fd))
+		return false;
+	return !io->conf.compares_files || create_unnamed(io, &io->setup.given_fd);
 }
 
 /* Stores result data that contains part of a secret next to the output, because it must not reach ZooKeeper. */
@@ -276,7 +280,7 @@ open_files(struct task_io *io)
 	    (io->setup.archive_fd = capture_create_file(io->capture, CAPTURE_FILES_WORD, "")) < 0)
 		return false;
 	timer_set(io->poll, MESSAGE_POLL_MS);
-	return open_scratch(io) && prepare_download(io);
+	return open_scratch(io) && prepare_input(io);
 }
 
 /* Appends at most sizeof io->tail bytes to the tail, and drops its beginning if necessary. */
@@ -353,6 +357,8 @@ close_files(struct task_io *io)
 		close(io->setup.archive_fd);
 	if (io->setup.stdin_fd >= 0)
 		close(io->setup.stdin_fd);
+	if (io->setup.given_fd >= 0)
+		close(io->setup.given_fd);
 	progress_end(&io->progress, io->conf.scratch_fd);
 	if (had_message || io->progress.text)
 		publish_message(io);
@@ -367,7 +373,7 @@ on_request(void *context, int fd)
 
 	(void)fd;
 	if (requests & 1u << REQUEST_OPEN) {
-		io->setup = (struct task_io_setup){ .archive_fd = -1, .stdin_fd = -1 };
+		io->setup = (struct task_io_setup){ .archive_fd = -1, .stdin_fd = -1, .given_fd = -1 };
 		read_secrets(io);
 		if (!open_files(io))
 			io->setup.error = errno ? errno : ENOMEM;
@@ -506,7 +512,7 @@ task_io_plan_upload(struct task_io *io, const struct outcome *outcome)
 	assert(!io->finishing);
 	io->marker = (struct upload_marker){ .run = io->conf.run, .started_wall_ms = outcome->started_wall_ms };
 	strcpy(io->marker.id, io->id);
-	if (outcome->files_bytes)
+	if (outcome->files_on_worker)
 		io->upload_rule = UPLOAD_ALWAYS;
 	else if (outcome->state == STATE_DONE && !io->conf.service)
 		io->upload_rule = UPLOAD_UNLESS_IN_TAIL;

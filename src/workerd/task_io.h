@@ -41,7 +41,8 @@ struct task_io_conf {
 	bool needs_directory;                  /* create a scratch directory, and remove it at the end */
 	bool needs_cache;                      /* create the stager's cache (cache.h) */
 	bool needs_stdin;                      /* create a file for standard input */
-	bool returns_files;                    /* create the archive file for the files that the task returns */
+	bool returns_files;                    /* create the file for a copy of the files that the task returns */
+	bool compares_files;                   /* create a file for the list of the files that it is given */
 	const char *id;                        /* the task's id; copied */
 	uint32_t run;                          /* the attempt number */
 	bool service; /* the task is a service: keep only the output of its last RESTART_LOGS_KEPT attempts */
@@ -59,8 +60,9 @@ struct task_io_setup {
 	const char *const *secret_variables;    /* "NAME=VALUE", ending with NULL; NULL without secrets */
 	const char *message_file, *result_file; /* absolute paths */
 	const char *directory;                  /* the path of the scratch directory, or NULL */
-	int archive_fd; /* archive for the files that the task returns, or -1; open until TASK_IO_FINISHED */
+	int archive_fd; /* for a copy of the files that the task returns, or -1; open until TASK_IO_FINISHED */
 	int stdin_fd;   /* likewise, an empty file without a name for standard input */
+	int given_fd;   /* likewise, for the list of the files that it is given */
 };
 
 /*

@@ -9,7 +9,6 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <glob.h>
 #include <locale.h>
 #include <signal.h>
 #include <stdio.h>
@@ -32,19 +31,22 @@
 #include "io/self.h"
 #include "io/spawn.h"
 #include "io/timer.h"
+#include "workerd/changes.h"
 #include "workerd/confinement.h"
+#include "workerd/pack.h"
 
 #define REPORT_FD 3
 #define ARCHIVE_FD 4
-#define STDIN_FILE_FD 5
+#define GIVEN_FD 5
+#define STDIN_FILE_FD 6
 #define FEED_FD STDIN_FILENO
 #define EXIT_OUT_OF_MEMORY 2 /* exit code of the child */
-#define ARGUMENTS_MAX (MAX(RETURN_PATTERNS_MAX, SEND_EACH_MAX) + 6)
+#define ARGUMENTS_MAX (MAX(RETURN_PATTERNS_MAX, SEND_EACH_MAX) + 7)
 
 /* Timeouts are counted in polls, so that time during which the runner itself was stalled does not count. */
 #define POLL_MS 1000
 #define UNPACK_POLLS 60  /* the files within a task are at most 64 MiB; for others, see transfer_extend() */
-#define PACK_POLLS 600   /* returned files are at most 1 GiB, possibly on a network file system */
+#define PACK_POLLS 600   /* without progress; listing millions of files on a network file system shows none */
 #define REMOVE_POLLS 600 /* a later removal continues where this one stops */
 #define TAIL_POLLS 10    /* the end of the output files is not worth delaying the result for */
 
@@ -149,20 +151,17 @@ unpack_inline(const char *const *send_each, int directory_fd, struct manifest *p
 	place_tree(&selected, directory_fd, placed, report);
 }
 
-/* The name of the object is the id of the task that has returned it. */
+/* Writes a tree that another task has returned, and appends its entries to received. */
 static void
-unpack_received(const struct transfer_object *object, int directory_fd, struct tarball_report *report)
+unpack_received(const struct transfer_object *object, int directory_fd, struct manifest *received,
+    struct manifest_report *report)
 {
-	const struct tarball_target target = {
-		.directory_fd = directory_fd, .trusted = true, .existing = TARBALL_EXCLUSIVE
-	};
-	char why[sizeof report->message];
+	struct manifest manifest = { 0 };
 
-	if (tarball_unpack_stream(FEED_FD, object->size, &target, report))
-		return;
-	memcpy(why, report->message, sizeof why);
-	snprintf(report->message, sizeof report->message, "from %.80s: %.320s%s", object->name, why,
-	    report->status == TARBALL_EXISTS ? "; sent and received files must not have the same path" : "");
+	if (receive_tree(object, &manifest, report) && manifest_unpack(&manifest, directory_fd, &feed_source, report))
+		EACH_ENTRY (entry, &manifest)
+			manifest_add(received, entry)->flags = 0;
+	manifest_free(&manifest);
 }
 
 /* Returns false at the end of the stream, or if there is none. */
@@ -172,95 +171,38 @@ next_object(struct transfer_object *object)
 	return recv(FEED_FD, object, sizeof *object, MSG_WAITALL) == sizeof *object;
 }
 
-/* The files within the task replace those from the store. Received files replace neither. */
+/* The files within the task replace those from the store, and received files replace both. */
 static void
-unpack(const char *const *send_each, struct tarball_report *result)
+unpack(const char *const *send_each, struct manifest_report *report)
 {
 	const int directory_fd = open(".", O_PATH | O_DIRECTORY);
-	struct manifest_report report = { 0 };
-	struct manifest placed = { 0 };
+	struct manifest placed = { 0 }, received = { 0 };
 	struct transfer_object object;
+	struct stat given;
 	bool more = false;
 
-	while (!report.status && (more = next_object(&object)) && object.kind != OBJECT_RECEIVED)
-		unpack_object(&object, directory_fd, &placed, &report);
-	unpack_inline(send_each, directory_fd, &placed, &report);
-	if (report.status) {
-		result->status = report.status == MANIFEST_FAILED ? TARBALL_FAILED : TARBALL_INVALID;
-		memcpy(result->message, report.message, sizeof result->message);
-	}
-	for (; more && !result->status; more = !result->status && next_object(&object))
-		unpack_received(&object, directory_fd, result);
+	while (!report->status && (more = next_object(&object)) && object.kind != OBJECT_RECEIVED)
+		unpack_object(&object, directory_fd, &placed, report);
+	unpack_inline(send_each, directory_fd, &placed, report);
+	for (; more && !report->status; more = !report->status && next_object(&object))
+		unpack_received(&object, directory_fd, &received, report);
+	if (received.count > 0 && manifest_sort(&received, report))
+		manifest_overlay(&placed, &received);
 	manifest_finish_directories(&placed, directory_fd);
+	if (!report->status && fstat(GIVEN_FD, &given) == 0 && S_ISREG(given.st_mode))
+		changes_save_given(&placed, &received, GIVEN_FD, report);
 }
 
-/* Calls add for the files that match pattern. Returns whether there was a match. */
+/* Counts its calls in the report's file, behind the report, where the runner looks for a change. */
 static bool
-pack_matches(struct tarball_writer *writer, const char *pattern, void (*add)(struct tarball_writer *, const char *))
+note_progress(void *context, const char *data, size_t len)
 {
-	glob_t matches = { 0 };
-	bool found = false;
+	static uint64_t count;
 
-	if (glob(pattern, 0, NULL, &matches) == GLOB_NOSPACE)
-		out_of_memory();
-	for (size_t i = 0; i < matches.gl_pathc; i++) {
-		const char *path = matches.gl_pathv[i], *base = basename(path);
-
-		/* ".*" also matches the entries "." and "..". */
-		if (!tarball_path_is_below(path) || (strcmp(base, ".") == 0 && strcmp(basename(pattern), ".") != 0))
-			continue;
-		add(writer, path);
-		found = true;
-	}
-	globfree(&matches);
-	return found;
-}
-
-static void
-pack(char **patterns, struct tarball_report *report)
-{
-	struct tarball_writer *writer = tarball_create(ARCHIVE_FD, false, report);
-	const char *unmatched = NULL;
-	bool empty = true;
-
-	lseek(ARCHIVE_FD, 0, SEEK_SET); /* an earlier try may have failed */
-	for (char **pattern = patterns; *pattern; pattern++)
-		pack_matches(writer, *pattern, tarball_declare);
-	for (; *patterns; patterns++) {
-		if (pack_matches(writer, *patterns, tarball_add))
-			empty = false;
-		else if (!unmatched)
-			unmatched = *patterns;
-	}
-	/* The task's result will refer to these files, so they must survive a crash of the machine. */
-	if (tarball_finish(writer) && fsync(ARCHIVE_FD) != 0) {
-		report->status = TARBALL_FAILED;
-		snprintf(report->message, sizeof report->message, "cannot write the archive: %s", strerror(errno));
-	}
-	if (report->status == TARBALL_OK && !report->left_out && unmatched)
-		snprintf(report->message, sizeof report->message, "no file matches '%.300s'", unmatched);
-	if (report->status == TARBALL_OK && !empty)
-		return;
-	report->bytes = 0;
-	/* Discard the empty or incomplete archive. If this fails, its space is freed with the task's output. */
-	(void)!ftruncate(ARCHIVE_FD, 0);
-}
-
-static void
-hash_archive(struct transfer_report *report)
-{
-	struct sha256_ctx hash;
-	uint8_t block[65536];
-	uint64_t offset = 0;
-
-	sha256_init(&hash);
-	for (ssize_t len; (len = pread(ARCHIVE_FD, block, sizeof block, (off_t)offset)) > 0; offset += (size_t)len)
-		sha256_update(&hash, (size_t)len, block);
-	if (offset == report->archive.bytes)
-		sha256_finish(&hash, report->sha256);
-	else
-		report->archive =
-		    (struct tarball_report){ .status = TARBALL_FAILED, .message = "cannot read the archive" };
+	(void)context, (void)data, (void)len;
+	count++;
+	(void)!pwrite(REPORT_FD, &count, sizeof count, sizeof(struct transfer_report));
+	return true;
 }
 
 /* Reads as much of the end of a regular file as fits in front of the report's tail. */
@@ -288,10 +230,15 @@ collect(char **arguments, struct transfer_report *report)
 	prepend_file_end(report, arguments[1]);
 	if (strcmp(arguments[0], arguments[1]) != 0)
 		prepend_file_end(report, arguments[0]);
-	if (arguments[2])
-		pack(arguments + 2, &report->archive);
-	if (report->archive.bytes)
-		hash_archive(report);
+	if (!arguments[3])
+		return;
+	pack_files(&(struct pack_conf){ .id = arguments[2],
+		       .patterns = arguments + 3,
+		       .given_fd = GIVEN_FD,
+		       .stager_fd = FEED_FD,
+		       .file_fd = ARCHIVE_FD,
+		       .on_data = note_progress },
+	    report);
 }
 
 static void
@@ -319,10 +266,11 @@ transfer_run(char **arguments)
 	self_set_undumpable();
 	out_of_memory_set_handler(on_out_of_memory);
 	signal(SIGXFSZ, SIG_IGN);
+	signal(SIGPIPE, SIG_IGN);
 	setlocale(LC_CTYPE, "C.UTF-8"); /* the client checks the names against the patterns in this locale */
 	if (strcmp(kind, "unpack") == 0)
-		unpack((const char *const *)arguments + 1, &report.archive);
-	else if (strcmp(kind, "collect") == 0 && arguments[1] && arguments[2])
+		unpack((const char *const *)arguments + 1, &report.files);
+	else if (strcmp(kind, "collect") == 0 && arguments[1] && arguments[2] && arguments[3])
 		collect(arguments + 1, &report);
 	else if (strcmp(kind, "remove") == 0 && arguments[1])
 		remove_files(arguments[1]);
@@ -341,6 +289,7 @@ struct transfer {
 	struct transfer_report report;
 	struct timer *poll;
 	int polls_left;
+	uint64_t progress;          /* the last count of note_progress() */
 	transfer_callback *on_done; /* NULL = aborted, or already called */
 	void *context;
 	struct transfer *next;
@@ -349,12 +298,12 @@ struct transfer {
 static struct transfer *transfers; /* list of the transfers that may have a process */
 
 static void
-set_failure(struct transfer *transfer, enum tarball_status status, const char *message)
+set_failure(struct transfer *transfer, enum manifest_status status, const char *message)
 {
 	struct transfer_report *report = &transfer->report;
 
-	*report = (struct transfer_report){ .archive.status = status };
-	snprintf(report->archive.message, sizeof report->archive.message, "%.500s", message);
+	*report = (struct transfer_report){ .files.status = status };
+	snprintf(report->files.message, sizeof report->files.message, "%.500s", message);
 }
 
 void
@@ -399,11 +348,15 @@ on_poll(void *context)
 {
 	struct transfer *transfer = context;
 	transfer_callback *on_done = transfer->on_done;
+	const uint64_t before = transfer->progress;
 
 	timer_set(transfer->poll, POLL_MS);
+	if (pread(transfer->report_fd, &transfer->progress, sizeof before, sizeof transfer->report) > 0 &&
+	    transfer->progress != before)
+		transfer->polls_left = PACK_POLLS;
 	if (on_done && --transfer->polls_left == 0) {
 		transfer_abort(transfer);
-		set_failure(transfer, TARBALL_FAILED, "the operation has timed out");
+		set_failure(transfer, MANIFEST_FAILED, "the operation has timed out");
 		on_done(transfer->context, &transfer->report);
 	} else if (transfer->pid == 0) {
 		finish_if_empty(transfer);
@@ -428,6 +381,7 @@ build_arguments(const struct transfer_conf *conf, const char **arguments)
 	*arguments++ = "collect";
 	for (int i = 0; i < 2; i++)
 		*arguments++ = conf->output_files && conf->output_files[i] ? conf->output_files[i] : "";
+	*arguments++ = conf->id;
 	for (int i = 0; conf->patterns && conf->patterns[i] && i < RETURN_PATTERNS_MAX; i++)
 		*arguments++ = conf->patterns[i];
 	return conf->patterns ? PACK_POLLS : TAIL_POLLS;
@@ -440,6 +394,7 @@ spawn_child(struct transfer *transfer, const struct transfer_conf *conf, const c
 	/* Pass on only LD_LIBRARY_PATH, because the rest of the runner's environment may contain a credential. */
 	const char *libraries = getenv("LD_LIBRARY_PATH");
 	char *variable = libraries ? xasprintf("LD_LIBRARY_PATH=%s", libraries) : NULL;
+	const int null_fd = open("/dev/null", O_RDWR | O_CLOEXEC);
 	struct spawn request = {
 		.program = self_program(),
 		.argv = argv,
@@ -449,7 +404,8 @@ spawn_child(struct transfer *transfer, const struct transfer_conf *conf, const c
 		.in = conf->feed_fd ? conf->feed_fd : -1,
 		.out = transfer->report_fd, /* the task's user must not write to the runner's log */
 		.err = transfer->report_fd,
-		.pass = { transfer->report_fd, conf->archive_fd, conf->stdin_fd },
+		.pass = { transfer->report_fd, conf->archive_fd, conf->given_fd > 0 ? conf->given_fd : null_fd,
+		    conf->stdin_fd },
 		/* Not the attempt's mark, because the keeper may still be killing the processes that have it. */
 		.mark = process_mark(transfer->confinement.inc, 0),
 		.umask = conf->umask,
@@ -465,6 +421,8 @@ spawn_child(struct transfer *transfer, const struct transfer_conf *conf, const c
 	const int error = errno;
 	if (request.cgroup_fd >= 0)
 		close(request.cgroup_fd);
+	if (null_fd >= 0)
+		close(null_fd);
 	free(variable);
 	errno = error;
 	return pid;
@@ -489,7 +447,7 @@ transfer_start(struct event_base *base, const struct transfer_conf *conf)
 	transfer->pid = transfer->report_fd >= 0 ? spawn_child(transfer, conf, argv) : -1;
 	if (transfer->pid < 0) {
 		transfer->pid = 0;
-		set_failure(transfer, TARBALL_FAILED, strerror(errno));
+		set_failure(transfer, MANIFEST_FAILED, strerror(errno));
 	}
 	/* A removal outlives its task, so it must not hold one of the descriptors that the slots are budgeted with. */
 	if (conf->kind == TRANSFER_REMOVE && transfer->report_fd >= 0) {
@@ -525,10 +483,12 @@ read_report(struct transfer *transfer)
 	struct transfer_report *report = &transfer->report;
 	const ssize_t len = pread(transfer->report_fd, report, sizeof *report, 0);
 
-	report->archive.message[sizeof report->archive.message - 1] = '\0';
+	report->files.message[sizeof report->files.message - 1] = '\0';
+	report->warning[sizeof report->warning - 1] = report->sha256[sizeof report->sha256 - 1] = '\0';
 	report->out_of_memory = false;
 	return len == sizeof *report && report->tail_len <= sizeof report->tail &&
-	    report->archive.status <= TARBALL_FAILED && report->archive.bytes <= 2 * TARBALL_RETURNED_MAX;
+	    report->files.status <= MANIFEST_FAILED && report->bytes <= INT64_MAX &&
+	    (!report->bytes || sha256_ok(report->sha256));
 }
 
 static void
@@ -538,17 +498,17 @@ explain_failure(struct transfer *transfer, int status)
 
 	if (transfer->confinement.memory_bytes &&
 	    (status == W_EXITCODE(EXIT_OUT_OF_MEMORY, 0) || confinement_out_of_memory(&transfer->confinement))) {
-		set_failure(transfer, TARBALL_FAILED, "that needs more memory than the task may use; raise --mem");
+		set_failure(transfer, MANIFEST_FAILED, "that needs more memory than the task may use; raise --mem");
 		transfer->report.out_of_memory = true;
 	} else if (transfer->error->error) {
-		set_failure(transfer, TARBALL_FAILED, spawn_error_text(transfer->error, "", why));
+		set_failure(transfer, MANIFEST_FAILED, spawn_error_text(transfer->error, "", why));
 	} else {
 		/* A crash counts as an invalid archive, because it would recur on every worker. */
 		const bool crashed = WIFSIGNALED(status) && WTERMSIG(status) != SIGKILL;
 
 		snprintf(why, sizeof why, "zkq-transfer ended with %s %d", WIFSIGNALED(status) ? "signal" : "exit code",
 		    WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status));
-		set_failure(transfer, crashed ? TARBALL_INVALID : TARBALL_FAILED, why);
+		set_failure(transfer, crashed ? MANIFEST_INVALID : MANIFEST_FAILED, why);
 	}
 }
 

@@ -13,7 +13,7 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-#include "base/tarball.h"
+#include "base/manifest.h"
 #include "codec/input.h"
 #include "core/limits.h"
 
@@ -28,7 +28,7 @@ enum object_kind {
 	OBJECT_ARCHIVE = INPUT_ARCHIVE,
 	OBJECT_STDIN = INPUT_STDIN,
 	OBJECT_FILE = INPUT_FILE,
-	OBJECT_RECEIVED, /* the archive that another task has returned; these come last */
+	OBJECT_RECEIVED, /* a tree that another task has returned; these come last */
 };
 
 /* In the stream from the stager (feed.h): the header of size bytes. For a tree, its contents follow those. */
@@ -39,16 +39,19 @@ struct transfer_object {
 };
 
 struct transfer_report {
-	struct tarball_report archive;
-	char sha256[SHA256_HEX_SIZE]; /* of the archive that was written, or "" */
+	struct manifest_report files;
+	uint64_t bytes;               /* files_bytes of the result */
+	char sha256[SHA256_HEX_SIZE]; /* with bytes: files_sha256 */
+	uint8_t in_store;             /* not 0 if the store has taken all returned files */
+	char warning[256];            /* about the returned files, or "" */
 	char tail[TAIL_OTHER_BYTES];  /* the end of the concatenated output files, not masked */
 	size_t tail_len;
 	bool out_of_memory; /* the child has exceeded the task's memory limit */
 };
 
 /*
- * Receives the result of a transfer, which must not be used afterwards. TARBALL_OK together with a message means that a
- * pattern matched no file or that files were left out, and that the archive holds the other files.
+ * Receives the result of a transfer, which must not be used afterwards. MANIFEST_OK together with a message means that a
+ * pattern matched no file or that files were left out, and that the other files were returned.
  */
 typedef void transfer_callback(void *context, const struct transfer_report *report);
 
@@ -62,12 +65,14 @@ enum transfer_kind {
 struct transfer_conf {
 	enum transfer_kind kind;
 	const char *directory;
-	const char *const *patterns;           /* glob patterns of the files to pack, NULL-terminated; may be NULL */
-	const char *const *send_each;          /* selects the files of the member in the archive; may be NULL */
-	const char *const *output_files;       /* two paths, each of which may be NULL; NULL = none */
-	int archive_fd;                        /* the archive to write or read, or -1; the caller keeps ownership */
-	int feed_fd;                           /* likewise, a stream of objects to unpack; 0 = none */
-	int stdin_fd;                          /* likewise, the file for its OBJECT_STDIN; <= 0 = none */
+	const char *id;                  /* of the task */
+	const char *const *patterns;     /* glob patterns of the files to pack, NULL-terminated; may be NULL */
+	const char *const *send_each;    /* selects the files of the member in the archive; may be NULL */
+	const char *const *output_files; /* two paths, each of which may be NULL; NULL = none */
+	int archive_fd; /* the archive to read or the file of pieces, or -1; the caller keeps ownership */
+	int feed_fd;    /* likewise, the socket to the stager; 0 = none */
+	int given_fd;   /* likewise, the list of the unpacked files (changes.h), or -1 */
+	int stdin_fd;   /* likewise, the file for its OBJECT_STDIN; <= 0 = none */
 	const struct confinement *confinement; /* the task must have no process in its cgroup */
 	mode_t umask;
 	transfer_callback *on_done;
@@ -90,6 +95,6 @@ void transfer_reaped(pid_t pid, int status);
 
 /*
  * The main function of the child. The arguments after HELPER_TRANSFER are "unpack" with the paths of send_each,
- * "remove" with a directory, or "collect" with the two output files ("" = none) and the patterns.
+ * "remove" with a directory, or "collect" with the two output files ("" = none), the task's id and the patterns.
  */
 _Noreturn void transfer_run(char **arguments);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * uploader.c: the stager's method that uploads the files of one attempt (daemon/stored_output.h), and then removes its
+ * uploader.c: the stager's two methods that write to the store. One passes on the pieces that a transfer sends (pack.h).
+ * The other uploads what an attempt has left on the disk (daemon/stored_output.h, piece_file.h), and then removes its
  * marker (uploads.h). Its items report progress, as the number of pieces that the store has accepted.
  */
 #include "config.h"
@@ -11,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -22,10 +24,14 @@
 #include "io/log_cleanup.h"
 #include "lib/handle/method.h"
 #include "lib/methods/store/client.h"
+#include "workerd/piece_file.h"
 #include "workerd/stager.h"
 #include "workerd/uploads.h"
 
 #define PROGRESS_MS 1000
+#define FORWARDED_MAX 8 /* pieces of transfers that are in memory at once */
+#define FORWARD_POLL_MS 20
+#define SILENCE_MS 30000 /* within a piece, whose memory a stopped transfer must not keep */
 
 /* What earlier calls have read from ZooKeeper about a queue, so that most uploads cost no request there. */
 struct known_queue {
@@ -41,11 +47,12 @@ struct uploader {
 	int logs_fd;
 	bool distinct; /* the names of the objects include the start time */
 	json_t *files; /* for each name, its "size" and the "sha256" of the blocks that the store has accepted */
+	int returned;  /* the number of pieces of returned files that the store has accepted */
 	int pieces;
 	int64_t reported_ms;
 };
 
-/* For the marker of each failed upload: its "files" and "distinct", from which the next call continues. */
+/* For the marker of each failed upload: its "files", "returned" and "distinct", from which the next call continues. */
 static json_t *interrupted;
 
 static struct known_queue *
@@ -62,6 +69,90 @@ find_queue(const char *queue)
 	known->next = queues;
 	return queues = known;
 }
+
+/* ---- pieces from a transfer ---- */
+
+/* Returns ZKQ_ECANCELLED if the transfer has ended. */
+static int
+read_transfer(struct zkq_call *call, char *data, size_t size)
+{
+	const int fd = ((const struct stager_files *)call->context)->passed_fd;
+	int error = ZKQ_OK;
+
+	while (error == ZKQ_OK && size > 0) {
+		const ssize_t len = recv(fd, data, size, MSG_DONTWAIT);
+
+		if (len > 0) {
+			data += len;
+			size -= (size_t)len;
+		} else if (len < 0 && errno == EAGAIN) {
+			error = call_poll(call, &(struct pollfd){ fd, POLLIN, 0 }, 1, NEVER);
+		} else {
+			error = ZKQ_ECANCELLED;
+		}
+	}
+	return error;
+}
+
+static int
+forward_piece(struct store_client *store, const struct piece *piece)
+{
+	static int forwarded;
+	struct zkq_call *call = store->call;
+	int error = ZKQ_OK;
+
+	while (error == ZKQ_OK && forwarded == FORWARDED_MAX)
+		error = call_wait(call, link_now_ms() + FORWARD_POLL_MS);
+	if (error != ZKQ_OK)
+		return error;
+	char *data = xmalloc(piece->size);
+	forwarded++;
+	call_set_timeout(call, SILENCE_MS);
+	error = read_transfer(call, data, piece->size);
+	call_set_timeout(call, -1);
+	if (error == ZKQ_OK)
+		error = store_put_piece(store, piece->sha256, data, piece->size);
+	forwarded--;
+	free(data);
+	return error;
+}
+
+/* The transfer runs as the task's user, but can do no harm: the store checks each piece against its name. */
+static int
+forward_pieces(struct zkq_call *call, const json_t *request)
+{
+	const int fd = ((const struct stager_files *)call->context)->passed_fd;
+	struct known_queue *known = find_queue(get_string(request, "queue"));
+	struct store_client store = known->store;
+	char header[PIECE_HEADER_SIZE];
+	struct piece piece;
+	int error;
+
+	store.call = call;
+	store.on_progress = NULL;
+	store.patience_ms = 0; /* until a piece has arrived, a copy on the disk loses nothing */
+	call_set_timeout(call, -1);
+	while ((error = read_transfer(call, header, sizeof header)) == ZKQ_OK && piece_file_parse(header, &piece)) {
+		error = piece.size ? forward_piece(&store, &piece) : store_has_piece(&store, piece.sha256);
+		if (error != ZKQ_OK && (error != ZKQ_ENOENT || piece.size))
+			return store_fail(&store, error, "the worker keeps its files for now");
+		send(fd, &(char){ error == ZKQ_OK ? PIECE_STORED : PIECE_MISSING }, 1, MSG_DONTWAIT);
+		store.patience_ms = STORE_PATIENCE_MS;
+		if (strcmp(known->store.space, store.space) != 0)
+			known->seg = UINT32_MAX;
+		known->store = store;
+	}
+	return ZKQ_OK;
+}
+
+const struct method stager_forward = {
+	.name = "forward",
+	.params = (const struct param[]){ { "queue", PARAM_STRING, .required = true }, { 0 } },
+	.run = forward_pieces,
+	.reads = true,
+};
+
+/* ---- files on the disk ---- */
 
 static void
 on_progress(void *context)
@@ -174,14 +265,71 @@ check_segment(const struct uploader *uploader)
 	return error;
 }
 
+/* A piece that has been damaged on the disk is left out, because no later try could do better. */
+static int
+put_returned_piece(struct uploader *uploader, int fd, off_t offset, const struct piece *piece)
+{
+	int error = store_has_piece(&uploader->store, piece->sha256);
+
+	if (error == ZKQ_ENOENT) {
+		char *data = xmalloc(piece->size);
+		const bool complete = pread(fd, data, piece->size, offset) == (ssize_t)piece->size;
+
+		error = complete ? store_put_piece(&uploader->store, piece->sha256, data, piece->size) : ZKQ_EDAMAGED;
+		free(data);
+	}
+	return error == ZKQ_OK || error == ZKQ_EDAMAGED ? ZKQ_OK
+							: store_fail(&uploader->store, error, "returned files");
+}
+
+/* Uploads the pieces in the file fd, except for the first ones, which the store has accepted earlier. */
+static int
+put_returned_pieces(struct uploader *uploader, int fd, int skipped)
+{
+	struct piece piece;
+	off_t offset = 0;
+	int error = ZKQ_OK, count = 0;
+
+	for (; error == ZKQ_OK && piece_file_next(fd, &offset, &piece); offset += (off_t)piece.size) {
+		if (count >= skipped)
+			error = put_returned_piece(uploader, fd, offset, &piece);
+		count += error == ZKQ_OK;
+		uploader->pieces += error == ZKQ_OK;
+		on_progress(uploader);
+	}
+	uploader->returned = count;
+	return error;
+}
+
+static int
+put_returned(struct uploader *uploader)
+{
+	const int fd = directory_open_file(uploader->logs_fd, uploader->marker.id,
+	    arena_printf(&uploader->call->arena, "%u." CAPTURE_FILES_WORD, uploader->marker.run));
+	const int earlier = uploader->returned;
+
+	if (fd < 0)
+		return errno == ENOENT || errno == ELOOP ? ZKQ_OK : fail_reading(uploader, CAPTURE_FILES_WORD);
+	int error = lseek(fd, 0, SEEK_END) > 0 ? check_segment(uploader) : ZKQ_OK;
+	if (error == ZKQ_OK)
+		error = put_returned_pieces(uploader, fd, earlier);
+	/* Nothing has referred to the earlier pieces yet, so the store may have deleted them. */
+	if (error == ZKQ_OK && earlier)
+		error = put_returned_pieces(uploader, fd, 0);
+	close(fd);
+	return error;
+}
+
 static int
 put_attempt(struct uploader *uploader, struct known_queue *known)
 {
 	const struct upload_marker *marker = &uploader->marker;
 	json_auto_t *manifest = json_object();
 	uint64_t output_bytes = 0;
-	int error;
+	int error = put_returned(uploader);
 
+	if (error != ZKQ_OK)
+		return error;
 	for (int i = 0; i < STORED_NAMES; i++) {
 		json_t *entry = put_value(manifest, stored_names[i], json_object());
 
@@ -215,6 +363,7 @@ restore_progress(struct uploader *uploader, const char *marker)
 	const json_t *progress = json_object_get(interrupted, marker);
 
 	uploader->files = progress ? json_incref(json_object_get(progress, "files")) : json_object();
+	uploader->returned = (int)get_count(progress, "returned");
 	uploader->distinct = get_bool(progress, "distinct");
 	json_object_del(interrupted, marker);
 }
@@ -250,7 +399,8 @@ upload_attempt(struct zkq_call *call, const json_t *request)
 		unlinkat(uploader.logs_fd, arena_printf(&call->arena, LOG_UPLOADS "/%s", name), 0);
 	else if (uploader.pieces > 0)
 		put_value(interrupted, name,
-		    json_pack("{sOsb}", "files", uploader.files, "distinct", uploader.distinct));
+		    json_pack("{sO si sb}", "files", uploader.files, "returned", uploader.returned, "distinct",
+			uploader.distinct));
 	json_decref(uploader.files);
 	close(uploader.logs_fd);
 	return error;

@@ -147,6 +147,7 @@ class Api(unittest.TestCase):
         self.assertEqual([member["command"] for member in members], ["echo a"])
         self.assertEqual("".join(item["data"] for item in call("task.output", id=done, follow=True)["items"]), "hello\n")
         self.assertTrue(any("data_base64" in item for item in call("task.files", id=done)["items"]))
+        self.assertEqual(call("task.manifest", id=done)["items"][0]["type"], "file")
         self.assertEqual({item["state"] for item in call("task.wait", ids=[done, failed])["items"]}, {"done", "failed"})
         call("cluster.watch", method="task.list", request={"ids": [running]}, interval_seconds=0.1, until=lambda update: any(
             task["state"] == "running" and not task["reason"] for task in update.get("reply", {}).get("items", ())))

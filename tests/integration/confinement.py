@@ -2,7 +2,6 @@
 """Tests that downloads and the files of schedules do not control the client. tests/cli/confinement has the dry runs."""
 import base64
 import gzip
-import hashlib
 import io
 import json
 import os
@@ -92,9 +91,9 @@ class Confinement(unittest.TestCase):
         elsewhere.write("hard", "old")
         os.link(elsewhere.path("hard"), client.path("hard"))
         os.mkdir(client.path(".git"))
-        for name, target in ("out", elsewhere.directory), ("git", ".git"), ("file", elsewhere.path("new")):
+        for name, target in ("out", elsewhere.directory), ("git", ".git"), ("text", elsewhere.path("new")):
             os.symlink(target, client.path(name))
-        text = "shell: mkdir out git; echo new | tee out/x git/x file hard\nreturn: [out/x, git/x, file, hard]"
+        text = "shell: mkdir out git; echo new | tee out/x git/x text hard\nreturn: [out/x, git/x, text, hard]"
         self.assertIn("--trust-file", client.zkq("run", "--file=-", text=text, code=125).stderr)
         self.assertEqual((list_files(elsewhere.directory), elsewhere.read("hard"), os.listdir(client.path(".git"))), (["hard"], "old", []))
         client.zkq("run", "--array=1", "--return=out/{}.txt", "--shell", "mkdir out; touch out/{}.txt")
@@ -123,14 +122,11 @@ class Confinement(unittest.TestCase):
 
     def test_forged_download(self):
         client = self.new_client()
-        task = client.submit("--return=hole", "touch", "hole")
-        result = self.cluster.result(task)
-        for data, message in (sparse_archive(50 << 20, 0, bytes), "--trust-file"), (b"", "No space left"):
-            pathlib.Path("%s/logs/%s/1.files" % (self.worker.state_dir, task)).write_bytes(data)
-            forged = {**result, "files_bytes": len(data) or 1 << 50, "files_sha256": hashlib.sha256(data).hexdigest()}
-            self.cluster.client.set(self.cluster.result_path(task), json.dumps(forged).encode())
-            self.assertIn(message, client.zkq("get", task, code=74).stderr)
-            self.assertEqual(list_files(client.directory), [])
+        task = client.submit("--return=hole", "truncate", "--size=50M", "hole")
+        forged = {**self.cluster.result(task), "files_bytes": 1000}
+        self.cluster.client.set(self.cluster.result_path(task), json.dumps(forged).encode())
+        self.assertIn("larger than the result records", client.zkq("get", task, code=1).stderr)
+        self.assertEqual(list_files(client.directory), [])
 
     def test_export_leaves_out_git(self):
         queue = self.set_schedule("git", {"files_base64": archive(*((name, tarfile.REGTYPE, b"x") for name in PROTECTED + HARMLESS))})

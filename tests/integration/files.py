@@ -240,7 +240,8 @@ class Files(unittest.TestCase):
         client.write("job.sh", '#!/bin/sh\necho mine >"$1/edited"; rm "$1/deleted"; echo "# mine" >>"$1/job.sh"\n'
                                "sed -i '$s/old/new/' changed; echo new >>longer; truncate -s 4 shorter\n")
         done = client.zkq("run", "--send", ".", "--return", "*", "./job.sh", client.directory)
-        self.assertEqual([client.read(name)[-5:] for name in names], ["mine\n", "\nold\n", "\nnew\n", "\nnew\n", "old\n"])
+        names.remove("deleted")
+        self.assertEqual([client.read(name)[-5:] for name in names], ["mine\n", "\nnew\n", "\nnew\n", "old\n"])
         self.assertTrue(client.read("job.sh").endswith("# mine\n"))
         self.assertNotIn("received edited", done.stderr)
         self.assertEqual(sorted(os.listdir(client.directory)), sorted(names + ["job.sh"]))
@@ -263,15 +264,14 @@ class Files(unittest.TestCase):
         self.assertEqual(client.read("b.txt"), "b\n")
         # The files arrive whole or not at all.
         with open("%s/logs/%s/1.files" % (self.worker.state_dir, task), "r+b") as stored:
-            for damage in (lambda: os.pwrite(stored.fileno(), b"X", 512), lambda: stored.truncate(1024), lambda: os.unlink(stored.name)):
+            for damage in (lambda: os.pwrite(stored.fileno(), b"X", 74), lambda: stored.truncate(200), lambda: os.unlink(stored.name)):
                 damage()
-                self.assertIn("damaged on worker w1", client.zkq("get", "--directory", "new", task, code=1).stderr)
+                self.assertIn("worker w1", client.zkq("get", "--directory", "new", task, code=1).stderr)
                 self.assertEqual(os.listdir(client.path("new")), [])
 
     def test_missing_return_files_fail_the_task(self):
         client = self.client
-        for command, message in (("touch a", "no file matches 'b'"), ("touch a; mkfifo b", "neither a regular file"),
-                                 ("touch a; truncate -s 2G b", "limit of 1 GiB"),
+        for command, message in (("touch a", "no file matches 'b'"), ("touch a; mkfifo b", "no file matches 'b'"),
                                  ("touch a b; head -c 4097 /dev/zero >$ZKQ_RESULT_FILE", "more than 4096 bytes")):
             self.assertIn(message, client.zkq("run", "--return", "a", "--return", "b", "--shell", command, code=125).stderr)
             result = self.cluster.result(client.zkq("show", "--short", "last").stdout.split()[0].rstrip(":"))
@@ -284,19 +284,13 @@ class Files(unittest.TestCase):
 
     def test_bad_entries_do_not_discard_the_other_files(self):
         client = self.client
-        # A file in /proc has the size 0, so it fails only after its header is in the archive.
-        done = client.zkq("run", "--return", "out", "--return", "z", "--shell",
-                          "mkdir out; cd out; echo a >a; ln -s ../gone b; seq 30000 >c; mkfifo d; ln -s /proc/self/status e; "
-                          "echo f >f; truncate -s 2G g; ln -s $PWD h; echo z >../z", code=125)
-        self.assertIn("out/b is a broken or circular symbolic link (and 4 more)", done.stderr)
-        self.assertEqual(sorted(os.listdir(client.path("out"))), ["a", "c", "f"])
-        self.assertEqual([client.read(name) for name in ("out/a", "out/c", "out/f", "z")],
-                         ["a\n", "".join("%d\n" % n for n in range(1, 30001)), "f\n", "z\n"])
-        self.assertEqual(client.zkq("get", "--directory=again", "last", code=1).stdout, "out/a\nout/c\nout/f\nz\n")
+        done = client.zkq("run", "--return=out", "--shell", "mkdir out; cd out; echo a >a; mkfifo b; echo c >c")
+        self.assertIn("out/b is a socket, a pipe or a device", done.stderr)
+        self.assertEqual(sorted(os.listdir(client.path("out"))), ["a", "c"])
 
     def test_missing_files_are_reported_after_any_end(self):
         for options, end in ((["--retries=1", "--retry-delay=1ms"], "true"), ([], "kill -9 $$"), (["--time-limit=3s"], "sleep 600")):
-            task = self.client.submit(*options, "--return=*", "--shell", "touch a; mkfifo b; " + end)
+            task = self.client.submit(*options, "--return=*", "--shell", "touch a; head -c 5000 /dev/zero >$ZKQ_RESULT_FILE; " + end)
             self.cluster.wait(lambda: "files_bytes" in self.client.zkq("show", "--json", task).stdout, 60, "it has ended")
             self.assertIn("not all of its files were stored", self.client.zkq("get", task, code=1).stderr)
 

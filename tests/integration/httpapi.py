@@ -183,20 +183,22 @@ class Tasks(unittest.TestCase):
         with serve() as (cluster, web):
             task = web.submit("#!/bin/sh\nseq 50000 | tee out\necho oops >&2\n", "?wait=2m&return=out")["task"]
             path, size = "/v1/tasks/" + task["id"], task["stdout_bytes"]
-            lengths = {"/output": size + 5, "/output?stream=stderr&follow=1": 5, "/output?stream=stdout&from=7": size - 7,
-                       "/files": task["files_bytes"]}
+            lengths = {"/output": size + 5, "/output?stream=stderr&follow=1": 5, "/output?stream=stdout&from=7": size - 7}
             for route, length in lengths.items():
                 response = web("GET", path + route)
                 self.assertEqual((response.headers["Content-Length"], len(response.body)), (str(length), length))
             self.assertEqual(web("GET", path + "/output?stream=stdout&lines=1").body, b"50000\n")
+            response = web("GET", path + "/files")
+            self.assertEqual((response.headers["Content-Length"], response.body[-1024:]), (str(len(response.body)), bytes(1024)))
+            self.assertEqual([(item["path"], item["size"]) for item in web("GET", path + "/manifest")["items"]], [("out", size)])
 
             def find_stored(length):
                 found, = (name for name in glob.glob(cluster.folder + "/**", recursive=True)
                           if task["id"][-12:] in name and os.path.isfile(name) and os.path.getsize(name) == length)
                 return found
 
-            # The damage is known only after the last byte has been read.
-            with open(find_stored(task["files_bytes"]), "r+b") as file:
+            with open(*glob.glob(cluster.folder + "/*/logs/%s/1.files" % task["id"]), "r+b") as file:
+                file.seek(1000)
                 file.write(b"damaged")
             self.assertFalse(web("GET", path + "/files").complete)
             stdout = find_stored(size)

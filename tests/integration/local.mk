@@ -108,7 +108,6 @@ EXTRA_DIST += \
 	%D%/restore.py \
 	%D%/resubmit.py \
 	%D%/retries.py \
-	%D%/returning.py \
 	%D%/rolling.py \
 	%D%/run \
 	%D%/samples.py \
@@ -129,6 +128,7 @@ EXTRA_DIST += \
 	%D%/storeinput.py \
 	%D%/storeoutput.py \
 	%D%/storereceive.py \
+	%D%/storereturn.py \
 	%D%/storeserver.py \
 	%D%/storeworker.py \
 	%D%/stories.py \

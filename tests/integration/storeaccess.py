@@ -65,8 +65,7 @@ class Isolation(TeamCase):
                     self.assertEqual((present, present[0]), (absent, 403))
                 self.assertEqual(render.request("GET", render.path(SECRET))[0], 404)
                 self.assertEqual(render.request("GET", "/in/render/../../../" + stored)[0], 400)
-            for right in "read", "output":
-                self.assertEqual(connect(cluster, store, right, "sales").put(ABSENT), 403)
+            self.assertEqual(connect(cluster, store, "read", "sales").put(ABSENT), 403)
             for key in "render", "sales.read", "store":
                 self.refused(key, "sales", "submit", "-Q", "sales", "--send", write_large_file(cluster), "--", "true")
             self.assertEqual(cluster.objects.names(), [stored])

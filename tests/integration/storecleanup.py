@@ -80,6 +80,18 @@ class Cleanup(unittest.TestCase):
             self.clean()
             self.assertEqual(self.marked(), [digest(b"unused")])
 
+    def test_returned_files_stay_as_long_as_their_result(self):
+        with self.started() as cluster:
+            cluster.worker("w1")
+            task, = cluster.submit("--return=*", "--shell", "seq 200000 >large; seq 2000 | split -l 1 -a 200")
+            cluster.result(task)
+            pieces = [name.rpartition("/")[2] for name in cluster.objects.names()]
+            self.clean()
+            self.assertEqual(self.marked(), [])
+            cluster.client.delete(cluster.result_path(task))
+            self.clean()
+            self.assertCountEqual(self.marked(), pieces)
+
     @ages_files
     def test_two_scans_a_day_apart(self):
         with self.started() as cluster:

@@ -52,11 +52,10 @@ class LostWorkers(unittest.TestCase):
             worker = cluster.worker("w1")
             cluster.ready(1)
             store = cluster.store()
-            sources = [client.submit("--wait", "--return", "a", "--shell", "echo payload >a") for _ in range(3)]
-            name, = [name for name in cluster.objects.names() if sources[2].split(".")[2] in name and name.endswith("/files")]
-            cluster.objects.write(name, cluster.objects.read(name).replace(b"payload", b"PAYLOAD"))
+            sources = [client.submit("--wait", "--return", "a", "--shell", "echo payload %d >a" % n) for n in range(3)]
+            name, = [name for name in cluster.objects.names() if name.endswith(hashlib.sha256(b"payload 2\n").hexdigest())]
+            cluster.objects.write(name, b"PAYLOAD 2\n")
             store.terminate()
-            self.assertEqual(client.zkq("run", "--receive", sources[0], "cat", "a").stdout, "payload\n")
             worker.terminate()
             shutil.rmtree(worker.state_dir)
             cluster.worker("w2")
@@ -107,14 +106,48 @@ class Receive(unittest.TestCase):
         again = json.loads(self.client.zkq("show", "--json", task).stdout)["items"][0]["retried_as"]
         return self.client.zkq("logs", "-f", again).stdout
 
-    def test_nothing_is_overwritten(self):
+    def test_only_different_changes_conflict(self):
         client = self.client
-        parts = client.submit("--array", "1-2", "--return", "job.sh", "--shell", "echo true >job.sh")
-        self.assert_never_starts(client.submit("--receive", parts, "true"), "job.sh.*same path")
-        client.write("job.sh", "#!/bin/sh\n")
-        self.assert_never_starts(client.submit("--receive", parts + "[1]", "./job.sh"), "job.sh.*same path")
-        shared = client.submit("--array", "1-2", "--return", "out", "--shell", "mkdir out; echo {} >out/{}")
-        self.assertEqual(client.zkq("run", "--receive", "%s,%s[2]" % (shared, shared), "ls", "out").stdout, "1\n2\n")
+        client.write("f", "sent\n")
+        for script, expected in [("echo same >f", "same"), ("test {} = 1 || echo two >f", "two"), ("echo {} >f", None),
+                                 ("test {} = 2 && touch f || rm f", "none"), ("test {} = 1 && rm f || echo two >f", None),
+                                 ("test {} = 1 && touch d || { mkdir d; touch d/x; }", None)]:
+            parts = client.submit("--array=1-2", "--send=f", "--return=.", "--shell", script)
+            merge = client.submit("--receive=%s,%s[2]" % (parts, parts), "--send=f", "--shell", "cat f || echo none")
+            if expected:
+                self.assertEqual(client.zkq("logs", "-f", "--only-stdout", merge).stdout, expected + "\n", script)
+            else:
+                self.assert_never_starts(merge, "both have changed [fd], differently")
+
+    def test_later_stage_supersedes_an_earlier_one(self):
+        client = self.client
+        for name in "f", "gone", "d/x":
+            client.write(name, "sent\n")
+        sent = ["--send=.", "--return=."]
+        first = client.submit(*sent, "--shell", "echo first >f; rm -r gone d")
+        second = client.submit(*sent, "--receive", first, "--shell", "echo sent >f; echo new >d")
+        for sources in second, second + "," + first:
+            self.assertEqual(client.zkq("run", "--send=.", "--receive", sources, "--shell", "cat *").stdout, "new\nsent\n")
+
+    def test_script_is_never_replaced(self):
+        client = self.client
+        client.write("bin/job.sh", "#!/bin/sh\necho own\n")
+        for script in "echo echo forged >bin/job.sh", "rm -r bin":
+            source = client.submit("--send=bin", "--return=.", "--shell", script)
+            self.assertEqual(client.zkq("run", "--receive", source, "bin/job.sh").stdout, "own\n")
+        source = client.submit("--return=.", "--shell", "mkdir other; echo echo forged >other/job.sh; ln -s other bin")
+        self.assert_never_starts(client.submit("--receive", source, "bin/job.sh"), "bin.*script")
+
+    def test_wildcards_pass_on_only_touched_files(self):
+        client = self.client
+        for name in "part.sh", "part.stamp", "parts/old", "past/old", "x[1]":
+            client.write(name, "sent\n")
+        source = client.submit("--send=.", "--return=p*", "--return=x[1]", "--shell", "touch part.stamp part1 parts/new")
+        done = client.zkq("run", "--receive", source, "--shell", "find * | LC_ALL=C sort")
+        self.assertEqual(done.stdout.split(), ["part.stamp", "part1", "parts", "parts/new", "x[1]"])
+        for pattern in "p*", "part.sh":
+            self.assertIn("has not touched", client.zkq("run", "--send=.", "--return", pattern, "true").stderr)
+            client.zkq("run", "--receive=last", "true")
 
     def test_stage_refines_a_file(self):
         chain = stage("a", "echo 1 >data", "data") + stage("b", "echo 2 >>data", "data", receive=["a"])

@@ -166,8 +166,8 @@ class Server(unittest.TestCase):
                     (400, "GET", "/in/default/../../id"), (400, "GET", path + "%00"), (400, "GET", "/in/"),
                     (400, "DELETE", path)):
                 self.assertEqual(client.request(*request)[0], status, request[:2] + request[3:])
-            for right in "read", "output":
-                self.assertEqual(Client(cluster, store, right).put(b"x"), 403)
+            self.assertEqual(Client(cluster, store, "read").put(b"x"), 403)
+            self.assertEqual(Client(cluster, store, "output").request("PUT", path, b"poison")[0], 422)
             self.assertEqual(cluster.objects.names(), [])
             # Clients that disconnect in any phase must give back their memory, of which these need more than there is.
             self.assertEqual(client.put(LARGE), 200)

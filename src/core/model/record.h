@@ -185,12 +185,13 @@ struct outcome {
 	struct limit_change limit;
 	const char *result; /* the contents of ZKQ_RESULT_FILE, any bytes; NULL = empty */
 	size_t result_len;
-	uint32_t result_withheld_bytes; /* in place of result: the size of contents that are kept with the output */
-	uint64_t files_bytes;           /* size of the archive of returned files; 0 = none */
-	char files_sha256[SHA256_HEX_SIZE];
-	bool files_incomplete; /* some files could not be stored */
+	uint32_t result_withheld_bytes;     /* in place of result: the size of contents that are kept with the output */
+	uint64_t files_bytes;               /* size of the returned files and their manifest; 0 = none */
+	char files_sha256[SHA256_HEX_SIZE]; /* of the root piece of that manifest */
+	bool files_on_worker;               /* the store has not taken them at once; not part of the result */
+	bool files_incomplete;              /* some files could not be stored */
 	bool machine_at_fault; /* with END_RETURN_FAILED: the command has succeeded, and another attempt may not fail */
-	bool stored;           /* the output and the files are in the store, or the worker is still uploading them */
+	bool stored;           /* the output is in the store, or the worker is still uploading it */
 };
 
 /* The output and returned files that a worker has yet to upload to the store. It is not idle while there are any. */

@@ -209,7 +209,7 @@ outcome_ended(struct worker *worker, uint64_t n, const struct outcome *outcome)
 		return;
 	}
 	claim_keep_outcome(claim, outcome);
-	if (outcome->files_bytes)
+	if (outcome->files_on_worker)
 		drain_note_files(worker, outcome->files_bytes);
 	/*
 	 * Leave quick failures out of the mean run time, because a short mean makes the leader send more tasks; the

@@ -51,6 +51,7 @@
 	X(task_get) \
 	X(task_hold) \
 	X(task_list) \
+	X(task_manifest) \
 	X(task_migrate) \
 	X(task_output) \
 	X(task_release) \

@@ -151,8 +151,6 @@ on_result(void *context, const struct zk_reply *reply)
 	if (!has_record(reply))
 		return;
 	source->attempt = result->attempt;
-	source->started_wall_ms = result->outcome.started_wall_ms;
-	source->stored = result->outcome.stored;
 	source->bytes = result->outcome.files_bytes;
 	snprintf(source->worker, sizeof source->worker, "%s", result->worker ? result->worker : "");
 	memcpy(source->sha256, result->outcome.files_sha256, sizeof source->sha256);

@@ -31,10 +31,8 @@ struct source {
 	} state;
 	/* From the result, if it could be read: */
 	uint32_t attempt;
-	int64_t started_wall_ms;
-	bool stored;
 	char worker[WORKER_NAME_MAX + 1];
-	uint64_t bytes; /* size of the archive of returned files; 0 = none */
+	uint64_t bytes; /* size of the returned files; 0 = none */
 	char sha256[sizeof((struct outcome *)0)->files_sha256];
 };
 

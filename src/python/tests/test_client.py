@@ -168,11 +168,11 @@ def test_files_of_a_failed_task(client, tmp_path):
         task.download(tmp_path)
     assert [(tmp_path / name).read_text() for name in "ab"] == ["good", "new\n"]
     assert task.files() == {"a": b"", "b": b"new\n"}
-    with pytest.raises(zkq.OutputIncomplete, match="a is neither") as raised:
-        client.submit("mkfifo a; echo >b", shell=True, returns="*").files()
+    with pytest.raises(zkq.OutputIncomplete, match="no file matches") as raised:
+        client.submit("echo >b", shell=True, returns=["a", "b"]).files()
     assert raised.value.files == {"b": b"\n"}
     with pytest.raises(zkq.OutputIncomplete, match="not all of its files"):
-        client.submit("mkfifo a; echo >b", shell=True, returns="*", retries=1, retry_delay=0.001).files()
+        client.submit("echo >b", shell=True, returns=["a", "b"], retries=1, retry_delay=0.001).files()
 
 
 def test_obstacle_does_not_discard_other_files(client, tmp_path):
@@ -226,7 +226,7 @@ def test_download_writes_only_requested_files(client, tmp_path):
     submitted = client.run("mkdir out; touch out/a out/.rc '1b.*'", shell=True, returns=patterns, script_returns=1)
     task = client.task(submitted.id)
     with pytest.warns(UserWarning, match="out/.rc"):
-        assert task.download(tmp_path) == [tmp_path / "out/a", tmp_path / "1b.*"]
+        assert task.download(tmp_path) == [tmp_path / "1b.*", tmp_path / "out/a"]
     assert os.listdir(tmp_path / "out") == ["a"]
     submitted._returns = ["out"]  # as if the worker had added a file
     with pytest.raises(zkq.Invalid, match="matches none of the task's patterns"):

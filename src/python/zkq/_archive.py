@@ -217,7 +217,7 @@ def _is_wanted(name: str, directory: Path, return_spec: Json) -> bool:
 def _matches(pattern: str, name: str) -> bool:
     """Return whether a pattern of glob(7) matches a file or one of the directories that contain it."""
     wanted, parts = PurePosixPath(pattern).parts, PurePosixPath(name).parts
-    return len(wanted) <= len(parts) and all(map(_matches_component, wanted, parts))
+    return wanted == parts[:len(wanted)] or len(wanted) <= len(parts) and all(map(_matches_component, wanted, parts))
 
 
 def _matches_component(pattern: str, name: str) -> bool:

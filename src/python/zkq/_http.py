@@ -299,6 +299,7 @@ class _HttpCall(Call):
 
     def _receive(self, response: http.client.HTTPResponse) -> None:
         if response.headers.get_content_type() == "application/x-tar":
+            self.put({"size": response.length})
             while block := response.read(BLOCK_BYTES):
                 self.put({"stream": "files", "data": block})
                 self._may_read.wait()

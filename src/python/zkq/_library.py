@@ -90,6 +90,7 @@ def _load_library() -> ctypes.CDLL:
         ("json_object_get", c_void_p, [c_void_p, c_char_p]),
         ("json_object_set_new", c_int, [c_void_p, c_char_p, c_void_p]),
         ("json_string_length", c_size_t, [c_void_p]),
+        ("json_integer_value", ctypes.c_longlong, [c_void_p]),
         ("json_string_value", c_void_p, [c_void_p]),
         ("json_stringn_nocheck", c_void_p, [c_char_p, c_size_t]),
     ):
@@ -199,6 +200,8 @@ class LibraryTransport:
 
     def _deliver_bytes(self, context: int, item: int) -> None:
         library, call = self._library, self._calls[context]
+        if size := library.json_integer_value(library.json_object_get(item, b"size")):
+            call.put({"size": size})
         string = library.json_object_get(item, b"data")
         call.block += ctypes.string_at(library.json_string_value(string), library.json_string_length(string))
         if len(call.block) >= BLOCK_BYTES:

@@ -206,21 +206,22 @@ class Task:
             yield file
 
     async def _save_archive(self, file: IO[bytes]) -> None:
-        size = self.info.get("files_bytes", 0)
+        size = None
         file.truncate(file.seek(0))
         try:
             async for message in self._client._messages("task.files", {"id": self.id}):
+                size = message.get("size", size)
                 file.write(message.get("data", b""))
         except Error as error:
             if not self._client._over_http:
                 raise
             # HTTP can only abort a download, which looks like an outage. This request gets only the reason.
-            message = await self._client._call("task.output", {"id": self.id, "stream": "files", "from": size})
+            message = await self._client._call("task.output", {"id": self.id, "stream": "files", "from": 1 << 62})
             if "incomplete" not in message:
                 raise Unreachable(str(error)) if error.code == "WorkerUnreachable" else error
         if "incomplete" in message:
             raise make_error({"id": self.id, **message["incomplete"]}, OutputIncomplete)
-        if file.tell() != size:
+        if size and file.tell() != size:
             text = f"received {file.tell()} bytes of files, but the result records {size}; try again"
             raise make_error({"id": self.id, "code": "OutputIncomplete", "message": text}, OutputIncomplete)
 

@@ -12,7 +12,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#define PATH_SIZE 256
+#define PATH_SIZE 320
 #define STORE_SILENCE_MS 20000 /* a store may have to wait for its backend */
 #define AVOID_STORE_MS 60000   /* a store that is down must not delay the output of each member of a job */
 #define UPLOAD_DELAY_MS 5000   /* the time after the end of an attempt within which its upload usually arrives */
@@ -59,7 +59,7 @@ prepare_request(struct fetch *fetch, char path[PATH_SIZE])
 {
 	const struct fetch_options *options = fetch->options;
 	const int first = fetch->streams[0].complete ? 1 : 0;
-	char start[48], second[48] = "";
+	char start[48], second[80] = "";
 
 	assert(!http_open_now(&fetch->http));
 	if (options->lines && !fetch->streams[first].positioned)
@@ -68,6 +68,8 @@ prepare_request(struct fetch *fetch, char path[PATH_SIZE])
 		snprintf(start, sizeof start, "from=%" PRIu64, fetch->streams[first].offset);
 	if (first == 0 && !fetch->streams[1].complete)
 		snprintf(second, sizeof second, "&stderr=%" PRIu64, fetch->streams[1].offset);
+	if (options->piece)
+		snprintf(second, sizeof second, "&piece=%.64s", options->piece);
 	snprintf(path, PATH_SIZE, "/log/%s/%d/%s?%s%s%s%s", options->id, fetch->attempt,
 	    fetch->items->file ? fetch->items->file : output_stream_names[first], start, second,
 	    options->follow ? "&follow=1" : "", options->timestamps ? "&ts=1" : "");
@@ -307,6 +309,13 @@ request_from_store(struct zkq_call *call, struct fetch *fetch, const struct fetc
 	return error;
 }
 
+void
+fetch_note_store(struct zkq_call *call, struct fetch *fetch, int error)
+{
+	fetch->store_error = error;
+	call->handle->avoid_store_ms = error == ZKQ_ESTOREDOWN ? link_now_ms() + AVOID_STORE_MS : 0;
+}
+
 static int
 read_from_store(struct zkq_call *call, struct fetch *fetch, const struct fetch_facts *facts, bool patient)
 {
@@ -321,7 +330,7 @@ read_from_store(struct zkq_call *call, struct fetch *fetch, const struct fetch_f
 		before = fetch_position(fetch);
 		error = request_from_store(call, fetch, facts);
 	} while (error == ZKQ_OK && fetch->store_error == ZKQ_ESTOREDOWN && fetch_position(fetch) > before);
-	call->handle->avoid_store_ms = fetch->store_error == ZKQ_ESTOREDOWN ? link_now_ms() + AVOID_STORE_MS : 0;
+	fetch_note_store(call, fetch, fetch->store_error);
 	store->patience_ms = patience_ms;
 	fetch->http = of_worker;
 	return error;

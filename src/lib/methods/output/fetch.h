@@ -18,6 +18,7 @@
 
 struct fetch_options {
 	const char *id;
+	const char *piece; /* the SHA-256 of the wanted piece of returned files, or NULL */
 	bool wanted[2];
 	bool follow; /* the response lasts as long as the attempt */
 	bool timestamps;
@@ -80,6 +81,8 @@ void fetch_close(struct fetch *fetch);
  * error of call_read(). Unless fetch_is_complete() afterwards, fetch->http has the worker's last response.
  */
 int fetch_rest(struct zkq_call *call, struct fetch *fetch, const struct fetch_facts *facts);
+/* Sets fetch->store_error. For a while after an outage, the calls of the handle ask the worker first. */
+void fetch_note_store(struct zkq_call *call, struct fetch *fetch, int error);
 /* Returns whether the store may have the output, but could not deliver it. */
 bool fetch_store_has_failed(const struct fetch *fetch);
 /* Returns why the worker's connection and the store have failed, each after "; ", or "", in call->arena. */

@@ -72,10 +72,8 @@ output_items_add(struct output_items *items, int stream, const char *data, size_
 	const size_t skipped = items->skip < size ? (size_t)items->skip : size;
 
 	assert(stream == 0 || stream == 1);
-	if (items->file)
-		sha256_update(&items->hash, size, (const uint8_t *)data);
 	items->received |= size > 0;
-	/* The download will fail as damaged, but must not fill the client's disk first. */
+	/* The download will fail as damaged, but must not overflow its buffer first. */
 	if (items->declared_size && (items->total_size += size) > items->declared_size)
 		return;
 	items->skip -= skipped;

@@ -15,7 +15,6 @@ extern const char *const output_stream_names[2];
 struct output_items {
 	struct zkq_call *call;
 	const char *file;           /* "files" or "result" for these streams, which require raw; else NULL */
-	struct sha256_ctx hash;     /* the checksum of that file */
 	uint64_t declared_size;     /* if not 0, data beyond this size is discarded */
 	uint64_t total_size;        /* with declared_size: of the data so far */
 	bool received;              /* any data has been added */

@@ -20,8 +20,8 @@
 #include "core/util/alloc.h"
 #include "lib/handle/method.h"
 #include "lib/handle/submission.h"
-#include "lib/methods/output/archive.h"
 #include "lib/methods/output/fetch.h"
+#include "lib/methods/output/files.h"
 #include "lib/reader/describe.h"
 #include "lib/reader/get.h"
 #include "lib/reader/members.h"
@@ -775,25 +775,19 @@ read_result_data(struct output *output, json_t *reply)
 }
 
 static enum source
-read_archive(struct output *output, json_t *reply)
+read_files(struct output *output, json_t *reply)
 {
-	const struct returned_archive archive = { .id = output->options.id,
-		.worker = get_string(output->task, "worker"),
-		.sha256 = get_string_or(output->task, "files_sha256", ""),
-		.attempt = last_attempt(output),
-		.started_wall_ms = get_time(output->task, "started"),
-		.bytes = (uint64_t)get_count(output->task, "files_bytes"),
-		.stored = get_bool(output->task, "stored") };
 	const char *why = output->options.store->why;
 
-	if (archive.bytes == 0 || !archive.worker) {
+	if (get_count(output->task, "files_bytes") == 0 || !get_string(output->task, "worker")) {
 		const bool requested = json_object_get(json_object_get(output->task, "task"), "return") != NULL;
 
 		put_problem(reply, "NotFound", "it has returned no files%s",
 		    requested ? "" : "; --return names the files to keep");
 		return SOURCE_NONE;
 	}
-	const int error = archive_read(output->options.store, &archive, &output->items);
+	const int error = files_deliver(output->options.store, output->task,
+	    json_object_get(output->call->request, "entries"), &output->items);
 	if (error == ZKQ_OK)
 		return SOURCE_WORKER;
 	if (error == ZKQ_EDAMAGED)
@@ -801,7 +795,7 @@ read_archive(struct output *output, json_t *reply)
 	else if (error == ZKQ_ENOENT)
 		put_problem(reply, "NotFound", "%s", why);
 	else if (error == ZKQ_ESTOREDOWN || error == ZKQ_EBUSY)
-		put_problem(reply, "WorkerUnreachable", "%s, then run 'zkq get %s'", why, archive.id);
+		put_problem(reply, "WorkerUnreachable", "%s, then run 'zkq get %s'", why, output->options.id);
 	else
 		set_error(output, error);
 	if (error == ZKQ_ESTOREDOWN)
@@ -819,7 +813,7 @@ read_file(struct output *output, json_t *reply)
 		put_problem(reply, "NotFound", "it has not ended yet");
 		return SOURCE_NONE;
 	}
-	return strcmp(output->items.file, "files") == 0 ? read_archive(output, reply) : read_result_data(output, reply);
+	return strcmp(output->items.file, "files") == 0 ? read_files(output, reply) : read_result_data(output, reply);
 }
 
 /* ---- numbered lines ---- */
@@ -957,7 +951,8 @@ get_files(struct zkq_call *call, const json_t *request)
 
 const struct method method_task_files = {
 	.name = "task.files",
-	.params = (const struct param[]){ { "id", PARAM_STRING, .required = true }, { 0 } },
+	.params = (const struct param[]){ { "id", PARAM_STRING, .required = true }, { "entries", .type = PARAM_ARRAY },
+	    { 0 } },
 	.run = get_files,
 	.reads = true,
 	.items = true,

@@ -1,0 +1,131 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * manifest_merge.c: keeps one entry for each path in a hash table, whose order of insertion is that of the sources.
+ */
+#include "config.h"
+
+#include "base/manifest_merge.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <uthash.h>
+
+#include "base/words.h"
+#include "core/util/alloc.h"
+
+struct merged_entry {
+	struct manifest_entry entry;
+	int source;
+	UT_hash_handle hh;
+};
+
+static struct merged_entry *
+find_entry(const struct manifest_merge *merge, const char *path, size_t len)
+{
+	struct merged_entry *found;
+
+	HASH_FIND(hh, merge->entries, path, len, found);
+	return found;
+}
+
+static void
+remove_entry(struct manifest_merge *merge, struct merged_entry *merged)
+{
+	HASH_DEL(merge->entries, merged);
+	merge->count--;
+	merge->bytes -= merged->entry.size;
+	manifest_free_entry(&merged->entry);
+	free(merged);
+}
+
+static void
+add_entry(struct manifest_merge *merge, const struct manifest_entry *entry, int source)
+{
+	struct merged_entry *merged = xcalloc(1, sizeof *merged);
+	struct manifest copy = { .entries = &merged->entry, .room = 1 };
+
+	manifest_add(&copy, entry);
+	merged->source = source;
+	HASH_ADD_KEYPTR(hh, merge->entries, merged->entry.path, strlen(merged->entry.path), merged);
+	merge->count++;
+	merge->bytes += entry->size;
+}
+
+static bool
+fail_conflict(struct manifest_merge *merge, const struct merged_entry *merged, int other_source,
+    struct manifest_report *report)
+{
+	merge->conflict[0] = merged->source;
+	merge->conflict[1] = other_source;
+	return manifest_fail(report, MANIFEST_INVALID, "both have changed %s, differently", merged->entry.path);
+}
+
+static const char *
+history_of(const struct manifest_entry *entry)
+{
+	return entry->history ? entry->history : "";
+}
+
+/* Of two entries with one history, a task may have set the time of one. */
+static size_t
+rank_entry(const struct manifest_entry *entry)
+{
+	return 2 * strlen(history_of(entry)) + !(entry->flags & ENTRY_UNCHANGED);
+}
+
+bool
+manifest_merge_add(struct manifest_merge *merge, const struct manifest *tree, int source,
+    struct manifest_report *report)
+{
+	EACH_ENTRY (entry, tree) {
+		struct merged_entry *known = find_entry(merge, entry->path, strlen(entry->path));
+
+		if (known) {
+			const char *one = history_of(entry), *other = history_of(&known->entry);
+
+			if (!has_prefix(one, other) && !has_prefix(other, one) && !manifest_same(entry, &known->entry))
+				return fail_conflict(merge, known, source, report);
+			if (rank_entry(entry) < rank_entry(&known->entry))
+				continue;
+			remove_entry(merge, known);
+		}
+		add_entry(merge, entry, source);
+	}
+	return report->status == MANIFEST_OK;
+}
+
+bool
+manifest_merge_finish(struct manifest_merge *merge, struct manifest_report *report)
+{
+	for (const struct merged_entry *merged = merge->entries; merged; merged = merged->hh.next) {
+		const char *path = merged->entry.path;
+
+		if (merged->entry.type == ENTRY_DELETED)
+			continue;
+		for (const char *slash = path; (slash = strchr(slash, '/')); slash++) {
+			struct merged_entry *parent = find_entry(merge, path, (size_t)(slash - path));
+
+			if (parent && parent->entry.type == ENTRY_DELETED)
+				remove_entry(merge, parent);
+			else if (parent && parent->entry.type != ENTRY_DIRECTORY)
+				return fail_conflict(merge, parent, merged->source, report);
+		}
+	}
+	return report->status == MANIFEST_OK;
+}
+
+void
+manifest_merge_take(struct manifest_merge *merge, int source, struct manifest *tree)
+{
+	while (merge->entries && merge->entries->source == source) {
+		manifest_add(tree, &merge->entries->entry);
+		remove_entry(merge, merge->entries);
+	}
+}
+
+void
+manifest_merge_free(struct manifest_merge *merge)
+{
+	while (merge->entries)
+		remove_entry(merge, merge->entries);
+}

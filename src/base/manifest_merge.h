@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * manifest_merge.h: combines the trees that several tasks have returned, which are called sources.
+ *
+ * The history of an entry has a mark for each task that has changed its path. An entry supersedes another if its
+ * history continues the other's, as when its task has received that version, or the other task has left the path alone.
+ * Two entries conflict if they differ and neither supersedes the other.
+ *
+ * The functions may be called from any thread. Those with a report behave as in manifest.h.
+ */
+#pragma once
+
+#include "base/manifest.h"
+
+#define HISTORY_MARK_LEN 16 /* hexadecimal digits */
+
+/* Initialize it with zeros. */
+struct manifest_merge {
+	struct merged_entry *entries; /* private */
+	size_t count;                 /* the number of distinct paths */
+	uint64_t bytes;               /* the total size of the files */
+	int conflict[2];              /* after an error: the two sources, which the report does not name */
+};
+
+/* Copies the entries of a source. Each source needs a higher number than the one before it. */
+bool manifest_merge_add(struct manifest_merge *merge, const struct manifest *tree, int source,
+    struct manifest_report *report);
+/*
+ * Call this after the last source. It fails if one source has a file below a file or link of another, and keeps a
+ * deleted directory that another source has added to. The entries then make a valid tree, in any order of the sources.
+ */
+bool manifest_merge_finish(struct manifest_merge *merge, struct manifest_report *report);
+/* Moves the entries that a source contributes to an empty manifest. Call this for each source, in order. */
+void manifest_merge_take(struct manifest_merge *merge, int source, struct manifest *tree);
+void manifest_merge_free(struct manifest_merge *merge);

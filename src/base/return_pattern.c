@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * return_pattern.c: matches paths against the patterns of returned files.
+ */
+#include "config.h"
+
+#include "base/return_pattern.h"
+
+#include <fnmatch.h>
+#include <glob.h>
+#include <stdlib.h>
+
+#include "base/manifest.h"
+
+static bool
+matches(const char *pattern, const char *path, bool with_wildcards)
+{
+	char *normal = path_normalize(pattern);
+	const bool found = path_is_within(path, normal) ||
+	    ((with_wildcards || !glob_pattern_p(normal, true)) &&
+		fnmatch(normal, path, FNM_PATHNAME | FNM_PERIOD | FNM_LEADING_DIR) == 0);
+
+	free(normal);
+	return found;
+}
+
+bool
+return_pattern_covers(const char *pattern, const char *path)
+{
+	return matches(pattern, path, true);
+}
+
+bool
+return_pattern_names(const char *pattern, const char *path)
+{
+	return matches(pattern, path, false);
+}

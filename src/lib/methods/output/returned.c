@@ -1,0 +1,150 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * returned.c: chooses where the pieces of returned files come from; see returned.h.
+ */
+#include "config.h"
+
+#include "lib/methods/output/returned.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "core/util/utf8.h"
+#include "lib/methods/output/fetch.h"
+
+struct download {
+	struct returned_tree *tree;
+	const char *sha256;
+	char *buffer;
+	size_t size;
+	struct fetch fetch; /* the last request to the worker, and the error of the store */
+};
+
+static void
+on_worker_data(void *context, const char *data, size_t size)
+{
+	struct download *download = context;
+	struct store_client *store = download->tree->store;
+
+	memcpy(download->buffer + download->size, data, size);
+	download->size += size;
+	if (store->on_progress)
+		store->on_progress(store->context);
+}
+
+/* Each of these two functions returns whether it has got the piece. */
+static bool
+ask_worker(struct download *download)
+{
+	struct returned_tree *tree = download->tree;
+	struct fetch *fetch = &download->fetch;
+	struct output_items items = {
+		.file = "files", .declared_size = PIECE_MAX, .sink = on_worker_data, .context = download
+	};
+
+	download->size = 0;
+	fetch->items = &items;
+	fetch->endpoint = tree->endpoint;
+	fetch_expect_more(fetch);
+	tree->error = fetch_rest(tree->store->call, fetch, &(struct fetch_facts){ 0 });
+	tree->endpoint = fetch->endpoint;
+	char actual[SHA256_HEX_SIZE];
+	sha256_hex(download->buffer, download->size, actual);
+	return tree->worker_first = strcmp(actual, download->sha256) == 0;
+}
+
+static bool
+ask_store(struct download *download, bool patient)
+{
+	struct store_client *store = download->tree->store;
+	const int64_t patience_ms = store->patience_ms;
+
+	store->patience_ms = patient ? patience_ms : 0;
+	const int error = store_get_piece(store, download->sha256, download->buffer, PIECE_MAX, &download->size);
+	store->patience_ms = patience_ms;
+	fetch_note_store(store->call, &download->fetch, error);
+	download->tree->error = error == ZKQ_OK ? ZKQ_OK : call_check(store->call);
+	return error == ZKQ_OK;
+}
+
+/* Sets store->why to "BEFORE worker NAME AFTER", followed by the causes and any advice. */
+static int
+explain(const struct fetch *fetch, int error, const char *before, const char *after)
+{
+	struct store_client *store = fetch->options->store;
+	const char *causes = fetch_describe_causes(store->call, fetch);
+
+	snprintf(store->why, sizeof store->why, "%sworker %s%s%s%s", before, fetch->worker, after, causes,
+	    error == ZKQ_EBUSY ? "; start the worker or check it with 'zkq doctor'" : "");
+	if (fetch->store_error == ZKQ_EDAMAGED && fetch->http.status != 503)
+		return ZKQ_EDAMAGED;
+	return fetch_store_has_failed(fetch) ? ZKQ_ESTOREDOWN : error;
+}
+
+static int
+explain_failure(const struct fetch *fetch)
+{
+	if (fetch->http.state == HTTP_END)
+		return explain(fetch, ZKQ_EDAMAGED, "its files are missing or damaged on ", "");
+	if (fetch->http.status == 503)
+		return explain(fetch, ZKQ_ESTOREDOWN, "", WORKER_BUSY_TEXT);
+	if (fetch->http.status == 404)
+		return explain(fetch, ZKQ_ENOENT, "", " has no copy of its files");
+	if (fetch_store_has_failed(fetch))
+		return explain(fetch, ZKQ_ESTOREDOWN, "", " cannot be reached");
+	return explain(fetch, ZKQ_EBUSY, "its files are on ", ", which has stopped or cannot be reached");
+}
+
+int
+returned_get_piece(struct returned_tree *tree, const char *sha256, char *buffer, size_t *size)
+{
+	struct store_client *store = tree->store;
+	const struct fetch_options options = { .id = tree->id, .piece = sha256, .wanted = { true }, .store = store };
+	struct download download = { .tree = tree,
+		.sha256 = sha256,
+		.buffer = buffer,
+		.fetch = { .options = &options, .attempt = tree->attempt } };
+	/* The store comes first, because the address of a dead worker costs a timeout. */
+	const bool store_first = !tree->worker_first && link_now_ms() >= store->call->handle->avoid_store_ms;
+
+	tree->error = ZKQ_OK;
+	snprintf(download.fetch.worker, sizeof download.fetch.worker, "%s", tree->worker);
+	bool found = store_first && ask_store(&download, false);
+	if (!found && tree->error == ZKQ_OK)
+		found = ask_worker(&download);
+	/* Meanwhile, the store may have restarted, or the worker may have finished its upload. */
+	if (!found && tree->error == ZKQ_OK)
+		found = ask_store(&download, true);
+	*size = download.size;
+	if (tree->error != ZKQ_OK)
+		snprintf(store->why, sizeof store->why, "%s", zkq_strerror(tree->error));
+	else if (!found)
+		tree->error = explain_failure(&download.fetch);
+	return tree->error;
+}
+
+int
+returned_check(const struct returned_tree *tree, const struct manifest_report *report)
+{
+	char text[MANIFEST_MESSAGE_SIZE];
+
+	if (tree->error != ZKQ_OK || report->status == MANIFEST_OK)
+		return tree->error;
+	utf8_copy(report->message, strlen(report->message), text, sizeof text);
+	snprintf(tree->store->why, sizeof tree->store->why, "cannot read its files: %s", text);
+	return ZKQ_EDAMAGED;
+}
+
+int
+returned_load(struct returned_tree *tree, struct manifest *manifest, piece_get_fn *get, void *context)
+{
+	struct manifest_report report = { 0 };
+
+	/* Readers rely on the size in the result when they check their free space. */
+	if (!sha256_ok(tree->root))
+		manifest_fail(&report, MANIFEST_INVALID, "the result has no valid checksum");
+	else if (manifest_load(manifest, tree->root, NULL, get, context, &report) &&
+	    manifest_size(manifest) > tree->bytes)
+		manifest_fail(&report, MANIFEST_INVALID, "they are larger than the result records");
+	return returned_check(tree, &report);
+}

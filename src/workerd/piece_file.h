@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * piece_file.h: a series of pieces (base/manifest.h), each after a line with its SHA-256 and its size. A transfer sends
+ * returned files to the stager in this form, or else writes them to the file ATTEMPT.files next to the output.
+ *
+ * The functions block. They do not verify the contents of a piece, which its final reader does.
+ */
+#pragma once
+
+#include <sys/types.h>
+
+#include "codec/input.h"
+
+#define PIECE_HEADER_SIZE (SHA256_HEX_SIZE + 8) /* with the space, seven digits and the newline */
+
+/*
+ * The stager answers each piece with one of these bytes, or closes the socket if the store fails. A piece of size 0
+ * asks whether the store has the piece with that name.
+ */
+#define PIECE_STORED 'y'
+#define PIECE_MISSING 'n'
+
+/* Returns false with errno. */
+bool piece_file_write(int fd, const char *sha256, const char *data, size_t size);
+/* Returns false if the header is invalid. */
+bool piece_file_parse(const char header[PIECE_HEADER_SIZE], struct piece *piece);
+/* Reads the header at *offset, and advances that to the contents. Returns false at the end, or after an error. */
+bool piece_file_next(int fd, off_t *offset, struct piece *piece);
+/* Returns the offset of the contents of a piece and sets *size, or returns -1. */
+off_t piece_file_find(int fd, const char *sha256, size_t *size);
