@@ -10,7 +10,9 @@
 
 #include <nettle/sha2.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "codec/input.h"
 #include "core/util/alloc.h"
@@ -83,6 +85,25 @@ find_and_keep_piece(struct exchange *exchange)
 	return status == BACKEND_OK ? sweep_keep_piece(exchange->name) : status;
 }
 
+/* A piece of returned files has no other copy, so one bad read must not remove it. */
+static void
+remove_if_damaged(const char *name, uint64_t size)
+{
+	char *block = xmalloc(backend.read_size);
+	struct sha256_ctx hash;
+	bool readable = true;
+
+	sha256_init(&hash);
+	for (uint64_t offset = 0, len; readable && offset < size; offset += len) {
+		len = MIN(size - offset, backend.read_size);
+		readable = backend.read(name, offset, block, len) == BACKEND_OK;
+		sha256_update(&hash, len, (const uint8_t *)block);
+	}
+	if (readable && !matches_name(&hash, name))
+		remove_damaged(name);
+	free(block);
+}
+
 /* A damaged piece is still sent to its end, so that the client reports the damage instead of an outage. */
 static enum backend_status
 read_piece(struct exchange *exchange)
@@ -96,7 +117,7 @@ read_piece(struct exchange *exchange)
 	sha256_update(&download->hash, exchange->len, (const uint8_t *)exchange->data);
 	download->offset += exchange->len;
 	if (download->offset == download->info.size && !matches_name(&download->hash, exchange->name))
-		remove_damaged(exchange->name);
+		remove_if_damaged(exchange->name, download->info.size);
 	return BACKEND_OK;
 }
 

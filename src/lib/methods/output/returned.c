@@ -113,7 +113,7 @@ returned_get_piece(struct returned_tree *tree, const char *sha256, char *buffer,
 	if (!found && tree->error == ZKQ_OK)
 		found = ask_worker(&download);
 	/* Meanwhile, the store may have restarted, or the worker may have finished its upload. */
-	if (!found && tree->error == ZKQ_OK)
+	if (!found && tree->error == ZKQ_OK && download.fetch.store_error != ZKQ_EDAMAGED)
 		found = ask_store(&download, true);
 	*size = download.size;
 	if (tree->error != ZKQ_OK)
