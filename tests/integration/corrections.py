@@ -112,6 +112,22 @@ class Corrections(unittest.TestCase):
             self.assertEqual(zkq("logs", "--no-header", "last").stdout, "7\n")
 
     @stories.sanitized
+    def test_own_files_count_for_one_member(self):
+        """The files are inline, or in the store together with the items."""
+        client, zkq = self.client, self.client.zkq
+        self.cluster.store()
+        client.write("convert.sh", "#!/bin/sh\ngrep -v BAD $1\n")
+        for top, count in ("small", 4), ("large" + ("/" + "x" * 200) * 4, 90):
+            names = ["%s/%d" % (top, number) for number in range(1, count + 1)]
+            for name in names:
+                client.write(name, "BAD" if name == names[1] else os.urandom(len(top)).hex())
+            zkq("run", "--each=-", "--send={}", "./convert.sh", "{}", text="\n".join(names), code=1)
+            client.write(names[1], "good")
+            client.write(names[2], "edited")
+            self.assertIn("convert.sh[3] succeeded with other items or files", zkq("retry", "--reread", "last", code=1).stderr)
+            self.assertEqual(sorted(zkq("retry", "-f", "--reread", "--rerun-changed", "last").stdout.split()), ["edited", "good"])
+
+    @stories.sanitized
     def test_run_with_the_corrected_schedule(self):
         client, zkq = self.client, self.client.zkq
         client.write("p.yaml", PIPELINE % "old")

@@ -138,7 +138,7 @@ sends_files(const json_t *item)
 static const char *
 find_file_option(void)
 {
-	for (const char *const *name = (const char *[]){ "file", "each", "script", "send", NULL }; *name; name++)
+	for (const char *const *name = (const char *[]){ "file", "each", "script", "send", "exclude", NULL }; *name; name++)
 		if (options_given(*name))
 			return *name;
 	return NULL;

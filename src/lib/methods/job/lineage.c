@@ -73,19 +73,64 @@ hash_item(const json_t *item)
 	return hash;
 }
 
-static int
-add_stage(struct zkq_call *call, const char *queue, const json_t *stage, const json_t *shared, struct digests *digests)
+/* A stage whose members have files of their own. */
+struct own_files {
+	struct zkq_call *call;
+	struct manifest all;
+	struct digests *digests;
+};
+
+static bool
+add_own_files(void *context, struct arena *scratch, uint32_t number, const struct task_spec *spec)
 {
-	const json_t *task = json_object_get(stage, "task");
+	struct own_files *files = context;
+	uint64_t *digest = &files->digests->members[number][DIGEST_ITEM];
+	struct manifest own = { 0 };
+	char hex[MANIFEST_SHA256_SIZE];
+
+	(void)scratch;
+	manifest_select(&files->all, spec->send_each, true, &own);
+	manifest_digest(&own, hex);
+	manifest_free(&own);
+	*digest = combine(*digest, text_hash(hex, strlen(hex)));
+	return call_yield(files->call) == ZKQ_OK;
+}
+
+/* Sets "files_digest" in task to that of the files that all members get. */
+static int
+read_own_files(struct own_files *files, const char *queue, const json_t *shared, json_t *task)
+{
+	const int error =
+	    sent_load(files->call, queue, inputs_include(task, INPUT_ARCHIVE) ? task : shared, &files->all);
+	struct manifest common = { 0 };
+	char hex[MANIFEST_SHA256_SIZE];
+
+	manifest_select(&files->all, NULL, false, &common);
+	manifest_digest(&common, hex);
+	manifest_free(&common);
+	put_string(task, "files_digest", hex);
+	return error;
+}
+
+static int
+add_stage(struct zkq_call *call, const char *queue, json_t *stage, const json_t *shared, struct digests *digests)
+{
+	json_auto_t *task = json_copy(json_object_get(stage, "task"));
 	/* A member that was recreated from its result no longer shows the task of its stage. */
 	const bool is_expanded = json_object_get(task, "index") != NULL;
+	const bool has_own_files = json_object_get(task, "send_each") != NULL;
+	struct own_files files = { .call = call, .digests = digests };
 	char hex[SHA256_HEX_SIZE];
 	size_t position = 0;
+
+	if (is_expanded && has_own_files)
+		return ZKQ_OK;
+	const int error = has_own_files ? read_own_files(&files, queue, shared, task) : ZKQ_OK;
 
 	definition_digest(task, shared, hex);
 	const uint64_t of_task = combine(text_hash(hex, strlen(hex)), (uint64_t)get_int(stage, "offset", -1));
 
-	EACH_NUMBER (number, get_string(stage, "numbers")) {
+	EACH_NUMBER (number, error == ZKQ_OK ? get_string(stage, "numbers") : NULL) {
 		const json_t *item =
 		    is_expanded ? json_object_get(task, "item") : get_element(stage, "items", position++);
 
@@ -94,7 +139,15 @@ add_stage(struct zkq_call *call, const char *queue, const json_t *stage, const j
 		if (!json_is_null(item))
 			digests->members[number][DIGEST_ITEM] = combine(number, hash_item(item));
 	}
-	return call_check_memory(call);
+	if (error == ZKQ_OK && has_own_files) {
+		/* Expanding the paths alone is faster. */
+		json_auto_t *paths = copy_members(json_object(), stage, "numbers expand offset items");
+
+		put_bool(put_value(paths, "task", copy_members(json_object(), task, "send_each")), "noop", true);
+		job_stage_visit_specs(paths, add_own_files, &files);
+	}
+	manifest_free(&files.all);
+	return error == ZKQ_OK ? call_check_memory(call) : error;
 }
 
 int
@@ -118,6 +171,11 @@ lineage_compute_digests(struct zkq_call *call, const char *queue, const json_t *
 		const int result = add_stage(call, queue, stage, json_object_get(job, "shared"), digests);
 
 		error = error == ZKQ_OK ? result : error;
+	}
+	/* These calls have not uploaded the list of the files. */
+	if (error != ZKQ_OK && (call->reads || get_bool(call->request, "dry_run")) && call_check(call) == ZKQ_OK) {
+		json_object_clear(call->error);
+		return ZKQ_OK;
 	}
 	return error;
 }

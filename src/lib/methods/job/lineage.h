@@ -32,7 +32,7 @@ void lineage_keep_options(json_t *lineage, json_t *options);
 
 /*
  * Computes the digests of the members in the job's "stages". Those of a null item, and of files that cannot be read,
- * stay unknown. Returns ZKQ_OK, or the error of reading the list of these files.
+ * stay unknown. Returns ZKQ_OK, or outside a dry run the error of reading the list of these files.
  */
 int lineage_compute_digests(struct zkq_call *call, const char *queue, const json_t *job, struct digests *digests);
 /* Returns a new table for all stages of a job. A sum that depends on an unknown digest is left out. */

@@ -19,6 +19,8 @@
 
 /* What the members of a run get from their job. */
 #define RUN_FIELDS "schedule scheduled_time missed"
+/* These describe the sent files, but stay in a task when its job stores those. */
+#define SELECTION_FIELDS "send_each send_each_base64 excluded"
 
 int
 correction_check(struct zkq_call *call)
@@ -162,6 +164,7 @@ collect_changes(struct zkq_call *call, const struct retry_task *old, json_t *lin
 		replace_contents(changes, json_copy(all));
 	/* The files belong to a definition, so a later one replaces them. */
 	inputs_move(all, INPUT_ARCHIVE, NULL);
+	delete_members(all, SELECTION_FIELDS);
 	json_object_del(lineage, "corrections");
 	if (json_object_size(all))
 		json_object_set(lineage, "corrections", all);
@@ -377,8 +380,10 @@ apply_to_stages(struct zkq_call *call, json_t *job, json_t *layer)
 	EACH_ITEM (stage, json_object_get(job, "stages")) {
 		json_t *task = put_value(stage, "task", json_copy(json_object_get(stage, "task")));
 
-		if (has_files)
+		if (has_files) {
 			inputs_move(task, INPUT_ARCHIVE, NULL);
+			delete_members(task, SELECTION_FIELDS);
+		}
 		if (error == ZKQ_OK)
 			error = apply_layer(call, task, layer);
 	}

@@ -252,6 +252,7 @@ correct_job(struct rebuild *rebuild)
 	/* The table stands in for old digests that cannot be computed. A successful job has lost its shared files. */
 	lineage_compute_digests(call, queue, rebuild->old->result.outcome.state == STATE_DONE ? NULL : rebuild->next,
 	    &old);
+	json_object_clear(call->error);
 	/* A schedule that was written by hand has no table. */
 	if (!get_table(rebuild))
 		put_value(lineage_edit(rebuild->next), "digests", lineage_make_table(get_stages(rebuild), &old));
