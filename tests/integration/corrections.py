@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests zkq retry with corrected options, scripts and pipelines, and for the runs of a schedule."""
+import contextlib
 import json
 import os
+import pathlib
 import pty
 import shlex
 import subprocess
@@ -126,6 +128,22 @@ class Corrections(unittest.TestCase):
             client.write(names[2], "edited")
             self.assertIn("convert.sh[3] succeeded with other items or files", zkq("retry", "--reread", "last", code=1).stderr)
             self.assertEqual(sorted(zkq("retry", "-f", "--reread", "--rerun-changed", "last").stdout.split()), ["edited", "good"])
+
+    @stories.sanitized
+    def test_lost_files_name_their_stage(self):
+        """The contents are lost, but the manifest that lists them is not."""
+        self.cluster.store()
+        self.client.write("p.yaml", "stages: {make: {shell: echo precious-$((6 * 7)) >rows, return: rows},"
+                                    " use: {receive: make, shell: 'test -s $LOG && cat rows'}}")
+        self.client.zkq("run", "-eLOG=" + self.client.path("log"), "--file=p.yaml", code=1)
+        self.client.write("log", "fixed")
+        for path in list(pathlib.Path(self.cluster.folder).rglob("*")):
+            with contextlib.suppress(OSError):
+                if path.is_file() and path.stat().st_size < 65536 and b"precious-42" in path.read_bytes():
+                    path.unlink()
+        self.assertIn("cannot get its files", self.client.zkq("retry", "-w", "last", code=125).stderr)
+        again, = self.proposals("last")
+        self.assertEqual(self.client.zkq(*again, "-f").stdout, "precious-42\n")
 
     @stories.sanitized
     def test_run_with_the_corrected_schedule(self):

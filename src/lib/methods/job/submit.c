@@ -419,7 +419,7 @@ run_submit(struct zkq_call *call, const json_t *request)
 	if (error == ZKQ_OK)
 		error = job_prepare(call, queue, job, TASK_NEW, &plan, &numbered);
 	if (error == ZKQ_OK)
-		error = receive_prepare_job(call, queue, numbered, &plan);
+		error = receive_prepare_job(call, queue, numbered, &plan, NULL);
 	if (error == ZKQ_OK)
 		warn_about_templates(call, job);
 	if (error == ZKQ_OK && get_bool(request, "members"))

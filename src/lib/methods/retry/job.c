@@ -19,6 +19,7 @@
 #include "lib/methods/job/lineage.h"
 #include "lib/methods/job/submit.h"
 #include "lib/methods/retry/correction.h"
+#include "lib/methods/retry/lost_files.h"
 #include "lib/methods/retry/order.h"
 #include "lib/methods/task/dismiss.h"
 #include "lib/methods/task/receive.h"
@@ -724,6 +725,30 @@ build_job(struct rebuild *rebuild)
 	return error == ZKQ_OK ? leave_out_removed_workers(rebuild->call, job) : error;
 }
 
+/* Returns whether the first failed member of a stage that receives files could not get them. */
+static bool
+has_lost_input(const struct rebuild *rebuild)
+{
+	EACH_ITEM (stage, get_stages(rebuild)) {
+		struct task_id id;
+		bool found = false;
+
+		if (!json_object_get(json_object_get(stage, "task"), "receive_stages"))
+			continue;
+		EACH_NUMBER (number, get_string(stage, "numbers"))
+			found = found ||
+			    (rebuild->states[number] == STATE_FAILED && job_member_id(&rebuild->job, number, &id));
+		const struct zk_reply *reply = found
+		    ? call_get(rebuild->call, node_of_token(NODE_RESULT, id.queue, id.seg, id.token), REC_RESULT)
+		    : NULL;
+
+		if (reply && call_await(rebuild->call) == ZKQ_OK && has_record(reply) &&
+		    reply->record.result.outcome.reason_code == END_INPUT_LOST)
+			return true;
+	}
+	return false;
+}
+
 static int
 submit_job(const struct rebuild *rebuild, json_t *job, json_t *reply)
 {
@@ -742,7 +767,8 @@ submit_job(const struct rebuild *rebuild, json_t *job, json_t *reply)
 		error = job_prepare(call, rebuild->old->id.queue, job, TASK_STORED, &plan, NULL);
 	/* In a dry run, the sources of a dependent job still have their failed results. */
 	if (error == ZKQ_OK && (!rebuild->set->dry_run || rebuild->old->named))
-		error = receive_prepare_job(call, rebuild->old->id.queue, job, &plan);
+		error = receive_prepare_job(call, rebuild->old->id.queue, job, &plan,
+		    has_lost_input(rebuild) ? lost_files_search : lost_files_sample);
 	if (error == ZKQ_OK)
 		describe_job(rebuild, job, rebuild->old->details);
 	copy_members(rebuild->old->details, call->error, "from");

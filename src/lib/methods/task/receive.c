@@ -25,6 +25,7 @@ struct check {
 		uint32_t first, last;
 	} ranges[RANGES_MAX];
 	int range_count;
+	receive_check_fn *check_files;
 	bool has_job;    /* the current source is a job */
 	bool may_return; /* one of its stages has "return", or its stages are not known */
 };
@@ -182,9 +183,11 @@ check_earlier_stage(struct check *check, const char *retry_of, const char *wante
 	}
 	if (!numbers.text)
 		return ZKQ_OK;
-	const int error = select_sources(check, retry_of, numbers.text);
+	int error = select_sources(check, retry_of, numbers.text);
 
-	return error == ZKQ_OK ? sources_read(&check->sources, 0, retry_of, true) : error;
+	if (error == ZKQ_OK)
+		error = sources_read(&check->sources, 0, retry_of, true);
+	return error == ZKQ_OK && check->check_files ? check->check_files(&check->sources) : error;
 }
 
 /* If files are gone, the error lists the stages that have to run again as "from". */
@@ -224,7 +227,8 @@ check_earlier_members(struct check *check, const json_t *stages, const struct jo
 }
 
 int
-receive_prepare_job(struct zkq_call *call, const char *queue, const json_t *job, struct job_plan *plan)
+receive_prepare_job(struct zkq_call *call, const char *queue, const json_t *job, struct job_plan *plan,
+    receive_check_fn *check_files)
 {
 	const json_t *stages = json_object_get(job, "stages");
 	json_auto_t *checked = json_object();
@@ -235,6 +239,7 @@ receive_prepare_job(struct zkq_call *call, const char *queue, const json_t *job,
 		return call_fail(call, ZKQ_EINVAL,
 		    "receive: the member numbers of the job are too scattered to be recorded; submit it with ranges");
 	begin_check(&check, call, queue);
+	check.check_files = check_files;
 	EACH_ITEM (stage, stages) {
 		const json_t *task = json_object_get(stage, "task");
 

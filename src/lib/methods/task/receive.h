@@ -10,8 +10,13 @@
 
 #include "core/model/job.h"
 #include "lib/handle/submission.h"
+#include "lib/reader/sources.h"
+
+/* Returns ZKQ_ENOENT if the files of these sources are lost, and otherwise ZKQ_OK or an error of the call. May block. */
+typedef int receive_check_fn(const struct sources *sources);
 
 /* task comes from submit_prepare(). */
 int receive_prepare_task(struct zkq_call *call, const char *queue, struct submit_task *task);
-/* job is the numbered form from which job_prepare() has made plan. */
-int receive_prepare_job(struct zkq_call *call, const char *queue, const json_t *job, struct job_plan *plan);
+/* job is the numbered form from which job_prepare() has made plan. Only a retry needs check_files. */
+int receive_prepare_job(struct zkq_call *call, const char *queue, const json_t *job, struct job_plan *plan,
+    receive_check_fn *check_files);

@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * lost_files.c: reads returned files as the worker of a receiving member would.
+ */
+#include "config.h"
+
+#include "lib/methods/retry/lost_files.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "core/util/alloc.h"
+#include "lib/methods/output/returned.h"
+
+#define SAMPLE_SIZE 100 /* sources of one stage */
+
+struct probe {
+	struct returned_tree tree;
+	char *buffer; /* for one piece */
+};
+
+static const char *
+get_piece(void *context, const char *sha256, size_t *len)
+{
+	struct probe *probe = context;
+
+	return returned_get_piece(&probe->tree, sha256, probe->buffer, len) == ZKQ_OK ? probe->buffer : NULL;
+}
+
+static int
+read_tree(struct probe *probe, bool with_contents)
+{
+	struct manifest manifest = { 0 };
+	int error = returned_load(&probe->tree, &manifest, get_piece, probe);
+	const char *last = "";
+	size_t len;
+
+	EACH_ENTRY (entry, &manifest)
+		for (size_t i = 0; with_contents && error == ZKQ_OK && i < entry->extent_count; i++) {
+			if (strcmp(last, entry->extents[i].piece) != 0)
+				error = returned_get_piece(&probe->tree, entry->extents[i].piece, probe->buffer, &len);
+			last = entry->extents[i].piece;
+		}
+	manifest_free(&manifest);
+	return error;
+}
+
+static int
+read_trees(const struct sources *sources, int count, bool with_contents)
+{
+	struct probe probe = { .buffer = xmalloc(PIECE_MAX) };
+	struct store_client store;
+	char id[ID_MAX + 1];
+	int error = ZKQ_OK;
+
+	store_client_init(&store, sources->call, sources->queue, STORE_READ);
+	store.patience_ms = 0;
+	for (const struct source *source = sources->list; error == ZKQ_OK && source < sources->list + count; source++) {
+		id_write(&source->id, id);
+		probe.tree = (struct returned_tree){ .store = &store,
+			.id = id,
+			.worker = source->worker,
+			.root = source->sha256,
+			.bytes = source->bytes,
+			.attempt = (int)source->attempt };
+		error = read_tree(&probe, with_contents);
+	}
+	free(probe.buffer);
+	return error == ZKQ_ENOENT || error == ZKQ_EDAMAGED ? ZKQ_ENOENT : call_check(sources->call);
+}
+
+int
+lost_files_sample(const struct sources *sources)
+{
+	return read_trees(sources, MIN(sources->count, SAMPLE_SIZE), false);
+}
+
+int
+lost_files_search(const struct sources *sources)
+{
+	return read_trees(sources, sources->count, true);
+}
