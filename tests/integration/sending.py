@@ -79,6 +79,7 @@ class Cases:
     @stories.sanitized
     def test_each_member_gets_only_its_files(self):
         self.create("lib", "in/a.dat", "in/a.idx", "in/\udcff %.dat", "in/\udcff %.idx", "in/d.dat/x", "in/d.idx", "in/no")
+        self.assertIn("has no items", self.client.zkq("submit", "--send={}", "true", code=66).stderr)
         self.client.write("items", b"in/a.dat\n./in/\xff %.dat\nin/d.dat\n")
         done = self.client.zkq("run", "--keep-order", "--each=items", "--send=lib", "--send={}", "--send={.}.idx",
                                "--shell", ": {}; " + NAMES)

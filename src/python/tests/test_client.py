@@ -270,8 +270,9 @@ def test_send_follows_only_named_links(client, tmp_path, monkeypatch):
     (tmp_path / "secret").write_text("named")
     (tmp_path / "work/link").symlink_to("../secret")
     monkeypatch.chdir(tmp_path / "work")
-    with pytest.raises(zkq.Invalid, match="leads outside"):
-        client.submit(["true"], send=".")
+    assert client.run(["readlink", "link"], send=".").output() == b"../secret\n"
+    with pytest.raises(zkq.Invalid, match="must not lead out"):
+        client.map(["true"], ["link"], send="{}")
     assert client.run(["cat", "link"], send=[".", "link"]).output() == b"named"
 
 

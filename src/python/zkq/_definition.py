@@ -30,6 +30,7 @@ ALTERNATIVES = {
 LISTS = {"after", "after_any", "after_fail", "ids", "no_retry_on", "not_on", "notify", "retry_on", "return", "secrets"}
 LISTS |= {"exclude", "from", "receive", "receive_each", "send", "states"}
 DATA_FIELDS = {"files_base64", "files_digest", "idempotency_key", "inputs", "send", "stdin", "stdin_base64"}
+DATA_FIELDS |= {"excluded", "send_each"}
 SECONDS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
 NUMBER = r"(\d+(?:\.\d+)?)"
 
@@ -210,7 +211,7 @@ def make_graph(tasks: Iterable[Mapping[str, Any]], options: Mapping[str, Any], o
     members = [make_task({"shell": shell, **task}, {"cwd": origin.get("defaults", {}).get("cwd"), **options})
                for task in tasks]
     defaults = {**origin.get("defaults", {}), **make_task(options)}
-    data = [name for name in ("send", "files", "input") if name in options]
+    data = [name for name in ("send", "exclude", "files", "input") if name in options]
     for name in origin.get("data", ()):
         if name not in data:
             raise Invalid(f"the job was submitted with the option {name}, which is not stored; add it to defaults")

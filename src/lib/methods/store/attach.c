@@ -275,6 +275,12 @@ add_source(struct packing *packing, const json_t *file, json_t *roots)
 		    "files: expected a path, or a relative name with a path or data");
 	if (!path.name && is_template(path.path) && (get_string(member, "array") || get_element(member, "items", 0)))
 		return add_template(packing, path, member, roots);
+	if (!path.name && is_template(path.path) && path.path[0] != '/' &&
+	    access(arena_printf(arena, "%s/%s", path.directory ? path.directory : ".", path.path), F_OK) != 0)
+		return call_fail(packing->call, ZKQ_ENOFILE,
+		    "cannot send %s: there is no such file, and the task has no items to insert; send it only with an "
+		    "array, as in --each or a stage with items",
+		    path.path);
 	if (data)
 		manifest_add_data(&packing->manifest, path.name, data, len, ENTRY_PROGRAM);
 	else
