@@ -191,8 +191,8 @@ class Files(unittest.TestCase):
     def test_invalid_scripts_and_options(self):
         client = self.client
         client.write("random", os.urandom(66000))
-        client.write("a/same", "a")
-        client.write("b/same", "b")
+        client.write("../outside/same", "a")
+        client.write("same", "b")
         os.mkfifo(client.path("fifo"))
         for script, code, message in (
                 ("echo x\n", 65, "must name an interpreter"), ("", 65, "must name an interpreter"),
@@ -210,7 +210,7 @@ class Files(unittest.TestCase):
         for options, code, message in (
                 (["--send", "random"], 65, "enable --now zkq-store"), (["--send", "missing"], 66, "No such file"),
                 (["--send", "fifo"], 66, "it is a socket, a pipe or a device"),
-                (["--send", client.path("a/same"), "--send", client.path("b/same")], 66, "would have the name same"),
+                (["--send", "../outside/same", "--send", "same"], 66, "would have the name same"),
                 (["--script", "missing"], 66, "No such file"), (["--return", "../x"], 64, "below the task's working"),
                 (["--return", "/x"], 64, "below the task's working"), (["--return", "**/x"], 64, "not supported"),
                 (["--return", "o.{png,csv}"], 64, "braces"), (["--array=1", "--return", "{}/{1..3}"], 64, "braces"),
