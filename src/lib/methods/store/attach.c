@@ -10,6 +10,7 @@
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -325,18 +326,27 @@ prefers_store(struct upload *upload, const json_t *task)
 	    (upload->error = call_connect(upload->client.call)) == ZKQ_OK && store_discover(&upload->client) == ZKQ_OK;
 }
 
+/* Returns the name of the input. The command already shows the script, so other paths take precedence. */
+static const char *
+name_tree(struct arena *arena, const json_t *files)
+{
+	const char *first = NULL;
+	size_t count = 0;
+
+	EACH_ITEM (file, files)
+		if (!get_string(file, "name") && count++ == 0)
+			first = json_is_string(file) ? json_string_value(file) : get_string_or(file, "path", "files");
+	if (!first)
+		first = get_string(json_array_get(files, 0), "name");
+	if (count > 1)
+		return arena_printf(arena, "%.80s and %zu more", first, count - 1);
+	return first + strlen(first) - MIN(strlen(first), INPUT_NAME_SIZE - 1);
+}
+
 static int
 pack_stored(struct upload *upload, struct packing *packing, const json_t *files)
 {
-	const json_t *first = json_array_get(files, 0);
-	const char *name = json_is_string(first) ? json_string_value(first)
-						 : get_string_or(first, "name", get_string_or(first, "path", "files"));
-
-	if (json_array_size(files) > 1)
-		name = arena_printf(&packing->call->arena, "%.80s and %zu more", name, json_array_size(files) - 1);
-	else if (strlen(name) >= INPUT_NAME_SIZE)
-		name += strlen(name) - (INPUT_NAME_SIZE - 1);
-	upload_begin(upload, name, (int64_t)manifest_size(&packing->manifest));
+	upload_begin(upload, name_tree(&packing->call->arena, files), (int64_t)manifest_size(&packing->manifest));
 	packing->report = (struct manifest_report){ 0 };
 	json_object_del(packing->task, "files_base64");
 	if (!manifest_pack(&packing->manifest, upload_contents, upload, &packing->report))
