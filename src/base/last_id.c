@@ -20,12 +20,14 @@
 
 #include "base/callers.h"
 #include "base/trusted_path.h"
+#include "core/util/alloc.h"
 
 #define LINE_SIZE 1024
 #define FILE_MAX 65536 /* enough for about 500 scripts at once; a larger file cannot have been written by zkq */
 /* A stopped process that holds the lock delays a submission by at most five seconds. */
 #define LOCK_TRIES 1000
 #define LOCK_PAUSE_US 5000
+#define NOTES_MAX (1 << 20) /* a larger file of notes replaces the previous one */
 
 /*
  * Determines the file's path: $ZKQ_LAST, $XDG_STATE_HOME/zkq/last or ~/.local/state/zkq/last. With make, creates
@@ -199,4 +201,67 @@ last_id_read(const char *servers, const char *root, char *id, size_t size)
 	if (in)
 		fclose(in);
 	return nearest < callers.own;
+}
+
+/* ---- notes ---- */
+
+/* Opens one of the two files of notes, and sets path. Returns -1 unless only the user can write it. */
+static int
+open_notes(char path[PATH_MAX + 32], const char *suffix, int flags, struct stat *stat)
+{
+	if (!path_of(path, flags & O_CREAT) || !is_replaceable(path))
+		return -1;
+	const int fd = open(strcat(path, suffix), flags | O_NONBLOCK | O_NOFOLLOW | O_NOCTTY | O_CLOEXEC, 0600);
+
+	if (fd < 0 ||
+	    (fstat(fd, stat) == 0 && S_ISREG(stat->st_mode) && stat->st_uid == geteuid() &&
+		!(stat->st_mode & (S_IWGRP | S_IWOTH))))
+		return fd;
+	close(fd);
+	return -1;
+}
+
+void
+last_id_add_note(const char *key, const char *text)
+{
+	char path[PATH_MAX + 32];
+	struct stat stat;
+	const int fd = open_notes(path, "-notes", O_WRONLY | O_CREAT | O_APPEND, &stat);
+
+	if (fd < 0)
+		return;
+	char *line = xasprintf("%s %s\n", key, text), *previous = xasprintf("%s.1", path);
+
+	/* One write, so that the lines of concurrent commands do not mix. */
+	if (write(fd, line, strlen(line)) > 0 && stat.st_size > NOTES_MAX)
+		rename(path, previous);
+	free(previous);
+	free(line);
+	close(fd);
+}
+
+char *
+last_id_find_note(const char *key)
+{
+	static const char *const suffixes[] = { "-notes", "-notes.1" };
+	const size_t key_len = strlen(key);
+	char path[PATH_MAX + 32], *line = NULL, *text = NULL;
+	size_t size = 0;
+	struct stat stat;
+
+	for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes && !text; i++) {
+		const int fd = open_notes(path, suffixes[i], O_RDONLY, &stat);
+		FILE *in = fd >= 0 ? xcheck(fdopen(fd, "r")) : NULL;
+
+		while (in && getline(&line, &size, in) > 0) {
+			if (strncmp(line, key, key_len) == 0 && line[key_len] == ' ') {
+				free(text);
+				text = xstrdup(line + key_len + 1);
+			}
+		}
+		if (in)
+			fclose(in);
+	}
+	free(line);
+	return text;
 }

@@ -15,3 +15,11 @@
 void last_id_save(const char *servers, const char *root, const char *id);
 /* Copies the id of this terminal or script to id, a buffer of size bytes. Returns false if none is saved. */
 bool last_id_read(const char *servers, const char *root, char *id, size_t size);
+
+/*
+ * Appends a note about a submission to a second file, which keeps at least the last megabyte of notes. Neither key nor
+ * text may have a newline, and key has no space. Errors are ignored.
+ */
+void last_id_add_note(const char *key, const char *text);
+/* Returns the newest text for a key, which the caller frees, or NULL. */
+char *last_id_find_note(const char *key);

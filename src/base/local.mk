@@ -32,10 +32,6 @@ libbase_a_SOURCES = \
 	%D%/return_pattern.c %D%/return_pattern.h \
 	%D%/size.c %D%/size.h \
 	%D%/table.c %D%/table.h \
-	%D%/tarball.c %D%/tarball.h \
-	%D%/tarball_internal.h \
-	%D%/tarball_read.c \
-	%D%/tarball_write.c \
 	%D%/terminal.c %D%/terminal.h \
 	%D%/timestamp.c %D%/timestamp.h \
 	%D%/tls.c %D%/tls.h \

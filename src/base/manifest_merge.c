@@ -73,22 +73,39 @@ rank_entry(const struct manifest_entry *entry)
 	return 2 * strlen(history_of(entry)) + !(entry->flags & ENTRY_UNCHANGED);
 }
 
+enum entry_order
+manifest_merge_order(const struct manifest_entry *entry, const struct manifest_entry *other)
+{
+	const char *own = history_of(entry), *others = history_of(other);
+
+	if (!has_prefix(own, others) && !has_prefix(others, own) && !manifest_same(entry, other))
+		return ORDER_CONFLICT;
+	return rank_entry(entry) < rank_entry(other) ? ORDER_OLDER : ORDER_NEWER;
+}
+
+const struct manifest_entry *
+manifest_merge_find(const struct manifest_merge *merge, const char *path, int *source)
+{
+	const struct merged_entry *merged = find_entry(merge, path, strlen(path));
+
+	*source = merged ? merged->source : -1;
+	return merged ? &merged->entry : NULL;
+}
+
 bool
 manifest_merge_add(struct manifest_merge *merge, const struct manifest *tree, int source,
     struct manifest_report *report)
 {
 	EACH_ENTRY (entry, tree) {
 		struct merged_entry *known = find_entry(merge, entry->path, strlen(entry->path));
+		const enum entry_order order = known ? manifest_merge_order(entry, &known->entry) : ORDER_NEWER;
 
-		if (known) {
-			const char *one = history_of(entry), *other = history_of(&known->entry);
-
-			if (!has_prefix(one, other) && !has_prefix(other, one) && !manifest_same(entry, &known->entry))
-				return fail_conflict(merge, known, source, report);
-			if (rank_entry(entry) < rank_entry(&known->entry))
-				continue;
+		if (order == ORDER_CONFLICT)
+			return fail_conflict(merge, known, source, report);
+		if (order == ORDER_OLDER)
+			continue;
+		if (known)
 			remove_entry(merge, known);
-		}
 		add_entry(merge, entry, source);
 	}
 	return report->status == MANIFEST_OK;

@@ -22,6 +22,16 @@ struct manifest_merge {
 	int conflict[2];              /* after an error: the two sources, which the report does not name */
 };
 
+enum entry_order {
+	ORDER_OLDER,
+	ORDER_NEWER, /* or equal */
+	ORDER_CONFLICT,
+};
+
+/* Returns how an entry relates to another one with its path. */
+enum entry_order manifest_merge_order(const struct manifest_entry *entry, const struct manifest_entry *other);
+/* Returns the entry that a path has so far, and sets *source, or returns NULL. The next change invalidates it. */
+const struct manifest_entry *manifest_merge_find(const struct manifest_merge *merge, const char *path, int *source);
 /* Copies the entries of a source. Each source needs a higher number than the one before it. */
 bool manifest_merge_add(struct manifest_merge *merge, const struct manifest *tree, int source,
     struct manifest_report *report);

@@ -35,3 +35,13 @@ return_pattern_names(const char *pattern, const char *path)
 {
 	return matches(pattern, path, false);
 }
+
+bool
+return_patterns_cover(const json_t *patterns, size_t first, const char *path)
+{
+	EACH_ITEM (pattern, patterns)
+		if (pattern_index >= first && json_is_string(pattern) &&
+		    return_pattern_covers(json_string_value(pattern), path))
+			return true;
+	return false;
+}

@@ -5,9 +5,11 @@
  */
 #pragma once
 
-#include <stdbool.h>
+#include "base/members.h"
 
 /* Returns whether a pattern matches a path or a directory above it. "." covers every path. */
 bool return_pattern_covers(const char *pattern, const char *path);
 /* Like return_pattern_covers(), but returns false if only a wildcard matches. */
 bool return_pattern_names(const char *pattern, const char *path);
+/* Returns whether one of an array of patterns, from position first on, covers a path. The array may be untrusted. */
+bool return_patterns_cover(const json_t *patterns, size_t first, const char *path);

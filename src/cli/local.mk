@@ -49,6 +49,14 @@ libcli_a_SOURCES = \
 	%D%/notify/text.c %D%/notify/text.h \
 	%D%/queue/edit.c \
 	%D%/queue/list.c \
+	%D%/returned/apply.c \
+	%D%/returned/delivery.h \
+	%D%/returned/fetch.c %D%/returned/fetch.h \
+	%D%/returned/permit.c %D%/returned/permit.h \
+	%D%/returned/plan.c \
+	%D%/returned/returned.c %D%/returned/returned.h \
+	%D%/returned/rule.c %D%/returned/rule.h \
+	%D%/returned/snapshot.c %D%/returned/snapshot.h \
 	%D%/submit/assembly.c %D%/submit/assembly.h \
 	%D%/submit/definition.c %D%/submit/definition.h \
 	%D%/submit/files.c %D%/submit/files.h \

@@ -345,6 +345,8 @@ format_return_spec(struct arena *arena, const struct task_spec *spec)
 	write_returns(&text, &expanded);
 	if (spec->script_returns)
 		text_int(&text, "script_returns", spec->script_returns);
+	if (spec->intermediate)
+		text_bool(&text, "intermediate", true);
 	text_append(&text, "}");
 	return text.data;
 }

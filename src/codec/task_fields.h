@@ -338,6 +338,9 @@
 	    (MEMBER(FIELD_STRING, needs_any), .ok = needs_ok, .phrase = NEEDS_PHRASE)) \
 	/* boolean: In a job: run when all other members have ended, in any case. */ \
 	INTERNAL(final, (.fixed = true), (MEMBER(FIELD_BOOL, final))) \
+	/* boolean: For a member: a later stage receives its files, so clients download them only on request. Set by \
+	   zkq. */ \
+	INTERNAL(intermediate, (BOOKKEEPING), (MEMBER(FIELD_BOOL, intermediate))) \
 	/* boolean: For a member: the script and sent files are stored with its job. Set by zkq. */ \
 	INTERNAL(job_files, (BOOKKEEPING), (MEMBER(FIELD_BOOL, job_files))) \
 	/* string: For a member: the id of its job. Set by the worker, and not stored. */ \

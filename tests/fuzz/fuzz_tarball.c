@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Archives of sent and returned files. Whatever the input, unpacking creates only regular files, directories and
- * relative links, and only below its directory, which contains a symbolic link to the outside. The input is also packed
- * as a file name.
+ * Archives and manifests of sent and returned files. Whatever the input, unpacking creates only regular files,
+ * directories and links, and only below its directory, which contains a symbolic link to the outside. The input is also
+ * packed as a file name.
  */
 #include "config.h"
 
@@ -10,11 +10,10 @@
 #include <ftw.h>
 #include <limits.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/tarball.h"
+#include "base/manifest_tar.h"
 #include "fuzz.h"
 
 #define BLOCK 512
@@ -23,12 +22,10 @@
 #define NAME_LEN_MAX 300
 
 static char top[] = "/tmp/zkq-fuzz-tarball-XXXXXX", inside[64], outside[64], link_path[64];
-static int files_seen;
 
 static void
 remove_top(void)
 {
-	unlink(link_path);
 	rmdir(inside);
 	rmdir(outside);
 	rmdir(top);
@@ -41,7 +38,7 @@ create_top(void)
 	snprintf(inside, sizeof inside, "%s/in", top);
 	snprintf(outside, sizeof outside, "%s/out", top);
 	snprintf(link_path, sizeof link_path, "%s/in/link", top);
-	MUST(mkdir(inside, 0700) == 0 && mkdir(outside, 0700) == 0 && symlink("../out", link_path) == 0);
+	MUST(mkdir(inside, 0700) == 0 && mkdir(outside, 0700) == 0);
 	atexit(remove_top);
 }
 
@@ -51,42 +48,33 @@ check_and_remove(const char *path, const struct stat *stat, int flag, struct FTW
 	(void)flag;
 	if (place->level == 0 || strcmp(path, inside) == 0 || strcmp(path, outside) == 0)
 		return 0;
-	if (strcmp(path, link_path) == 0)
-		return !S_ISLNK(stat->st_mode);
 	MUST(strncmp(path, inside, strlen(inside)) == 0 && path[strlen(inside)] == '/');
-	char real[PATH_MAX];
-	/* A new link can leave the directory only through the existing one. */
-	if (S_ISLNK(stat->st_mode) && realpath(path, real))
-		MUST(strncmp(real, inside, strlen(inside)) == 0 || strcmp(real, outside) == 0);
 	MUST(S_ISDIR(stat->st_mode) || S_ISLNK(stat->st_mode) || (S_ISREG(stat->st_mode) && stat->st_nlink == 1));
 	MUST(!(stat->st_mode & (S_ISUID | S_ISGID)));
 	return remove(path);
 }
 
-static void
-on_file(void *context, const char *name)
+static const char *
+get_no_extent(void *context, const struct extent *extent)
 {
 	(void)context;
-	MUST(name[0] && tarball_path_is_below(name));
-	files_seen++;
+	(void)extent;
+	return NULL;
 }
 
+/* Frees the manifest. */
 static bool
-unpack(int fd, bool sent)
+unpack(struct manifest *manifest, struct manifest_report *report)
 {
 	const int directory = open(inside, O_PATH | O_DIRECTORY);
-	struct tarball_report report = { 0 };
-	const bool unpacked = tarball_unpack(fd,
-	    &(struct tarball_target){ .directory_fd = directory,
-		.sent = sent,
-		.trusted = true,
-		.existing = TARBALL_REFUSE,
-		.on_file = on_file },
-	    &report);
 
-	MUST(unpacked == (report.message[0] == '\0'));
+	MUST(symlink("../out", link_path) == 0);
+	const bool unpacked =
+	    manifest_unpack(manifest, directory, &(struct extent_source){ .get = get_no_extent }, report);
+	MUST(unpacked == (report->status == MANIFEST_OK));
 	MUST(nftw(top, check_and_remove, 16, FTW_DEPTH | FTW_PHYS) == 0);
 	close(directory);
+	manifest_free(manifest);
 	return unpacked;
 }
 
@@ -110,34 +98,38 @@ repair_checksums(uint8_t *data, size_t size)
 static void
 round_trip(const char *path)
 {
-	const int fd = memfd_create("archive", 0);
-	struct tarball_report report = { 0 };
-	struct tarball_writer *writer = tarball_create(fd, true, &report);
-	char *name = tarball_name_of(path);
+	struct manifest_report report = { 0 };
+	struct manifest manifest = { 0 };
+	json_auto_t *task = json_object();
+	char *name = path_in_manifest(path);
 
-	MUST(tarball_path_is_below(name));
-	tarball_add_program(writer, name, "x", 1);
-	files_seen = 0;
-	if (tarball_finish(writer) && name[0] && strlen(name) <= NAME_MAX && strncmp(name, "link", 4) != 0)
-		MUST(unpack(fd, true) && files_seen == 1);
+	MUST(path_is_below(name));
+	manifest_add_data(&manifest, name, "x", 1, 0);
+	const bool is_packed = manifest_sort(&manifest, &report) && tar_put_inline(&manifest, task, &report);
+	manifest_free(&manifest);
+	if (is_packed && strlen(name) <= NAME_MAX)
+		MUST(manifest_load_sent(&manifest, task, NULL, NULL, &report) && manifest_find(&manifest, name) &&
+		    unpack(&manifest, &report));
 	free(name);
-	close(fd);
 }
 
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	char *text = fuzz_text(data, size);
-	const int fd = memfd_create("archive", 0);
+	struct manifest_report report = { 0 };
+	struct manifest manifest = { 0 };
 
 	if (!inside[0])
 		create_top();
 	repair_checksums((uint8_t *)text, size);
-	MUST(write(fd, text, size) == (ssize_t)size);
-	unpack(fd, size > 0 && data[0] == 0x1f);
+	if (strncmp(text, MANIFEST_MAGIC, strlen(MANIFEST_MAGIC)) == 0)
+		manifest_parse(&manifest, text, size, &report);
+	else
+		tar_read(&manifest, text, size, NULL, NULL, &report);
+	unpack(&manifest, &report);
 	if (strlen(text) <= NAME_LEN_MAX)
 		round_trip(text);
-	close(fd);
 	free(text);
 	return 0;
 }

@@ -81,9 +81,9 @@ class Confinement(unittest.TestCase):
         client, elsewhere = self.new_client(), self.new_client()
         job = client.submit("-w", "--array=1", "--return=.", "--shell", PLANT)
         os.symlink(elsewhere.directory, client.path("1"))
-        self.assertIn("--trust-file", client.zkq("get", job, code=74).stderr)
+        self.assertIn("--trust-file", client.zkq("get", "--directory={}", job, code=74).stderr)
         self.assertEqual(list_files(elsewhere.directory), [])
-        client.zkq("get", "--directory=new", job, code=1)
+        client.zkq("get", "--directory=new/{}", job, code=1)
         self.assertEqual(list_files(client.path("new/1")), sorted([".profile", "to-hidden", "out/top", *HARMLESS]))
 
     def test_local_links(self):
@@ -96,6 +96,7 @@ class Confinement(unittest.TestCase):
         text = "shell: mkdir out git; echo new | tee out/x git/x text hard\nreturn: [out/x, git/x, text, hard]"
         self.assertIn("--trust-file", client.zkq("run", "--file=-", text=text, code=125).stderr)
         self.assertEqual((list_files(elsewhere.directory), elsewhere.read("hard"), os.listdir(client.path(".git"))), (["hard"], "old", []))
+        client.zkq("run", "--file=-", text="shell: mkdir out; touch out/x\nreturn: out/x", code=125)
         client.zkq("run", "--array=1", "--return=out/{}.txt", "--shell", "mkdir out; touch out/{}.txt")
         self.assertEqual(list_files(elsewhere.directory), ["1.txt", "hard"])
 
@@ -116,7 +117,7 @@ class Confinement(unittest.TestCase):
             client = self.new_client()
             client.write(place + "/.git/index", "old")
             task = client.submit("-w", *options, "--return=.", "--shell", "mkdir .git; echo new >.git/index")
-            message = client.zkq("get", "--directory=my dir", task, code=1).stderr
+            message = client.zkq("get", "--directory=my dir" + "/{}" * len(options), task, code=1).stderr
             client.zkq(*shlex.split(message.partition("with: zkq ")[2].splitlines()[0]))
             self.assertEqual((list_files(client.directory), client.read(place + "/.git/index")), ([place + "/.git/index"], "new\n"))
 

@@ -110,11 +110,11 @@ class Tasks(unittest.TestCase):
         write(home + "/etl.sh", read(home + "/etl.sh").replace("cut ", "FIXED=yes cut "))
         site.run()
         self.assertEqual(sorted(read(log + "/calls").split()), ["part0", "part1", "part2", "part2", "part3"])
-        self.assertEqual(read(home + "/6/customers.txt"), "a\nb\nc\n")
+        self.assertEqual(read(home + "/customers.txt"), "a\nb\nc\n")
         write(home + "/orders.csv", "1,d\n")
         site.run()
         site.desk.output("rm -r [1-6] && zkq cron run --wait etl && zkq get last && zkq cron remove etl")
-        self.assertEqual(read(home + "/6/customers.txt"), "d\n")
+        self.assertEqual(read(home + "/customers.txt"), "d\n")
 
     @recipe("Fanning out over a computed list")
     def test_shards(self, site):

@@ -186,7 +186,7 @@ class Corrections(unittest.TestCase):
         zkq("retry", "-w", "-eTRY=1", "--keep-results", "last", code=1)
         self.assertIn("zkq get last", zkq("retry", "-w", "-eTRY=2", "--keep-results", "last").stderr)
         expected = ["1-1\n", "2-2\n", "3-0\n", "4-1\n", "5-2\n"]
-        zkq("get", "last")
+        zkq("get", "--directory={}", "last")
         self.assertEqual([self.client.read("%d/out" % number) for number in range(1, 6)], expected)
         for members, lines in ("", expected), ("[3]", expected[2:3]), ("[4-9]", expected[3:]):
             self.assertEqual(zkq("logs", "--no-header", "last" + members).stdout, "".join(lines))

@@ -78,6 +78,7 @@ def check_round_trip(test, client, data):
     def describe(top):
         return sorted(subprocess.check_output(["find", client.path(top), "-printf", r"%P %y %m %Ts %l\n"], text=True).splitlines())
 
+    test.addCleanup(os.umask, os.umask(0))
     for name, mode in ("shared", 0o666), ("read-only", 0o444), ("sub/tool", 0o4750):
         client.write("in/" + name, data)
         os.chmod(client.path("in/" + name), mode)
@@ -162,9 +163,9 @@ class Files(unittest.TestCase):
 
         for options, code, member in (([], 0, ""), ([], 3, ""), (["--array=1"], 0, "[1]")):
             done = client.zkq("run", *options, "./job.sh", str(code), code=code)
-            self.assertIn("leaves out hidden files", done.stderr)
-            self.assertEqual(take(), ["job.sh", "out", "out/a"])
-            client.zkq("get", "--trust-file", "last" + member)
+            self.assertEqual("leaves out hidden files" in done.stderr, code == 0)
+            self.assertEqual(take(), ["job.sh"] if code else ["job.sh", "out", "out/a"])
+            self.assertIn("leaves out hidden files", client.zkq("get", "--trust-file", "last" + member).stderr)
             self.assertEqual(take(), ["job.sh", "out", "out/a"])
         client.zkq("run", "--return=.asked", "./job.sh", "0")
         self.assertEqual(take(), [".asked", "job.sh"])
@@ -278,6 +279,7 @@ class Files(unittest.TestCase):
             self.assertEqual((result["state"], result["reason_code"]), ("failed", "ReturnFailed"))
         # A task that fails keeps its exit code, and returns what it has.
         client.zkq("run", "--return", "log", "--return", "none", "--shell", "echo failed >log; exit 3", code=3)
+        client.zkq("get", "last")
         self.assertEqual(client.read("log"), "failed\n")
         # The next task does not inherit the result file.
         self.assertNotIn("result", self.cluster.result(client.submit("true")))
@@ -294,19 +296,21 @@ class Files(unittest.TestCase):
             self.cluster.wait(lambda: "files_bytes" in self.client.zkq("show", "--json", task).stdout, 60, "it has ended")
             self.assertIn("not all of its files were stored", self.client.zkq("get", task, code=1).stderr)
 
-    def test_local_obstacles_do_not_discard_the_other_files(self):
+    def test_local_obstacles(self):
         client = self.client
         for directory in "o/m", "again/o/m", "elsewhere":
             os.makedirs(client.path(directory))
         done = client.zkq("run", "--return=o", "--shell", "mkdir o; touch o/a o/m o/z", code=125)
-        self.assertIn("cannot write o/m", done.stderr)
-        self.assertEqual(sorted(os.listdir(client.path("o"))), ["a", "m", "z"])
+        self.assertIn("o/m cannot be written", done.stderr)
+        self.assertEqual(sorted(os.listdir(client.path("o"))), ["m"])
         self.assertEqual(client.zkq("get", "--directory=again", "last", code=74).stdout, "o/a\no/z\n")
         # A link is followed only for the files of a pattern on the command line that names it.
         os.symlink("elsewhere", client.path("link"))
         client.write("job.sh", "#!/bin/sh\n#ZKQ --return */script\nmkdir link; touch link/named link/script link/wild y\n")
         client.zkq("run", "--return=link/named", "--return=l*/wild", "--return=y", "./job.sh", code=125)
-        self.assertEqual((os.listdir(client.path("elsewhere")), client.read("y")), (["named"], ""))
+        self.assertEqual(os.listdir(client.path("elsewhere")), [])
+        client.zkq("run", "--return=link/named", "--shell", "mkdir link; touch link/named")
+        self.assertEqual(os.listdir(client.path("elsewhere")), ["named"])
         client.zkq("run", "--return=link", "--shell", "mkdir link; echo new >link/new")
         self.assertEqual(client.read("elsewhere/new"), "new\n")
 
@@ -317,8 +321,9 @@ class Files(unittest.TestCase):
             done = client.zkq("run", *options, "--return=report", "--return=" + log, "--shell",
                               ": >report; echo why >%s; exit 3" % log, code=3)
             task = json.loads(client.zkq("show", "--json", "last[1]" if options else "last").stdout)["items"][0]["id"]
-            self.assertIn("%s: the local file report was not replaced, because the task did not succeed; "
-                          "'zkq get --directory=DIR %s'" % (task, task), done.stderr)
+            self.assertIn("its files were not written; 'zkq get --directory=DIR %s'" % task, done.stderr)
+            self.assertFalse(os.path.exists(client.path(log)))
+            client.zkq("get", task, code=1)
             self.assertEqual((client.read("report"), client.read(log)), ("good", "why\n"))
         client.zkq("get", "--force", "last[1]", code=1)
         client.zkq("get", "--directory=failed", "last[1]")

@@ -27,12 +27,12 @@ class Following(unittest.TestCase):
             broken = cluster.folder + "/broken"
             guard = GUARD % broken
             Client(cluster, "files").write("p.yaml", PIPELINE % guard)
-            kinds = {"task": ["--return=1.txt", "--shell=%s echo out; echo b > 1.txt; exit 4" % guard],
+            kinds = {"task": ["--return=1.txt", "--shell=%s echo out; echo b > 1.txt" % guard],
                      "pipeline": ["--file=%s/files/p.yaml" % cluster.folder]}
 
             def observe(kind, *words):
                 client = Client(cluster, "%s-%s" % (kind, words[0]))
-                done = client.zkq(*words, code=4 if kind == "task" else 0)
+                done = client.zkq(*words)
                 return done.stdout, {name: client.read(name) for name in os.listdir(client.directory)}
 
             for kind, options in kinds.items():
@@ -62,15 +62,14 @@ class Following(unittest.TestCase):
         client = Client(cluster, "earlier")
         shell = "--shell=[ {} = 1 ] || " + GUARD % broken + "echo {} | tee o{}"
         done = client.zkq("retry", "-f", self.submit_failing(client, broken, "--array=1-2", "--return=o{}", shell))
-        self.assertEqual((done.stdout, os.listdir(client.directory)), ("2\n", ["o2"]))
-        self.assertIn("had already succeeded were not downloaded", done.stderr)
+        self.assertEqual((done.stdout, sorted(os.listdir(client.directory))), ("2\n", ["o1", "o2"]))
 
     def check_collisions(self, cluster, broken):
         client = Client(cluster, "collisions")
         task = ["--return=*", "--shell=" + GUARD % broken + "echo $$ > 'why?'"]
         for group in [task, task], [task, ["--array=1"] + task]:
             failed = [self.submit_failing(client, broken, *options) for options in group]
-            self.assertIn("only the last one is kept", client.zkq("retry", "-f", *failed, code=125).stderr)
+            self.assertIn("was also changed by", client.zkq("retry", "-f", *failed, code=125).stderr)
         # A task may return a new version of a file that it has received.
         first = cluster.zkq("submit", "--hold", *task).stdout.strip()
         second = cluster.zkq("submit", "--receive=" + first, *task).stdout.strip()

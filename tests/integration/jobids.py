@@ -78,7 +78,7 @@ class JobIds(unittest.TestCase):
         self.assertEqual(zkq("results", "--no-header", "-o", "id,state", job).stdout.split(),
                          [job + "[1]", "DONE", job + "[2]", "FAILED", job + "[3]", "DONE"])
         self.assertIn("failed: 2\n", zkq("show", job).stdout)
-        done = zkq("get", "--directory", "all", job, code=1)
+        done = zkq("get", "--directory", "all/{}", job, code=1)
         self.assertEqual(done.stdout, "1/out.txt\n3/out.txt\n")
         self.assertIn("1 of 3 members did not succeed", done.stderr)
         self.assertEqual(zkq("get", job + "[3]").stdout, "out.txt\n")
@@ -90,7 +90,7 @@ class JobIds(unittest.TestCase):
         again, new_merge = zkq("retry", job).stdout.split()
         zkq("wait", new_merge)
         self.assertEqual(self.items("show", merge)[0]["retried_as"], new_merge)
-        zkq("get", "--directory", "all", again)
+        zkq("get", "--directory", "all/{}", again)
         self.assertEqual([client.read("all/%s/out.txt" % name) for name in sorted(os.listdir(client.path("all")))],
                          ["1\n", "2\n", "3\n"])
 
@@ -166,7 +166,7 @@ class JobIds(unittest.TestCase):
         self.client.write("etl.sh", "#!/bin/sh\nexit 3\n")
         os.chmod(self.client.path("etl.sh"), 0o644)
         self.client.write("graph", '{"argv":["./etl.sh"]}\n')
-        for options in ["--file=graph"], ["--shell=./etl.sh"]:
+        for options in ["--file=graph"], ["--shell=sh etl.sh"]:
             task = self.client.submit("--send=etl.sh", *options)
             self.client.zkq("wait", task, code=3)
             self.assertIn("uses the script and files as they were submitted", self.client.zkq("retry", task).stderr)

@@ -147,5 +147,6 @@ EXTRA_DIST += \
 	%D%/web.py \
 	%D%/workflows.py \
 	%D%/workflowspy.py \
+	%D%/writeback.py \
 	%D%/zkserver.py \
 	%D%/zkservertest.py

@@ -14,6 +14,7 @@
 #include "base/exit_codes.h"
 #include "base/words.h"
 #include "cli/common/local_files.h"
+#include "cli/returned/permit.h"
 #include "cli/submit/files.h"
 #include "cli/submit/task_options.h"
 #include "cli/yaml/describe.h"
@@ -425,6 +426,8 @@ execute_step(const json_t *step, bool check_workers)
 		cli_message("%s: the schedule stays paused", name);
 	if (!get_bool(reply, "has_leader") && !settings.quiet)
 		cli_message_once("no dispatcher is the leader; the changes take effect once there is one");
+	if (permit_is_needed(json_object_get(step, "request")))
+		cron_save_permit(name);
 	return 0;
 }
 

@@ -14,6 +14,7 @@
 #include "base/duration.h"
 #include "base/exit_codes.h"
 #include "cli/cron/times.h"
+#include "cli/returned/permit.h"
 #include "cli/submit/layer.h"
 #include "cli/submit/task_options.h"
 #include "core/util/keywords.h"
@@ -160,6 +161,15 @@ cron_find(const char *name, json_t **schedule)
 	const int error = cli_try("schedule.list", request, NULL, NULL, &reply);
 	*schedule = json_incref(get_element(reply, "items", 0));
 	return error == ZKQ_OK || error == ZKQ_ENOENT ? 0 : cli_report(reply);
+}
+
+void
+cron_save_permit(const char *name)
+{
+	json_auto_t *schedule = NULL;
+
+	if (cron_find(name, &schedule) == 0 && permit_is_needed(json_object_get(schedule, "schedule")))
+		permit_save_schedule(json_object_get(schedule, "schedule"));
 }
 
 void

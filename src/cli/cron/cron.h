@@ -53,3 +53,5 @@ void cron_print_yaml(const char *text);
 const char *cron_clock(const char *time, char text[CRON_TEXT]);
 /* Like cron_clock(), but formats a wall-clock time in this machine's zone. */
 const char *cron_clock_here(int64_t wall_ms, char text[CRON_TEXT]);
+/* Records that a schedule, as it is stored now, is the user's own; see returned/permit.h. */
+void cron_save_permit(const char *name);

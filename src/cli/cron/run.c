@@ -15,6 +15,7 @@
 #include "base/words.h"
 #include "cli/common/local_files.h"
 #include "cli/cron/cron.h"
+#include "cli/returned/permit.h"
 #include "cli/submit/follow.h"
 #include "cli/submit/follow_job.h"
 #include "cli/submit/layer.h"
@@ -116,7 +117,8 @@ cmd_cron_run(int argc, char **argv)
 		return EXIT_OK;
 	const struct follow_options watch = { .output = follow,
 		.stored = json_object_get(schedule, "schedule"),
-		.queue = get_string(schedule, "queue") };
+		.queue = get_string(schedule, "queue"),
+		.is_foreign = follow && !permit_load_schedule(json_object_get(schedule, "schedule")) };
 	return is_job ? follow_job(id, json_object_get(watch.stored, "job"), &watch) : follow_task(id, NULL, &watch);
 }
 

@@ -11,6 +11,7 @@
 #include "base/words.h"
 #include "cli/common/local_files.h"
 #include "cli/cron/cron.h"
+#include "cli/returned/permit.h"
 #include "cli/submit/job_options.h"
 #include "cli/submit/layer.h"
 #include "cli/submit/script.h"
@@ -236,7 +237,7 @@ warn_of_namesake(void *context, json_t *schedule)
 }
 
 static int
-store(const char *name, const struct definition *definition, json_t *request)
+store(const char *name, const struct definition *definition, json_t *request, bool was_own)
 {
 	json_t *reply;
 
@@ -252,7 +253,13 @@ store(const char *name, const struct definition *definition, json_t *request)
 	}
 	if (!settings.json && get_string(reply, "no_worker"))
 		cli_message("warning: no worker can run the tasks of %s now: %s", name, get_string(reply, "no_worker"));
-	if (!dry && cron_queue && !options_given("queue") && !get_bool(reply, "existed"))
+	const bool existed = get_bool(reply, "existed");
+	/* What is kept of another user's schedule has not been checked by this one. */
+	if (!dry &&
+	    (was_own ||
+		(has_command && permit_is_needed(request) && !json_array_size(json_object_get(reply, "kept_fields")))))
+		cron_save_permit(name);
+	if (!dry && cron_queue && !options_given("queue") && !existed)
 		cli_try("schedule.list", json_pack("{ss si}", "name", name, "history", 0), warn_of_namesake, NULL,
 		    NULL);
 	return EXIT_OK;
@@ -282,7 +289,8 @@ cmd_cron_set(int argc, char **argv)
 	int code = make_request(&change, command);
 	if (code == EXIT_OK) {
 		script_note_in_place();
-		code = store(argv[0], &change.definition, request);
+		code = store(argv[0], &change.definition, request,
+		    !replace && permit_load_schedule(json_object_get(change.existing, "schedule")));
 	}
 	definition_free(&change.definition);
 	json_decref(change.existing);

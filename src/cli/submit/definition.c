@@ -12,6 +12,7 @@
 #include "base/conf.h"
 #include "base/words.h"
 #include "cli/common/local_files.h"
+#include "cli/returned/permit.h"
 #include "cli/submit/assembly.h"
 #include "cli/submit/files.h"
 #include "cli/submit/job_options.h"
@@ -247,7 +248,6 @@ add_operands(json_t *layer, char **operands)
 static int
 read_command_line(json_t *layer, char **operands)
 {
-	struct option_list returns = { 0 };
 	const char *reader = NULL; /* of standard input */
 	int code = task_options_from_command_line(layer);
 
@@ -262,10 +262,7 @@ read_command_line(json_t *layer, char **operands)
 	}
 	EACH_ITEM (path, layer_values(layer, "send"))
 		local_permit(json_string_value(path));
-	EACH_ITEM (pattern, json_object_get(json_object_get(layer, "fields"), "return"))
-		option_list_add(&returns, json_string_value(pattern));
-	files_set_returns(&returns);
-	option_list_free(&returns);
+	permit_name(json_object_get(json_object_get(layer, "fields"), "return"));
 	return 0;
 }
 

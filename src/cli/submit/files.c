@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * files.c: packs the files that are sent with a task, and unpacks those that it returns.
+ * files.c: packs the files that are sent with a task, and reads those of an existing one.
  */
 #include "config.h"
 
@@ -18,7 +18,6 @@
 #include "base/exit_codes.h"
 #include "base/manifest_tar.h"
 #include "base/size.h"
-#include "base/tarball.h"
 #include "base/words.h"
 #include "cli/common/local_files.h"
 #include "core/util/alloc.h"
@@ -37,12 +36,11 @@ static struct {
 	char *queue;
 	bool dry_run;
 } destination;
-static json_t *packed;                   /* the texts of the manifests that this command has made, by their digests */
-static json_t *sent_checksums;           /* of the files that this command has sent, by their names */
-static struct option_list named_returns; /* see files_set_returns(); ends with NULL */
+static json_t *packed;         /* the texts of the manifests that this command has made, by their digests */
+static json_t *sent_checksums; /* of the files that this command has sent, by their names */
 
-static void
-warn_about_hidden(const char *name, const char *option)
+void
+files_warn_about_hidden(const char *name, const char *option)
 {
 	if (name[0])
 		cli_message_once(
@@ -53,9 +51,8 @@ warn_about_hidden(const char *name, const char *option)
 
 /* ---- progress ---- */
 
-/* Removes the report from the terminal, and delays the next one. Call this before and after a transfer. */
-static void
-reset_progress(void)
+void
+files_reset_progress(void)
 {
 	if (progress.width)
 		fprintf(stderr, "\r%*s\r", progress.width, "");
@@ -63,15 +60,15 @@ reset_progress(void)
 	progress.shown_ms = cli_now();
 }
 
-static void
-show_progress(const char *verb, const char *name, int64_t bytes, int64_t expected_bytes)
+void
+files_show_progress(const char *verb, const char *name, int64_t bytes, int64_t expected_bytes)
 {
 	const bool terminal = isatty(STDERR_FILENO);
 	char size[SIZE_TEXT], total[SIZE_TEXT] = "";
 
 	if (settings.quiet || cli_now() - progress.shown_ms < (terminal ? PROGRESS_TERMINAL_MS : PROGRESS_LOG_MS))
 		return;
-	reset_progress();
+	files_reset_progress();
 	size_short((uint64_t)bytes, size);
 	if (expected_bytes >= bytes)
 		size_short((uint64_t)expected_bytes, total);
@@ -121,7 +118,8 @@ files_set_queue(const char *queue, bool dry_run)
 static void
 on_progress(void *verb, json_t *item)
 {
-	show_progress(verb, get_string(item, "name"), get_count(item, "bytes"), get_count(item, "expected_bytes"));
+	files_show_progress(verb, get_string(item, "name"), get_count(item, "bytes"),
+	    get_count(item, "expected_bytes"));
 }
 
 static void
@@ -162,12 +160,12 @@ attach(json_t *task, json_t *request)
 	put_string(request, "queue", destination.queue);
 	put_bool(request, "dry_run", dry_run);
 	put_bool(request, "progress", true);
-	reset_progress();
+	files_reset_progress();
 	const int error = cli_try("task.attach", request, on_progress, dry_run ? "reading" : "sending", &reply);
-	reset_progress();
+	files_reset_progress();
 	if (error != ZKQ_OK)
 		return cli_report(reply);
-	warn_about_hidden(get_string_or(reply, "hidden", ""), "send");
+	files_warn_about_hidden(get_string_or(reply, "hidden", ""), "send");
 	if (get_string(reply, "special"))
 		cli_message_once("warning: %s%s was not sent, because it is a socket, a pipe or a device",
 		    get_string(reply, "special"), get_count(reply, "special_count") > 1 ? " (and others)" : "");
@@ -360,70 +358,7 @@ files_warn_of_hooks(const json_t *object)
 	}
 }
 
-/* ---- receiving ---- */
-
-static void
-on_data(void *file, json_t *item)
-{
-	size_t len;
-	char *data = get_bytes(item, "data", &len);
-
-	fwrite(data, 1, len, file);
-	show_progress("receiving", "files", ftello(file), 0);
-	free(data);
-}
-
-/*
- * Opens a temporary file in the target directory, because the archive may be too large for /tmp. Returns NULL and sets
- * errno on failure, or if there is no room for size bytes.
- */
-static FILE *
-open_temporary(int directory_fd, int64_t size)
-{
-	const int fd = openat(directory_fd, ".", O_RDWR | O_TMPFILE | O_CLOEXEC, 0600);
-	FILE *file = fd >= 0 ? fdopen(fd, "w+") : tmpfile();
-
-	if (!file || confine_has_room(fileno(file), 0, (uint64_t)size))
-		return file;
-	fclose(file);
-	errno = ENOSPC;
-	return NULL;
-}
-
-int
-files_download(const char *id, const char *stream, FILE *file)
-{
-	json_t *request = json_pack("{ss ss}", "id", id, "stream", stream), *reply;
-
-	if (settings.timeout_given)
-		put_ms(request, "timeout_seconds", cli_left());
-	reset_progress();
-	const int error = cli_try("task.output", request, on_data, file, &reply);
-	reset_progress();
-	if (error != ZKQ_OK)
-		return cli_report(reply);
-	const json_t *problem = json_object_get(reply, "incomplete");
-	if (problem)
-		return cli_fail(has_string(problem, "code", "WorkerUnreachable") ? EXIT_UNAVAILABLE : EXIT_NO,
-		    get_string(problem, "code"), id, !cli_has_accepted(), "%s: %s", id, get_string(problem, "message"));
-	return fflush(file) != 0 || ferror(file) ? cli_fail_file(EXIT_IO, "write", "a temporary file") : 0;
-}
-
-void
-files_set_returns(const struct option_list *patterns)
-{
-	for (int i = 0; i < patterns->count; i++) {
-		char *pattern = xstrdup(patterns->items[i]);
-
-		/* Each member of a job has its own value for a replacement string such as {}. */
-		for (char *start = pattern, *end; (start = strchr(start, '{')) && (end = strchr(start, '}'));) {
-			*end = '*';
-			memmove(start, end, strlen(end) + 1);
-		}
-		option_list_add(&named_returns, pattern);
-	}
-	option_list_add(&named_returns, NULL);
-}
+/* ---- reading the input of an existing task ---- */
 
 int
 files_open_directory(const char *directory, const char *subdirectory, int *fd)
@@ -451,89 +386,6 @@ files_open_directory(const char *directory, const char *subdirectory, int *fd)
 	free(copy);
 	return code;
 }
-
-static int
-fail_protected(const char *id, const char *name, const struct receive_options *options)
-{
-	char *path = xasprintf("%s/%s", options->directory, options->subdirectory ? options->subdirectory : "");
-	char *directory = shell_quote(path);
-	const int code = cli_fail(EXIT_NO, "OutputIncomplete", id, !cli_has_accepted(),
-	    "%s: %s was not written, because it is a hidden name at the top, is in a .git, or is a link to either; if "
-	    "you trust the task, write all of its files with: zkq get --force --trust-file --directory=%s %s",
-	    id, name, directory, id);
-
-	free(directory);
-	free(path);
-	return code;
-}
-
-/* Names that are not UTF-8 must remain distinct. */
-static void
-on_returned_file(void *names, const char *name)
-{
-	add_value(names, json_string_nocheck(name));
-}
-
-static int
-unpack(const char *id, FILE *archive, const struct receive_options *options, struct tarball_target target)
-{
-	const json_t *returns = json_object_get(options->task, "return");
-	const char **patterns = xcalloc(json_array_size(returns) + 1, sizeof *patterns);
-	struct tarball_report report = { 0 };
-
-	EACH_ITEM (item, returns)
-		patterns[item_index] = json_string_value(item);
-	target.patterns = patterns;
-	target.named = named_returns.items;
-	target.nested = options->subdirectory != NULL;
-	target.trusted = settings.trust_file;
-	target.confined_count = (int)get_count(options->task, "script_returns");
-	target.originals = sent_checksums;
-	tarball_unpack(fileno(archive), &target, &report);
-	free(patterns);
-	warn_about_hidden(report.hidden, "return");
-	if (report.status == TARBALL_EXISTS)
-		return cli_fail(EXIT_NO, "Exists", id, true,
-		    "%s: %s, so nothing was written; use --force to replace it, or choose another --directory", id,
-		    report.message);
-	if (report.status != TARBALL_OK)
-		return cli_fail(EXIT_IO, "OutputIncomplete", id, !cli_has_accepted(),
-		    "%s: %s; 'zkq get --directory=DIR %s' fetches the files again", id, report.message, id);
-	if (report.refused[0])
-		return fail_protected(id, report.refused, options);
-	if (!report.left_out)
-		return 0;
-	cli_message("%s: the local file %s%s was not replaced, because the task did not succeed; "
-		    "'zkq get --directory=DIR %s' fetches the task's files",
-	    id, report.message, report.left_out > 1 ? " (and others)" : "", id);
-	return FILES_KEPT;
-}
-
-int
-files_receive(const json_t *ended, const struct receive_options *options, json_t *names)
-{
-	const char *id = get_string(ended, "id");
-	enum tarball_existing existing = TARBALL_KEEP;
-	int fd;
-
-	if (has_string(ended, "state", "done"))
-		existing = options->overwrite ? TARBALL_REPLACE : TARBALL_REFUSE;
-	int code = files_open_directory(options->directory, options->subdirectory, &fd);
-	if (code)
-		return code;
-	FILE *archive = open_temporary(fd, get_count(ended, "files_bytes"));
-	code = archive ? files_download(id, "files", archive) : cli_fail_file(EXIT_IO, "create", "a temporary file");
-	if (code == 0)
-		code = unpack(id, archive, options,
-		    (struct tarball_target){
-			.directory_fd = fd, .existing = existing, .on_file = on_returned_file, .context = names });
-	if (archive)
-		fclose(archive);
-	close(fd);
-	return code;
-}
-
-/* ---- reading the input of an existing task ---- */
 
 int
 files_download_input(const char *queue, const json_t *input, FILE *file)

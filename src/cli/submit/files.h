@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * files.h: sends local files with a task, and receives the files that it returns. Functions that return an int return
+ * files.h: sends local files with a task, and reads those of an existing task. Functions that return an int return
  * 0, or the exit code after printing an error. They call methods, which releases the previous reply.
  */
 #pragma once
@@ -59,32 +59,13 @@ bool files_match(const json_t *array, const char *path);
 #define FILES_KEPT (-1)
 #define FILES_INVALID (-2)
 
-struct receive_options {
-	const char *directory;    /* created if it is missing */
-	const char *subdirectory; /* the one below it that receives the files, or NULL */
-	/*
-	 * The task as it was submitted, or the member "return_spec" of its result. Files that its field "return" does
-	 * not name are refused. Sent files that come back unchanged replace nothing, because the user may have edited
-	 * them in the meantime.
-	 */
-	const json_t *task;
-	bool overwrite; /* replace files that have other contents, unless the task has not succeeded */
-};
-
-/*
- * Records the arguments of --return on the command line. Only these permit hidden files at the top of the directory,
- * files in a ".git", and writing through a link; the patterns of a task may come from a file or from the cluster.
- */
-void files_set_returns(const struct option_list *patterns);
+/* Warns that a script's option, "send" or "return", has left out a hidden file, unless name is empty. */
+void files_warn_about_hidden(const char *name, const char *option);
+/* Removes the report of progress from the terminal, and delays the next one. Call this before and after a transfer. */
+void files_reset_progress(void);
+void files_show_progress(const char *verb, const char *name, int64_t bytes, int64_t expected_bytes);
 /*
  * Creates directory, which the user has named, and the relative path subdirectory in it, which may be NULL and in which
  * no link is followed. Sets *fd to the last of them, or to -1.
  */
 int files_open_directory(const char *directory, const char *subdirectory, int *fd);
-/* Writes the stream "files" or "result" of a task to file. After an error, the contents must be discarded. */
-int files_download(const char *id, const char *stream, FILE *file);
-/*
- * Fetches the files that an ended task has returned, and appends their names, which need not be UTF-8, to the array
- * names. Returns FILES_KEPT after a message if the task has not succeeded and would have replaced a file.
- */
-int files_receive(const json_t *ended, const struct receive_options *options, json_t *names);

@@ -21,7 +21,7 @@
 #include "base/exit_codes.h"
 #include "base/output.h"
 #include "cli/common/output_stream.h"
-#include "cli/submit/files.h"
+#include "cli/returned/returned.h"
 #include "cli/submit/job_progress.h"
 #include "core/util/alloc.h"
 
@@ -49,9 +49,6 @@ static struct {
 	json_t *reasons;                   /* the set of the situations that were explained; see needs_explanation() */
 	json_t *notices;                   /* the set of the notices that were printed */
 	int64_t reason_delay_ms;           /* until the next query */
-	json_t *writers;                   /* by the name of a returned file: the task that wrote it last */
-	bool collided;                     /* two tasks have returned the same file */
-	bool has_checksums;                /* the files that were sent with options.stored have been read */
 } state;
 
 /* ---- signals ---- */
@@ -339,7 +336,7 @@ follow_begin(const char *id, const char *noun, const struct follow_options *opti
 	snprintf(state.id, sizeof state.id, "%s", id);
 	state.noun = noun;
 	state.options = *options;
-	state.mixed = state.has_checksums = false;
+	state.mixed = false;
 	state.cancel_s = cancel_s < INT_MAX ? (unsigned)cancel_s : INT_MAX;
 	output_stream_begin(false);
 	output_stream_keep(); /* the output of a task that was followed before */
@@ -406,103 +403,13 @@ follow_end(int error, json_t *reply)
 	return EXIT_ZKQ_ERROR;
 }
 
-/* ---- returned files ---- */
-
-/* done is the set of the archives that have been read, because stages often send the same ones. */
-static bool
-read_checksums(const json_t *task, json_t *done)
+void
+follow_report_unwritten(const json_t *task)
 {
-	json_auto_t *files = copy_members(json_object(), task, "files_base64 inputs");
-	char *key = xcheck(json_dumps(files, 0));
-	const bool is_new = files_are_sent(task) && !get_bool(done, key);
-
-	put_bool(done, key, true);
-	free(key);
-	return !is_new || files_read_digest(state.options.queue, task, files) == 0;
-}
-
-/* Without the checksums of the sent files, one that returns unchanged would replace the user's newer version. */
-static bool
-read_stored_checksums(void)
-{
-	const json_t *stored = state.options.stored, *job = json_object_get(stored, "job");
-	json_auto_t *done = json_object();
-
-	json_decref(files_take_checksums());
-	bool ok = read_checksums(job ? json_object_get(job, "shared") : json_object_get(stored, "task"), done);
-
-	EACH_ITEM (stage, json_object_get(job, "stages"))
-		ok = ok && read_checksums(json_object_get(stage, "task"), done);
-	if (!ok)
-		cli_message("cannot check which returned files have changed; 'zkq get --directory=DIR %s' fetches them",
-		    state.id);
-	return ok;
-}
-
-/* Returns whether a task started with the files of another, so that its own versions of them are the newer ones. */
-static bool
-receives_from(const json_t *writer, const json_t *earlier)
-{
-	const json_t *task = json_object_get(writer, "task"), *source = json_object_get(earlier, "task");
-
-	if (!has_string(earlier, "id", state.id))
-		return contains_string(json_object_get(task, "receive"), get_string_or(earlier, "old_id", ""));
-	EACH_ITEM (stage, json_object_get(task, "receive_stages")) {
-		const bool each = json_object_get(stage, "offset") != NULL;
-
-		if (has_string(stage, "label", get_string_or(source, "label", "")) &&
-		    (!each || get_count(task, "index") == get_count(source, "index")))
-			return true;
-	}
-	return false;
-}
-
-static void
-record_writer(const json_t *task, const json_t *names)
-{
-	/* The dry run of a retry has the old ids, also in "receive". */
-	json_auto_t *writer =
-	    json_pack("{ss ss* sO*}", "id", state.id, "old_id", get_string(state.options.stored, "id"), "task", task);
-
-	if (!state.writers)
-		state.writers = json_object();
-	EACH_ITEM (name, names) {
-		const char *path = json_string_value(name);
-		const json_t *earlier = json_object_get(state.writers, path);
-
-		if (earlier && !receives_from(writer, earlier) && !state.collided) {
-			const char *noun = has_string(earlier, "id", state.id) ? "member" : "task";
-
-			cli_message(
-			    "several %ss have returned %s, and only the last one is kept; use a different name in "
-			    "each %s, or fetch the files with 'zkq get %s'",
-			    noun, path, noun, get_string(earlier, "id"));
-			state.collided = true;
-		}
-		json_object_set_nocheck(state.writers, path, writer);
-	}
-}
-
-bool
-follow_receive(const json_t *ended, const json_t *task, json_t *names)
-{
-	const bool stored = state.options.stored != NULL;
-	const struct receive_options options = { .directory = ".",
-		.task = task && !stored ? task : json_object_get(ended, "return_spec"),
-		.overwrite = true };
-
-	if (stored && !state.has_checksums && !(state.has_checksums = read_stored_checksums()))
-		return false;
-	const int failure = files_receive(ended, &options, names);
-
-	record_writer(task, names);
-	return !failure || failure == FILES_KEPT;
-}
-
-int
-follow_check_collisions(int code)
-{
-	return state.collided && code == EXIT_OK ? EXIT_ZKQ_ERROR : code;
+	if (!settings.quiet)
+		cli_message(
+		    "%s did not succeed, so its files were not written; 'zkq get --directory=DIR %s' fetches them",
+		    TASK_ID(task), get_string(task, "id"));
 }
 
 /* ---- one task ---- */
@@ -602,24 +509,26 @@ report_result(const json_t *task)
 	return task_exit_code(task);
 }
 
-/* Returns code, or EXIT_ZKQ_ERROR if the files cannot be fetched. */
+/* Returns code, or EXIT_ZKQ_ERROR if the files cannot be written back. */
 static int
-receive_files(const json_t *task, json_t *ended, int code)
+receive_files(const json_t *expected, json_t *ended, int code)
 {
+	const struct write_back options = { .queue = state.options.queue, .is_foreign = state.options.is_foreign };
 	json_auto_t *names = json_array();
 
 	/* The task has ended, so there is nothing left to cancel. */
 	signal(SIGINT, SIG_DFL);
 	signal(SIGTERM, SIG_DFL);
 	json_incref(ended); /* it is part of a reply, which the next call releases */
-	const bool ok = follow_receive(ended, task, names);
+	const int failure = returned_write_back(ended, expected, &options, names);
 	json_decref(ended);
 	const size_t count = settings.quiet ? 0 : json_array_size(names);
 	for (size_t i = 0; i < count && i < NAMES_SHOWN; i++)
 		cli_message("received %s", json_string_value(json_array_get(names, i)));
 	if (count > NAMES_SHOWN)
 		cli_message("received %zu files in total", count);
-	return ok ? follow_check_collisions(code) : EXIT_ZKQ_ERROR;
+	returned_finish();
+	return failure ? EXIT_ZKQ_ERROR : code;
 }
 
 static int
@@ -643,6 +552,7 @@ follow_task(const char *id, const json_t *task, const struct follow_options *opt
 	follow_begin(id, "task", options, task);
 	task = task ? task : json_object_get(options->stored, "task");
 	state.service = get_string(task, "restart") != NULL;
+	json_auto_t *expected = output ? returned_expect(task, NULL) : NULL;
 	const int error = call_method(output, &reply);
 	const int failure = follow_end(error, reply);
 	if (failure)
@@ -651,7 +561,10 @@ follow_task(const char *id, const json_t *task, const struct follow_options *opt
 		return report_result(get_element(reply, "items", 0));
 	json_t *ended = json_object_get(reply, "task");
 	const int code = check_output(reply, report_result(ended));
-	if (!state.interrupted && get_count(ended, "files_bytes") > 0)
-		return receive_files(task, ended, code);
+	if (state.interrupted || !expected || get_count(ended, "files_bytes") == 0)
+		return code;
+	if (has_string(ended, "state", "done"))
+		return receive_files(expected, ended, code);
+	follow_report_unwritten(ended);
 	return code;
 }

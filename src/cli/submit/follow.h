@@ -14,6 +14,8 @@ struct follow_options {
 	/* If this process has not made the definition: an object with it as "task" or "job", and its queue. */
 	const json_t *stored;
 	const char *queue;
+	const char *retry_of; /* the id of the task or job that it continues, or NULL */
+	bool is_foreign;      /* as in struct write_back */
 };
 
 /* The option --follow of the commands that create tasks. FLAG is a bool. */
@@ -56,13 +58,6 @@ void follow_defer_signals(void);
 
 /* Installs the signal handlers. noun is "task" or "job", and must stay valid. */
 void follow_begin(const char *id, const char *noun, const struct follow_options *options, const json_t *task);
-/*
- * Calls files_receive() for the current directory, and returns false if that fails. task is the submitted definition;
- * for a stored one, it may be NULL, and needs only the fields that order stages.
- */
-bool follow_receive(const json_t *ended, const json_t *task, json_t *names);
-/* Returns code, or EXIT_ZKQ_ERROR instead of 0 if a returned file has replaced that of another task. */
-int follow_check_collisions(int code);
 /* If standard output has lost its reader, cancels the task or job as its owner, and otherwise exits. */
 void follow_check_reader(void);
 /* Returns the signal that caused the task or job to be cancelled, or 0. */
@@ -79,5 +74,7 @@ void follow_report_failure(const json_t *task);
  * prints only failures that the user could not explain otherwise.
  */
 void follow_report_end(const json_t *task);
+/* Prints how to get the files of a task that has not succeeded, unless --quiet is given. */
+void follow_report_unwritten(const json_t *task);
 /* Warns, even with --quiet, if processes of the task, or of members of the job, were killed as orphans. */
 void follow_warn_of_orphans(const json_t *task);

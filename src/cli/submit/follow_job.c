@@ -16,6 +16,9 @@
 #include "base/words.h"
 #include "cli/common/number.h"
 #include "cli/common/output_stream.h"
+#include "cli/common/selector.h"
+#include "cli/returned/permit.h"
+#include "cli/returned/returned.h"
 #include "cli/submit/job_progress.h"
 #include "core/util/alloc.h"
 
@@ -24,7 +27,8 @@
 static struct {
 	const char *id;
 	const struct follow_options *options;
-	json_t *members;      /* by number, ascending: "tag" and some fields of the task; NULL if not needed */
+	const json_t *shared; /* has the files that the members share */
+	json_t *members;      /* by number, ascending: "tag", and "expected" of returned_expect(); NULL if not needed */
 	void *next;           /* with keep_order, the iterator of members that is to be shown next */
 	json_t *ended;        /* the results of members that were not shown yet, by number, in the order of arrival */
 	json_t *job;          /* the last item of the wait for the job; NULL until then */
@@ -32,8 +36,11 @@ static struct {
 	json_t *received;     /* the set of the names of the returned files */
 	int error, waits;     /* the error code that goes with 'failure'; the number of waits still running */
 	int incomplete;       /* members whose output or files could not be fetched */
-	const json_t *stages; /* of a stored definition; NULL = this process has submitted the job */
-	bool has_bar;         /* a progress bar is shown */
+	int unwritten;        /* members that have returned files, but have not succeeded */
+	bool has_intermediate; /* a member has returned files only to later stages */
+	bool has_kept_results; /* a retry keeps the results of members that had another definition */
+	json_t *repeated;      /* in a retry, the set of the numbers of the members that run again */
+	bool has_bar;          /* a progress bar is shown */
 } state;
 
 /* The member whose output is being shown. */
@@ -46,13 +53,11 @@ struct shown {
 /* ---- data from the submission ---- */
 
 bool
-follow_job_needs_members(const json_t *job, const struct follow_options *options)
+follow_job_prepare(const json_t *job, const struct follow_options *options)
 {
-	bool returns = json_object_get(json_object_get(job, "defaults"), "return");
-
-	EACH_ITEM (task, json_object_get(job, "tasks"))
-		returns |= json_object_get(task, "return") != NULL;
-	return options->tag || options->keep_order || (options->output && returns);
+	state.options = options;
+	state.shared = json_object_get(job, "defaults");
+	return options->tag || options->keep_order || (options->output && permit_is_needed(job));
 }
 
 static const char *
@@ -78,47 +83,15 @@ follow_job_add_member(void *context, json_t *member)
 	if (!state.members)
 		state.members = json_object();
 	json_t *known = put_value(state.members, number,
-	    copy_members(json_object(), task, "return script_returns label index receive_stages"));
+	    json_pack("{so*}", "expected", state.options->output ? returned_expect(task, state.shared) : NULL));
+	if (state.options->stored && get_string(task, "on"))
+		put_bool(known, "is_bound", true);
 	if (label && !item && json_object_get(task, "index"))
 		put_format(known, "tag", "%s[%lld]", tag, get_count(task, "index"));
 	else
 		put_format(known, "tag", "%s", tag);
 	free(tag);
 	free(item);
-}
-
-/* Returns whether a list such as "1-3,7" has the number. */
-static bool
-has_number(const char *list, int64_t number)
-{
-	for (char *end; *list; list = end + (*end != '\0')) {
-		const int64_t first = strtoll(list, &end, 10), last = *end == '-' ? strtoll(end + 1, &end, 10) : first;
-
-		if (first <= number && number <= last)
-			return true;
-	}
-	return false;
-}
-
-/* Like follow_job_add_member(), for the result of a member of state.stages. */
-static void
-add_stored_member(const json_t *member)
-{
-	char number[NUMBER_SIZE];
-
-	if (!state.members)
-		state.members = json_object();
-	json_t *known = put_value(state.members, format_number(member, number), json_object());
-	EACH_ITEM (stage, state.stages) {
-		const json_t *task = json_object_get(stage, "task");
-
-		if (!has_number(get_string_or(stage, "numbers", ""), get_count(member, "member")))
-			continue;
-		copy_members(known, task, "label receive receive_stages");
-		put_int(known, "index", get_count(member, "member") - get_int(stage, "offset", 0));
-		if (get_string(task, "on")) /* as with --all-workers */
-			put_string(known, "tag", get_string(member, "worker"));
-	}
 }
 
 /* ---- showing a member ---- */
@@ -210,12 +183,31 @@ show_output(const json_t *member, const char *tag)
 }
 
 static void
-receive_files(const json_t *member, const json_t *known)
+receive_files(const json_t *member, bool is_old)
 {
+	const struct follow_options *follow = state.options;
+	/* A member that was kept despite a correction may have been sent other files than the definition has now. */
+	const struct write_back options = { .queue = follow->queue,
+		.is_foreign = follow->is_foreign,
+		.is_old = is_old,
+		.has_no_base = is_old && state.has_kept_results };
+	char number[NUMBER_SIZE];
+	const json_t *expected =
+	    json_object_get(json_object_get(state.members, format_number(member, number)), "expected");
 	json_auto_t *names = json_array();
 
+	if (get_count(member, "files_bytes") == 0)
+		return;
+	state.has_intermediate |= !expected;
+	if (!expected)
+		return;
 	job_progress_erase();
-	state.incomplete += !follow_receive(member, known, names);
+	if (!has_string(member, "state", "done")) {
+		if (state.unwritten++ == 0)
+			follow_report_unwritten(member);
+		return;
+	}
+	state.incomplete += returned_write_back(member, expected, &options, names) != 0;
 	EACH_ITEM (name, names)
 		json_object_set_nocheck(state.received, json_string_value(name), json_true());
 }
@@ -237,13 +229,15 @@ show_next_member(void)
 	if (!entry)
 		return ordered && state.waits == 0;
 	const json_t *member = json_object_iter_value(entry);
-	if (state.stages)
-		add_stored_member(member);
 	json_t *known = json_object_get(state.members, json_object_iter_key(entry));
 	if (!output_broken())
-		show_output(member, state.options->tag || state.stages ? get_string(known, "tag") : NULL);
-	if (get_count(member, "files_bytes") > 0 && (state.stages || json_object_get(known, "return")))
-		receive_files(member, known);
+		show_output(member,
+		    state.options->tag || get_bool(known, "is_bound") ? get_string(known, "tag") : NULL);
+	if (has_string(member, "state", "done") && get_string(member, "reason") && !settings.quiet) {
+		job_progress_erase();
+		cli_message("%s: %s", TASK_ID(member), get_string(member, "reason"));
+	}
+	receive_files(member, false);
 	if (settings.json)
 		cli_print_item("task.wait", member);
 	if (get_bool(member, "orphans_killed"))
@@ -251,6 +245,71 @@ show_next_member(void)
 	follow_warn_of_orphans(member);
 	json_object_del(state.ended, json_object_iter_key(entry));
 	return true;
+}
+
+/* ---- stored jobs ---- */
+
+static void
+on_repeated_member(void *context, json_t *member)
+{
+	char number[NUMBER_SIZE];
+
+	follow_job_add_member(context, member);
+	put_bool(state.repeated, format_number(member, number), true);
+}
+
+/* A retry has the files of a fresh run, so it also delivers those of the members that it keeps. */
+static int
+receive_earlier_member(const json_t *member)
+{
+	char number[NUMBER_SIZE];
+	const json_t *known = json_object_get(state.members, format_number(member, number));
+
+	/* Without a store, a large job keeps only its last stages. */
+	if (!known && get_count(member, "files_bytes") > 0 && state.incomplete++ == 0)
+		cli_message(
+		    "the definition of the members that had succeeded is no longer stored; 'zkq get %s' fetches "
+		    "their files",
+		    state.id);
+	if (!json_object_get(known, "expected"))
+		return 0;
+	if (get_bool(state.repeated, number)) {
+		if (has_string(member, "state", "done") && get_count(member, "files_bytes") > 0)
+			returned_supersede(member);
+	} else if (json_object_get(member, "error")) {
+		report_incomplete(member, json_object_get(member, "error"));
+	} else {
+		receive_files(member, true);
+	}
+	return 0;
+}
+
+static int
+expand_stages(const json_t *stages, zkq_json_item_fn *on_member)
+{
+	json_t *reply;
+
+	if (cli_try("job.expand", json_pack("{sO}", "stages", stages), on_member, NULL, &reply) != ZKQ_OK)
+		return cli_report(reply);
+	return 0;
+}
+
+/* Does for a job with "stages" what the items of job.submit do for a new one. Returns 0 or the exit code. */
+static int
+read_stored_job(const json_t *job)
+{
+	const json_t *all = json_object_get(job, "definition");
+	const char *old_id = state.options->retry_of;
+	int64_t count;
+
+	state.shared = json_object_get(job, "shared");
+	state.has_kept_results = json_object_get(json_object_get(job, "lineage"), "kept") != NULL;
+	state.repeated = json_object();
+	int code = expand_stages(json_object_get(job, "stages"), on_repeated_member);
+	if (code || !old_id || !permit_is_needed(job) || (all && (code = expand_stages(all, follow_job_add_member))))
+		return code;
+	return selector_each("task.get", json_pack("{s[s+] sb}", "ids", old_id, "[*]", "earlier_members", true),
+	    receive_earlier_member, &count);
 }
 
 /* ---- waiting ---- */
@@ -314,6 +373,12 @@ report_job(void)
 		follow_warn_of_orphans(state.job); /* otherwise each member had its own warning */
 	if (files && !settings.quiet)
 		cli_message("received %zu file%s", files, plural(files));
+	else if (state.has_intermediate && !settings.quiet)
+		cli_message(
+		    "files that a later stage receives are not downloaded; to fetch them, name their members, as "
+		    "in: zkq get '%s[1]'",
+		    state.id);
+	returned_finish();
 	const int code = job_report_end(state.job,
 	    !settings.quiet && (state.has_bar || settings.verbose || !has_string(state.job, "state", "done")));
 	if (follow_interrupted() && has_string(state.job, "state", "cancelled"))
@@ -322,7 +387,7 @@ report_job(void)
 		return cli_fail(EXIT_ZKQ_ERROR, "OutputIncomplete", state.id, false,
 		    "%s: the job ended with exit status %d, but the output or files of %d members are incomplete",
 		    state.id, code, state.incomplete);
-	return follow_check_collisions(code);
+	return code;
 }
 
 int
@@ -330,12 +395,13 @@ follow_job(const char *id, const json_t *job, const struct follow_options *optio
 {
 	state.has_bar = isatty(STDERR_FILENO) && !settings.quiet;
 	state.id = id;
-	state.stages = json_object_get(job, "stages");
 	state.options = options;
 	state.next = json_object_iter(state.members);
 	state.ended = json_object();
 	state.received = json_object();
 	follow_begin(id, "job", options, json_object_get(job, "defaults"));
+	if (options->output && options->stored && read_stored_job(job) != 0)
+		state.incomplete++;
 	start_wait("", true, on_job);
 	if (options->output)
 		start_wait("[*]", false, on_member);
@@ -360,6 +426,7 @@ follow_job(const char *id, const json_t *job, const struct follow_options *optio
 	json_decref(state.ended);
 	json_decref(state.job);
 	json_decref(state.received);
+	json_decref(state.repeated);
 	memset(&state, 0, sizeof state);
 	return code;
 }

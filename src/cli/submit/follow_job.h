@@ -6,8 +6,8 @@
 
 #include "cli/submit/follow.h"
 
-/* Returns whether follow_job() needs the items of job.submit for this job. */
-bool follow_job_needs_members(const json_t *job, const struct follow_options *options);
+/* Call this before job.submit; the arguments must stay valid. Returns whether follow_job() needs its items. */
+bool follow_job_prepare(const json_t *job, const struct follow_options *options);
 /* Records such an item. This is a zkq_json_item_fn without a context. */
 void follow_job_add_member(void *context, json_t *member);
 /* Like follow_task(). job is the definition that this process has submitted, or a stored one with "stages". */

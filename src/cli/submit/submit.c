@@ -2,6 +2,7 @@
 /* zkq submit: puts tasks into a queue. */
 #include "config.h"
 
+#include "cli/returned/permit.h"
 #include "cli/submit/submit.h"
 
 #include <string.h>
@@ -244,6 +245,8 @@ submit_task(const struct definition *definition, enum submit_then then)
 	}
 	snprintf(id, sizeof id, "%s", get_string(item, "id"));
 	submit_warn_if_failed(item);
+	if (!get_bool(item, "existed") && permit_is_needed(task))
+		permit_save(id);
 	announce(task, reply, item, then);
 	return then == SUBMIT_ONLY ? EXIT_OK : follow_task(id, task, &watch);
 }
@@ -308,13 +311,15 @@ submit_job(const struct definition *definition, enum submit_then then)
 		return cli_usage("the output of a member is shown when it ends, but a service never ends; use zkq "
 				 "submit, and then zkq logs -f");
 	json_t *request = json_pack("{ss sO sb sb}", "queue", task_options_queue(), "job", definition->job, "hold",
-	    hold, "members", follow_job_needs_members(job, &watch));
+	    hold, "members", follow_job_prepare(job, &watch));
 	if (cli_try("job.submit", request, follow_job_add_member, NULL, &reply) != ZKQ_OK)
 		return report_failure(definition, reply);
 	submit_print_warnings(reply);
 	job_options_warn_left_out(reply);
 	snprintf(id, sizeof id, "%s", get_string(reply, "id"));
 	const bool existed = get_bool(reply, "existed");
+	if (!existed && permit_is_needed(job))
+		permit_save(id);
 	announce(definition->merged, reply, reply, then);
 	if (existed)
 		warn_if_job_failed(id);

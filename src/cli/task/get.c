@@ -10,29 +10,34 @@
 #include "cli/common/local_files.h"
 #include "cli/common/selector.h"
 #include "cli/common/task_view.h"
-#include "cli/submit/files.h"
+#include "cli/returned/fetch.h"
+#include "cli/returned/returned.h"
 #include "core/util/alloc.h"
 
-static struct receive_options receive;
+#define MEMBER_SUFFIX "{}" /* the last component of a directory that each member has for itself */
+
+static struct download download;
 static bool result;
 
 static struct {
 	int64_t selected;
-	bool many; /* the operand is a job, or any number of its members */
+	bool many;        /* the operand is a job, or any number of its members */
+	bool is_whole;    /* it is a job without brackets */
+	bool is_separate; /* the directory had MEMBER_SUFFIX */
 	/* The number of members in each group: */
-	int64_t fetched, live, unsuccessful; /* the last two have nothing to fetch */
+	int64_t fetched, live, unsuccessful, intermediate;
 } state;
 
 static const struct option_row options[] = {
 	{ .name = "directory",
 	    .argument = "DIR",
 	    .kind = OPTION_TEXT,
-	    .into = &receive.directory,
+	    .into = &download.directory,
 	    .preset = ".",
-	    .help = "write the files to DIR" },
+	    .help = "write the files to DIR; DIR/{} is a directory for each member" },
 	{ .name = "force",
 	    .kind = OPTION_FLAG,
-	    .into = &receive.overwrite,
+	    .into = &download.force,
 	    .help = "replace files that have other contents, if the task has succeeded" },
 	{ .name = "result", .kind = OPTION_FLAG, .into = &result, .help = "print the task's $ZKQ_RESULT_FILE instead" },
 	TRUST_FILE_ROW,
@@ -54,15 +59,29 @@ print_data(const char *data, size_t len)
 	terminal_stream_write(&out, NULL, 0);
 }
 
+static void
+on_data(void *file, json_t *item)
+{
+	size_t len;
+	char *data = get_bytes(item, "data", &len);
+
+	fwrite(data, 1, len, file);
+	free(data);
+}
+
 /* Adds the result data that only the worker has to the task. Returns the exit code. */
 static int
 fetch_withheld_result(json_t *task)
 {
+	json_t *request = json_pack("{ss ss}", "id", get_string(task, "id"), "stream", "result"), *reply;
 	char *data;
 	size_t len;
 	FILE *file = xcheck(open_memstream(&data, &len));
-	const int code = files_download(get_string(task, "id"), "result", file);
 
+	if (settings.timeout_given)
+		put_ms(request, "timeout_seconds", cli_left());
+	cli_try("task.output", request, on_data, file, &reply);
+	const int code = fetch_check_reply(get_string(task, "id"), reply);
 	if (fclose(file) != 0)
 		out_of_memory();
 	if (code == EXIT_OK)
@@ -93,15 +112,13 @@ print_result(const json_t *task)
 static int
 fetch_files(const json_t *task)
 {
-	/* Members usually return files of the same names, so each gets a directory. */
-	char *prefix = state.many ? xasprintf("%lld/", get_count(task, "member")) : xstrdup("");
+	const bool is_separate = state.is_separate && json_object_get(task, "member");
+	char *prefix = is_separate ? xasprintf("%lld/", get_count(task, "member")) : xstrdup("");
 	char *member = xstrndup(prefix, strcspn(prefix, "/"));
-	struct receive_options own = receive;
 	json_auto_t *names = json_array();
 
-	own.subdirectory = state.many ? member : NULL;
-	own.task = json_object_get(task, "return_spec");
-	const int code = files_receive(task, &own, names);
+	download.subdirectory = is_separate ? member : NULL;
+	const int code = returned_download(task, &download, names);
 
 	EACH_ITEM (name, names) {
 		json_auto_t *item = json_object();
@@ -119,7 +136,7 @@ fetch_files(const json_t *task)
 	if (code == EXIT_OK && get_bool(task, "files_incomplete"))
 		return cli_fail(EXIT_NO, "OutputIncomplete", TASK_ID(task), true,
 		    "%s: not all of its files were stored", TASK_ID(task));
-	return code == FILES_KEPT ? EXIT_NO : code;
+	return code;
 }
 
 static int
@@ -146,6 +163,30 @@ get_from(const json_t *task)
 	return code;
 }
 
+static bool
+is_intermediate(const json_t *member)
+{
+	return state.is_whole && get_bool(json_object_get(member, "return_spec"), "intermediate");
+}
+
+/* Among the other files, those of a member that has failed could be taken for complete ones. */
+static bool
+has_wanted_files(const json_t *member)
+{
+	return json_object_get(member, "files_bytes") && !is_intermediate(member) &&
+	    (!state.is_whole || state.is_separate || has_string(member, "state", "done"));
+}
+
+static int
+merge_selected(const json_t *task)
+{
+	static int code;
+
+	if (code == EXIT_OK && state.selected > 1 && has_wanted_files(task))
+		code = returned_merge(task);
+	return code;
+}
+
 /* A member that is done need not have returned anything, because the stages of a job can differ. */
 static int
 get_from_selected(const json_t *task)
@@ -153,13 +194,16 @@ get_from_selected(const json_t *task)
 	state.many &= get_string(task, "job_id") || state.selected > 1;
 	if (!state.many || json_object_get(task, "error"))
 		return get_from(task);
-	if (json_object_get(task, result ? "result" : "files_bytes") ||
-	    (result && (json_object_get(task, "result_base64") || json_object_get(task, "result_withheld_bytes")))) {
-		state.fetched++;
+	const bool is_wanted = result ? json_object_get(task, "result") || json_object_get(task, "result_base64") ||
+		json_object_get(task, "result_withheld_bytes")
+				      : has_wanted_files(task);
+
+	state.fetched += is_wanted;
+	if (is_wanted)
 		return get_from(task);
-	}
 	state.live += !task_has_ended(task);
 	state.unsuccessful += task_has_ended(task) && !has_string(task, "state", "done");
+	state.intermediate += is_intermediate(task);
 	return EXIT_OK;
 }
 
@@ -171,13 +215,38 @@ report_members(const char *id)
 		    "%s: %lld of %lld members have not ended yet; run 'zkq wait' first", id, (long long)state.live,
 		    (long long)state.selected);
 	if (state.unsuccessful)
+		return cli_fail(EXIT_NO, "NotFound", NULL, true, "%s: %lld of %lld members did not succeed%s", id,
+		    (long long)state.unsuccessful, (long long)state.selected,
+		    result || !state.is_whole ? " and have returned nothing"
+					      : "; to fetch what such a member has returned, name it, as in JOB[2]");
+	if (!state.fetched && state.intermediate && !result)
 		return cli_fail(EXIT_NO, "NotFound", NULL, true,
-		    "%s: %lld of %lld members did not succeed and have returned nothing", id,
-		    (long long)state.unsuccessful, (long long)state.selected);
+		    "%s: all of its files were received by later stages; name a member, as in JOB[1]",
+		    id);
 	if (!state.fetched)
 		return cli_fail(EXIT_NO, "NotFound", NULL, true, "%s: no member has %s", id,
 		    result ? "written to $ZKQ_RESULT_FILE" : "returned files; --return names the files to keep");
 	return EXIT_OK;
+}
+
+/* In one directory, nothing is written before it is known which member has the newest version of each file. */
+static int
+get_selected(json_t *request)
+{
+	const char *slash = strrchr(download.directory, '/'), *last = slash ? slash + 1 : download.directory;
+	int code = EXIT_OK;
+
+	state.is_separate = strcmp(last, MEMBER_SUFFIX) == 0;
+	char *top = slash ? xstrndup(download.directory, (size_t)(last - download.directory)) : xstrdup(".");
+	if (state.is_separate)
+		download.directory = top;
+	else if (state.many && !result &&
+	    (code = selector_each("task.get", json_incref(request), merge_selected, &state.selected)) == EXIT_OK)
+		code = returned_merge(NULL);
+	if (code == EXIT_OK)
+		code = selector_each("task.get", json_incref(request), get_from_selected, &state.selected);
+	free(top);
+	return code;
 }
 
 static int
@@ -196,12 +265,9 @@ cmd_get(int argc, char **argv)
 	if (code == EXIT_OK) {
 		const char *brackets = strchr(json_string_value(json_array_get(ids, 0)), '[');
 
-		/*
-		 * Decide by the form of the operand, so that the directory layout does not depend on how many members a
-		 * range matches.
-		 */
 		state.many = !brackets || strpbrk(brackets, "*,-");
-		code = selector_each("task.get", json_incref(request), get_from_selected, &state.selected);
+		state.is_whole = !brackets;
+		code = get_selected(request);
 	}
 	return code == EXIT_OK && state.many ? report_members(argv[0]) : code;
 }
@@ -213,8 +279,9 @@ const struct command command_get = {
 		 "zkq get [OPTIONS] JOB",
 	.examples = "zkq get last\n"
 		    "zkq get --directory=results last",
-	.notes = "Prints the names of the files. The task must have been submitted with --return, and its worker "
-		 "must be reachable. The files of each member of a job go to a directory named after its number.",
+	.notes =
+	    "Prints the names of the files. The task must have been submitted with --return. Of a pipeline, the files "
+	    "that no later stage receives are fetched; JOB[N] selects other members. Nothing is deleted.",
 	.options = options,
 	.hints = hints,
 	.reads = true,

@@ -15,6 +15,7 @@
 #include "cli/common/local_files.h"
 #include "cli/common/request.h"
 #include "cli/common/task_view.h"
+#include "cli/returned/permit.h"
 #include "cli/submit/definition.h"
 #include "cli/submit/files.h"
 #include "cli/submit/follow_job.h"
@@ -25,6 +26,7 @@
 #include "core/util/alloc.h"
 
 #define STAGES_TEXT_SIZE 200 /* the list of the stages that run is cut after a few lines */
+#define PERMITS_MAX 100      /* each costs a search of the notes, so the tasks of a mass retry get none */
 
 static bool again, all_runs, reread, keep_results, rerun_changed, dry_run, no_deps, allow_unsigned, wait_for, follow;
 static struct option_list from;
@@ -429,6 +431,14 @@ report_retry(const json_t *item)
 	return state.by_options ? EXIT_OK : EXIT_NO;
 }
 
+/* A retry has the permissions of the submission that it continues. */
+static void
+save_permit(const char *old_id, const char *new_id)
+{
+	if (permit_load(old_id))
+		permit_save(new_id);
+}
+
 /* Saves the last new id. If the new ids may not have reached the reader, repeats them on standard error. */
 static void
 keep_new_ids(void)
@@ -440,6 +450,8 @@ keep_new_ids(void)
 		const json_t *pair = json_array_get(state.created, i);
 		const char *new_id = json_string_value(json_array_get(pair, 1));
 
+		if (count <= PERMITS_MAX)
+			save_permit(json_string_value(json_array_get(pair, 0)), new_id);
 		if (unread)
 			cli_message("%s: retried as %s", json_string_value(json_array_get(pair, 0)), new_id);
 		if (i == count - 1)
@@ -467,20 +479,6 @@ print_summary(void)
 		cli_message("%d not retried", state.refused);
 }
 
-/* Returns whether the retry of a job leaves out members that return files. job may be NULL. */
-static bool
-keeps_returned_files(const json_t *job)
-{
-	json_auto_t *repeated = json_object();
-
-	EACH_ITEM (stage, json_object_get(job, "stages"))
-		put_bool(repeated, get_string_or(stage, "numbers", ""), true);
-	EACH_ITEM (stage, json_object_get(job, "definition"))
-		if (returns_files(stage) && !get_bool(repeated, get_string_or(stage, "numbers", "")))
-			return true;
-	return false;
-}
-
 /* Follows the new tasks one after the other, so that their output does not mix. Returns the exit code of zkq wait. */
 static int
 follow_new_tasks(void)
@@ -489,20 +487,17 @@ follow_new_tasks(void)
 
 	EACH_ITEM (created, state.created) {
 		const char *id = json_string_value(json_array_get(created, 1));
-		const json_t *item = json_object_get(state.preview, json_string_value(json_array_get(created, 0)));
-		const json_t *job = json_object_get(item, "job");
-		const struct follow_options watch = {
-			.output = true, .stored = item, .queue = get_string(item, "queue")
-		};
+		const char *old_id = json_string_value(json_array_get(created, 0));
+		const json_t *item = json_object_get(state.preview, old_id), *job = json_object_get(item, "job");
+		const struct follow_options watch = { .output = true,
+			.stored = item,
+			.queue = get_string(item, "queue"),
+			.retry_of = old_id,
+			.is_foreign = !permit_load(old_id) };
 		const int code = job ? follow_job(id, job, &watch) : follow_task(id, NULL, &watch);
 
 		if (follow_has_stopped())
 			return code;
-		/* Those members may have returned the old versions of files that the user has corrected since. */
-		if (keeps_returned_files(job))
-			cli_message("the files of members that had already succeeded were not downloaded; "
-				    "'zkq get --directory=DIR %s' fetches all files",
-			    id);
 		if (code == EXIT_ZKQ_ERROR)
 			result = code;
 		else if (code != EXIT_OK && result != EXIT_ZKQ_ERROR)

@@ -20,7 +20,7 @@
 /* The members that zkq derives from others, or that describe_task() handles before the rest. */
 #define DERIVED_MEMBERS \
 	"v by at sig lineage schedule job_files job_size argv argv_base64 script script_returns " \
-	"shell shell_base64 shell_args expand_variables " \
+	"intermediate shell shell_base64 shell_args expand_variables " \
 	"stdin stdin_base64 warn_before send_each excluded " FILE_MEMBERS
 
 /* Returns a copy of a value in which the texts are as YAML must have them. task has the value, or is NULL. */

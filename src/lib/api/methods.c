@@ -25,6 +25,7 @@
 	X(input_get) \
 	X(input_put) \
 	X(input_read) \
+	X(job_expand) \
 	X(job_get) \
 	X(job_submit) \
 	X(limit_list) \

@@ -161,6 +161,29 @@ def test_send_and_return_files(client, tmp_path, monkeypatch):
         client.submit(["true"]).wait().files()
 
 
+def test_download_is_like_get(client, tmp_path):
+    (tmp_path / "a").write_text("mine")
+    (tmp_path / "a").chmod(0o600)
+    task = client.run("echo new >a; touch -d @1.000000001 a; ln -s /etc l; ln -s l/passwd m", shell=True, returns="*")
+    assert task.files() == {"a": b"new\n"}
+    for force, text in (False, "mine"), (True, "new\n"):
+        with pytest.raises(zkq.Invalid, match="link 'l' was not created"):
+            task.download(tmp_path, force=force)
+        assert (os.listdir(tmp_path), (tmp_path / "a").read_text()) == (["a"], text)
+    assert ((tmp_path / "a").stat().st_mode & 0o777, (tmp_path / "a").stat().st_mtime_ns) == (0o600, 1000000001)
+
+
+def test_files_of_a_job(client, tmp_path):
+    job = client.graph([{"label": "first", "argv": ["touch", "middle"], "return": ["middle"]},
+                        {"receive": ["first"], "array": "1-2", "shell": "mkdir out; echo {} >out/{}", "return": ["out"]}])
+    assert job.files() == {"out/1": b"1\n", "out/2": b"2\n"}
+    assert job.download(tmp_path) == [tmp_path / "out/1", tmp_path / "out/2"]
+    with pytest.raises(zkq.Invalid, match="same, differently"):
+        client.array("echo {} >same", [1, 2], shell=True, returns="same").files()
+    with pytest.raises(zkq.OutputIncomplete, match="has not succeeded"):
+        client.array("touch {}; test {} = 1", [1, 2], shell=True, returns="{}").files()
+
+
 def test_files_of_a_failed_task(client, tmp_path):
     (tmp_path / "a").write_text("good")
     task = client.submit(": >a; echo new >b; exit 1", shell=True, returns="*")
@@ -248,13 +271,13 @@ def test_download_protects_hidden_files(client, tmp_path):
     assert not os.listdir(tmp_path / "linked/.git")
     for paths in submitted.download(tmp_path / "own"), task.download(tmp_path / "trusted", trust=True):
         assert len(paths) == len(protected) + 1
-    assert task.download(tmp_path / "own") == [tmp_path / "own/a/.rc"]  # the others are unchanged
+    assert len(task.download(tmp_path / "own")) == len(protected) + 1  # they are in place already
 
 
 def test_download_keeps_the_mode_of_a_protected_directory(tmp_path):
     subprocess.run("mkdir -pm777 x/link/.git && mkdir -pm700 out/sub/.git y && ln -s sub y/link && "
                    "tar -cf archive -C x link/.git -C ../y link", shell=True, cwd=tmp_path, check=True)
-    with open(tmp_path / "archive", "rb") as file:
+    with open(tmp_path / "archive", "rb") as file, pytest.raises(zkq.Invalid, match="trust=True"):
         zkq._archive.extract(file, tmp_path / "out", {"return": ["."]}, replace=True, trusted=False)
     assert (tmp_path / "out/sub/.git").stat().st_mode & 0o777 == 0o700
 
@@ -428,7 +451,6 @@ def test_empty_dependencies_and_forms_of_timeouts(client):
 def test_errors_name_the_problem(client):
     job = client.array(["true"], [1], hold=True)
     for kind, text, action in (
-        (zkq.Invalid, "only its members", job.files),
         (zkq.Invalid, "stdout, stderr, both", lambda: job.output("junk")),
         (zkq.Invalid, "'A-B' is invalid", lambda: client.submit(["true"], env={"A-B": ""})),
         (zkq.Invalid, "B is not a string", lambda: client.submit(["true"], env={"A": "", "B": 1})),

@@ -24,7 +24,8 @@ def describe(top):
 
 
 @pytest.mark.parametrize("size", [10, (8 << 20) + 1])
-def test_files_keep_their_attributes(client, tmp_path, name, size):
+def test_files_keep_their_attributes(client, tmp_path, name, size, request):
+    request.addfinalizer(lambda mask=os.umask(0o002): os.umask(mask))
     data = random.Random(size).randbytes(size)
     (tmp_path / "data").write_bytes(data)
     subprocess.run("mkdir -p in/empty; mv data in; cd in; chmod 664 data; ln -s data link; ln -s gone broken; "

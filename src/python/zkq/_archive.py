@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+import decimal
 import errno
-import filecmp
 import fnmatch
 import os
 import re
@@ -22,7 +22,8 @@ from ._runner import VALUES_FILE
 # The limits of zkq-task(5) for files_base64.
 SENT_MAX = 64 << 10
 UNPACKED_MAX = 64 << 20
-EXPANSION_MAX = 20  # as in src/base/tarball_read.c
+EXPANSION_MAX = 20  # limits the directories that the paths of an archive imply
+LINKS_MAX = 40  # in one path, as in Linux
 # The names of ".git" on any file system, once the invisible characters of macOS are removed.
 GIT_NAME = re.compile(r"(\.git|git~1)[. ]*(:.*)?", re.IGNORECASE | re.DOTALL)
 INVISIBLE = re.compile("[\u200c-\u200f\u202a-\u202e\u206a-\u206f\ufeff]")
@@ -43,7 +44,7 @@ def check_name(name: str) -> None:
 
 
 def resolve_link(name: str, text: str) -> PurePosixPath | None:
-    """Return the name that a symbolic link refers to, or None unless it is safe as src/base/tarball.h defines it."""
+    """Return the name that a symbolic link refers to, or None if it might leave, like path_resolve_link() in C."""
     base, steps = PurePosixPath(name).parent.parts, PurePosixPath(text).parts
     while base and steps[:1] == ("..",):
         base, steps = base[:-1], steps[1:]
@@ -54,11 +55,10 @@ def _list_entries(archive: tarfile.TarFile) -> list[tarfile.TarInfo]:
     """Return the entries of a returned archive, which is not trusted, except for the values of an Executor."""
     entries = [entry for entry in archive if entry.name not in (".", VALUES_FILE)]
     for entry in entries:
-        is_safe_link = entry.issym() and resolve_link(entry.name, entry.linkname)
         if entry.issparse() or entry.size < 0:
             raise Invalid(f"returned file {entry.name!r}: it is sparse, so its size is not that of its data")
-        if not (entry.isreg() or entry.isdir() or is_safe_link) or not is_below(entry.name):
-            raise Invalid(f"returned file {entry.name!r}: not a regular file or a safe link with a relative path")
+        if not (entry.isreg() or entry.isdir() or entry.issym()) or not is_below(entry.name):
+            raise Invalid(f"returned file {entry.name!r}: not a regular file or a link with a relative path")
     return entries
 
 
@@ -92,7 +92,7 @@ def _count_files(entries: list[tarfile.TarInfo]) -> int:
 def extract(
     file: IO[bytes], directory: Path, return_spec: Json, replace: bool, trusted: bool
 ) -> tuple[list[Path], list[Path]]:
-    """Write the files of a returned archive below a directory. Each appears complete or not at all.
+    """Write the files of a returned archive below a directory, as zkq get does. Each appears complete or not at all.
 
     return_spec has the task's fields "return" and "script_returns". Nothing is written if a file was not requested.
     Unless the patterns are trusted, a file for which _is_protected() is true cannot be written.
@@ -105,64 +105,119 @@ def extract(
     archive_size = file.seek(0, os.SEEK_END)
     file.seek(0)
     with tarfile.open(fileobj=file, mode="r:") as archive:
-        entries = [entry for entry in _list_entries(archive) if _is_entry_wanted(entry, directory, return_spec)]
+        entries = [entry for entry in _list_entries(archive) if _is_wanted(entry.name, directory, return_spec)]
         count = _count_files(entries)
         if not trusted and count * tarfile.BLOCKSIZE > max(UNPACKED_MAX, EXPANSION_MAX * archive_size):
             raise Invalid(f"the returned archive would create {count} files; if you trust it, pass trust=True")
         check_room(directory, count, sum(entry.size for entry in entries))
-        new_directories = [entry for entry in entries if entry.isdir() and not os.path.lexists(directory / entry.name)
-                           and (trusted or not _is_entry_protected(entry, directory))]
+        new_directories = [entry for entry in entries if entry.isdir() and not os.path.lexists(directory / entry.name)]
+        links = {PurePosixPath(entry.name): entry.linkname for entry in entries if entry.issym()}
         # Links come last, so that no file is written through them.
         for entry in sorted(entries, key=tarfile.TarInfo.issym):
             try:
-                if not trusted and _is_entry_protected(entry, directory):
-                    _check_unchanged(archive, entry, directory)
-                    continue
-                written = _write(archive, entry, directory, replace)
+                if not _is_present(archive, entry, directory):
+                    _check_entry(entry, directory, return_spec, links, trusted)
+                    path = directory / entry.name
+                    if not replace and not entry.isdir() and (path.is_symlink() or path.is_file()):
+                        kept.append(path)
+                        continue
+                    _write(archive, entry, directory)
             except (OSError, Invalid) as error:
                 errors.append(error)
             else:
-                if not entry.isdir():
-                    (paths if written else kept).append(directory / entry.name)
+                paths += [] if entry.isdir() else [directory / entry.name]
     if errors:
         raise errors[0]
-    for entry in filter(lambda entry: (directory / entry.name).is_dir(), new_directories):
-        _set_attributes(directory / entry.name, entry, 0o700 | (directory / entry.name).stat().st_mode & stat.S_ISGID)
+    for entry in reversed(new_directories):
+        path = directory / entry.name
+        _set_attributes(path, entry, path.stat().st_mode & (entry.mode | ~0o777))
     return paths, kept
 
 
-def _set_attributes(path: Path, entry: tarfile.TarInfo, added_mode: int) -> None:
-    with contextlib.suppress(OSError, OverflowError):  # some file systems store neither modes nor times
+def _set_attributes(path: Path, entry: tarfile.TarInfo, mode: int) -> None:
+    with contextlib.suppress(OSError, ArithmeticError, ValueError):  # some file systems store neither modes nor times
         if not entry.issym():
-            path.chmod(entry.mode & 0o777 | added_mode)
-        if entry.mtime > 0:
-            os.utime(path, (entry.mtime, entry.mtime), follow_symlinks=False)
+            path.chmod(stat.S_IMODE(mode))
+        time_ns = int(decimal.Decimal(entry.pax_headers.get("mtime", entry.mtime)) * 10**9)
+        os.utime(path, ns=(time_ns, time_ns), follow_symlinks=False)
 
 
-def _write(archive: tarfile.TarFile, entry: tarfile.TarInfo, directory: Path, replace: bool) -> bool:
-    """Write one returned file. Return False if an existing file with other contents is kept."""
+def _is_present(archive: tarfile.TarFile, entry: tarfile.TarInfo, directory: Path) -> bool:
+    """Return whether the local file already is the entry, except for permissions that it lacks for other users."""
     path = directory / entry.name
-    if not path.parent.resolve().is_relative_to(directory.resolve()):
-        raise Invalid(f"returned file {entry.name!r}: a symbolic link leads out of {directory}")
-    if entry.issym() and path.parent.resolve() != (directory.resolve() / entry.name).parent:
-        raise Invalid(f"returned link {entry.name!r}: its directory is a symbolic link, which changes where it leads")
+    if path.parent.resolve() != (directory.resolve() / entry.name).parent:
+        return False
+    if entry.issym() or path.is_symlink():
+        return entry.issym() and path.is_symlink() and os.readlink(path) == entry.linkname
+    if entry.isdir() or not path.is_file():
+        return entry.isdir() and path.is_dir()
+    mode = path.stat().st_mode
+    with path.open("rb") as ours:
+        theirs = cast(IO[bytes], archive.extractfile(entry))
+        same = all(ours.read(len(block)) == block for block in iter(lambda: theirs.read(SENT_MAX), b""))
+        return same and not ours.read(1) and not (mode ^ entry.mode) & (mode | 0o700) & 0o777
+
+
+def _write(archive: tarfile.TarFile, entry: tarfile.TarInfo, directory: Path) -> None:
+    path = directory / entry.name
     (path if entry.isdir() else path.parent).mkdir(parents=True, exist_ok=True)
     if entry.isdir():
-        return True
+        return
     with tempfile.TemporaryDirectory(dir=path.parent, prefix=".zkq-") as temporary:
-        partial = Path(temporary, path.name)
+        partial, mode = Path(temporary, path.name), 0
         if entry.issym():
             partial.symlink_to(entry.linkname)
         else:
-            with partial.open("wb") as target:
+            # The umask, or the default ACL of the directory, limits the mode.
+            with open(partial, "xb", opener=lambda name, flags: os.open(name, flags, entry.mode & 0o777)) as target:
                 shutil.copyfileobj(cast(IO[bytes], archive.extractfile(entry)), target)
-        if not replace and os.path.lexists(path):
-            if entry.issym():
-                return path.is_symlink() and os.readlink(path) == entry.linkname
-            return path.is_file() and filecmp.cmp(partial, path, shallow=False)
-        _set_attributes(partial, entry, stat.S_IRUSR)
+            mode = _limit_mode(partial.stat(), path)
+        _set_attributes(partial, entry, mode)
         partial.replace(path)
-    return True
+
+
+def _limit_mode(new: os.stat_result, path: Path) -> int:
+    """Return the mode with which a new file is no more readable than the one that it replaces, if there is one."""
+    if not path.exists():
+        return new.st_mode
+    old = path.stat()
+    has_acl = hasattr(os, "listxattr") and "system.posix_acl_access" in os.listxattr(path)
+    readable = old.st_mode & (0o044 if old.st_gid == new.st_gid and not has_acl else 0o004)
+    return new.st_mode & (~0o044 | readable)
+
+
+def _follow_links(name: PurePosixPath, directory: Path, links: dict[PurePosixPath, str]) -> PurePosixPath | None:
+    """Return what a name leads to, through the returned and the local links, or None if it leaves the directory."""
+    for _ in range(LINKS_MAX):
+        link = next((one for one in [*reversed(name.parents), name] if one.parts and (
+            one in links or (directory / one).is_symlink())), None)
+        if link is None:
+            break
+        target = resolve_link(str(link), links[link] if link in links else os.readlink(directory / link))
+        if target is None:
+            return None
+        name = target / name.relative_to(link)
+    return name
+
+
+def _check_entry(
+    entry: tarfile.TarInfo, directory: Path, return_spec: Json, links: dict[PurePosixPath, str], trusted: bool
+) -> None:
+    """Raise Invalid unless the entry may be written."""
+    path, name = directory / entry.name, PurePosixPath(entry.name)
+    if not path.parent.resolve().is_relative_to(directory.resolve()):
+        raise Invalid(f"returned file {entry.name!r}: a symbolic link leads out of {directory}")
+    names = [name, PurePosixPath(os.path.relpath(path.parent.resolve() / path.name, directory.resolve()))]
+    if entry.issym():
+        target, end = resolve_link(entry.name, entry.linkname), _follow_links(name, directory, links)
+        if names[0] != names[1] or target is None or end is None:
+            raise Invalid(f"returned link {entry.name!r} was not created: {entry.linkname!r} might lead out of {directory}")
+        if not _is_wanted(str(target), directory, return_spec):
+            raise Invalid(f"returned link {entry.name!r} was not created: it leads to a hidden file")
+        names += [target, end]
+    if not trusted and any(map(_is_protected, names)):
+        raise Invalid(f"returned file {entry.name!r} was not written: it is hidden, in a .git, or a link to such a file; "
+                      "if you trust the task, pass trust=True")
 
 
 def _is_protected(name: PurePosixPath) -> bool:
@@ -171,42 +226,13 @@ def _is_protected(name: PurePosixPath) -> bool:
         GIT_NAME.fullmatch(INVISIBLE.sub("", part)) for part in name.parts)
 
 
-def _is_entry_protected(entry: tarfile.TarInfo, directory: Path) -> bool:
-    """Return whether an entry, the place to which local links lead it, or its own target is protected."""
-    path = directory / entry.name
-    names = [PurePosixPath(entry.name), PurePosixPath(os.path.relpath(path.parent.resolve() / path.name, directory.resolve()))]
-    target = resolve_link(entry.name, entry.linkname) if entry.issym() else None
-    return any(map(_is_protected, names if target is None else [*names, target]))
-
-
-def _check_unchanged(archive: tarfile.TarFile, entry: tarfile.TarInfo, directory: Path) -> None:
-    """Raise Invalid unless leaving out an entry is no loss, as for the .git of a checkout that was sent."""
-    path = directory / entry.name
-    same = entry.isdir() or entry.issym() and path.is_symlink() and os.readlink(path) == entry.linkname
-    if entry.isreg() and path.resolve() == directory.resolve() / entry.name and path.is_file():
-        with path.open("rb") as ours:
-            theirs = cast(IO[bytes], archive.extractfile(entry))
-            same = all(ours.read(len(block)) == block for block in iter(lambda: theirs.read(SENT_MAX), b""))
-            same = same and not ours.read(1)
-    if not same:
-        raise Invalid(f"returned file {entry.name!r} was not written: it is hidden, in a .git, or outside {directory}; "
-                      "if you trust the task, pass trust=True")
-
-
-def _is_entry_wanted(entry: tarfile.TarInfo, directory: Path, return_spec: Json) -> bool:
-    """Like _is_wanted(). A link may only lead to a file that the archive could have written itself."""
-    if not _is_wanted(entry.name, directory, return_spec):
-        return False
-    return not entry.issym() or _is_wanted(str(resolve_link(entry.name, entry.linkname)), directory, return_spec)
-
-
 def _is_wanted(name: str, directory: Path, return_spec: Json) -> bool:
     """Return False for a hidden file that only a script has requested. Raise Invalid if no pattern matches."""
     patterns = return_spec.get("return", [])
     if any(_matches(pattern, name) for pattern in patterns[return_spec.get("script_returns", 0):]):
         return True
     if not any(_matches(pattern, name) for pattern in patterns):
-        raise Invalid(f"returned file {name!r}: it matches none of the task's patterns, so nothing was written")
+        raise Invalid(f"returned file {name!r}: it matches none of the task's patterns, so it was not written")
     resolved = os.path.relpath((directory / PurePosixPath(name).parent).resolve(), directory.resolve())
     if any(part.startswith(".") for part in PurePosixPath(name).parts + Path(resolved).parts):
         warnings.warn(f"returned file {name!r} is not written: the patterns of a script select no hidden files")

@@ -6,7 +6,7 @@ import contextlib
 import os
 import tempfile
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Any, AsyncGenerator, AsyncIterator, Generator, Literal, NoReturn, get_args
+from typing import IO, TYPE_CHECKING, Any, AsyncGenerator, AsyncIterator, Generator, Literal, get_args
 
 from . import _archive
 from ._async import Stream, operation, run_blocking
@@ -171,23 +171,29 @@ class Task:
         return files
 
     @operation
-    async def download(self, directory: str | os.PathLike[str] = ".", *, trust: bool = False) -> list[Path]:
-        """Like files(), but write them below a directory, replacing files of the same name, and return their paths.
+    async def download(
+        self, directory: str | os.PathLike[str] = ".", *, force: bool = False, trust: bool = False
+    ) -> list[Path]:
+        """Like files(), but write them below a directory, as zkq get does, and return their paths. Nothing is deleted.
 
-        A task that has not succeeded replaces no file: the others are written, and Conflict is raised.
+        A file with other contents is replaced only with force, and only if the task has succeeded. Otherwise the
+        others are written, and Conflict is raised.
         Hidden files at the top of the directory, and files in a .git, require trust, unless this object comes from the
         call that gave the option "returns". Without it, the others are written, and Invalid is raised.
         """
         async with self._fetch_archive() as file:
-            spec = self.info.get("return_spec", {}) if self._returns is None else {"return": self._returns}
+            spec = self._get_return_spec() if self._returns is None else {"return": self._returns}
             trusted = trust or self._returns is not None
-            paths, kept = _archive.extract(file, Path(directory), spec, replace=self.ok, trusted=trusted)
+            paths, kept = _archive.extract(file, Path(directory), spec, replace=force and self.ok, trusted=trusted)
         if kept:
-            message = f"task {self.id} did not succeed, so it has not replaced {', '.join(map(str, kept))}"
-            hint = "use files(), or download to another directory"
+            message = f"task {self.id}{'' if self.ok else ' did not succeed, so it'} has not replaced {', '.join(map(str, kept))}"
+            hint = f"{'pass force=True' if self.ok else 'use files()'}, or download to another directory"
             raise make_error({"id": self.id, "code": "Exists", "message": message, "hint": hint})
         self._check_returned({})
         return paths
+
+    def _get_return_spec(self) -> Json:
+        return dict(self.info.get("return_spec", {}))
 
     def _check_returned(self, files: dict[str, bytes]) -> None:
         if self.info.get("files_incomplete"):
@@ -297,7 +303,10 @@ class Task:
 
 
 class Job(Task):
-    """Many tasks under one id; see zkq-jobs(7). A job is done if all its members are. Output belongs to the members."""
+    """Many tasks under one id; see zkq-jobs(7). A job is done if all its members are. Output belongs to the members.
+
+    files() and download() deliver the files that no later stage receives, in one tree, if the job has succeeded.
+    """
 
     @property
     def size(self) -> int:
@@ -327,8 +336,9 @@ class Job(Task):
         reply = await self._client._call("task.get", request)
         return [Task(self._client, check_item(item)) for item in reply["items"]]
 
-    def _fetch_archive(self) -> NoReturn:
-        raise Invalid(f"{self.id} is a job, and only its members return files; use members() or member(number)")
+    def _get_return_spec(self) -> Json:
+        """The library has applied the patterns of each member."""
+        return {"return": ["."]}
 
 
 def _check_stream(stream: str) -> None:

@@ -19,6 +19,7 @@ const NOT_OPTIONS = [
 	'description',
 	'expand_variables',
 	'send_each_base64',
+	'intermediate',
 	'shell',
 	...'argv env name label script files_base64 files_digest inputs job_files job_size lineage schedule by at sig v'.split(
 		' ',
@@ -152,11 +153,11 @@ export const definitionRows = (definition, queue) => [
 	[S.options, options(definition)],
 ];
 
-export const filesLink = task =>
+export const filesLink = (task, text) =>
 	h(
 		'a.link',
 		{ href: `/v1/tasks/${encodeURIComponent(task.id)}/files`, download: task.id + '.tar' },
-		S.download(bytes(task.files_bytes), task.files_incomplete),
+		text ?? S.download(bytes(task.files_bytes), task.files_incomplete),
 	);
 
 const taskLink = id => typeof id === 'string' && link(taskAddress(id), id);

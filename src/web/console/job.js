@@ -52,7 +52,7 @@ export const watches = ({ job }) => ({
 			'task.list',
 			{
 				ids: [job.id + '[*]'],
-				fields: ['id', 'name', 'member', 'files_bytes', 'files_incomplete'],
+				fields: ['id', 'name', 'member', 'files_bytes', 'files_incomplete', 'return_spec'],
 				count: PAGE_SIZE,
 			},
 		],
@@ -325,9 +325,15 @@ const notableTable = job =>
 
 /** What users have done to the job, the definition of one member, and the files of the first members. */
 function panels(job, task, member, returned = []) {
-	const files = returned.filter(item => item.files_bytes > 0).map(item => [taskName(item), filesLink(item)]);
+	const withFiles = returned.filter(item => item.files_bytes > 0);
+	const files = withFiles.map(item => [taskName(item), filesLink(item)]);
+	// The members of the first page say nothing about later ones.
+	const hasArchive =
+		job.task.state === 'done' &&
+		withFiles.some(item => job.size > PAGE_SIZE || job.retry_of || !item.return_spec?.intermediate);
+	const rows = task ? [...resultRows(task, job.retry_of), [T.definition.alerts, alerts(task.task)]] : [];
 	const sections = [
-		[S.job, task ? [...resultRows(task, job.retry_of), [T.definition.alerts, alerts(task.task)]] : []],
+		[S.job, [[T.definition.returned, hasArchive && filesLink(job, S.archive)], ...rows]],
 		[
 			member && taskName(member),
 			[

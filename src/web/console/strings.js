@@ -538,6 +538,7 @@ export const T = {
 		lastRuns: 'Durations of the last runs',
 		concurrency: 'Running members, by stage',
 		job: 'Job',
+		archive: 'Download the files that no later stage receives',
 		returned: n =>
 			n ? `Returned files of ${members(n)}; the others are on their own pages` : 'Returned files',
 		from: 'From',

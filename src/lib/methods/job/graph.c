@@ -264,6 +264,7 @@ add_source(const struct graph *graph, const struct vertex *vertex, json_t *task,
 	if (each && !has_same_indexes(vertex->stage, source->stage))
 		return reject(graph, vertex, "%s: %s must be an array with the same indexes; items count from 1", key,
 		    text);
+	put_bool(json_object_get(source->stage, "task"), "intermediate", true);
 	json_t *entry = add_value(ensure_array(task, "receive_stages"), json_pack("{sO}", "label", name));
 	copy_members(entry, source->stage, each ? "numbers offset" : "numbers");
 	if (optional)

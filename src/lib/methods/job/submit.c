@@ -448,3 +448,17 @@ const struct method method_job_submit = {
 	.items = true,
 	.offline = true,
 };
+
+static int
+run_expand(struct zkq_call *call, const json_t *request)
+{
+	return emit_members(call, request);
+}
+
+const struct method method_job_expand = {
+	.name = "job.expand",
+	.params = (const struct param[]){ { "stages", PARAM_ARRAY, .required = true }, { 0 } },
+	.run = run_expand,
+	.reads = true,
+	.items = true,
+};

@@ -10,13 +10,17 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/manifest_merge.h"
 #include "base/manifest_tar.h"
+#include "base/return_pattern.h"
 #include "core/util/alloc.h"
+#include "core/util/array.h"
+#include "core/util/utf8.h"
 #include "lib/handle/method.h"
 #include "lib/methods/output/returned.h"
 #include "lib/reader/describe.h"
 #include "lib/reader/get.h"
-#include "lib/reader/resolve.h"
+#include "lib/reader/select.h"
 
 #define DATA_ITEM_BYTES (128 * 1024) /* a slow consumer has no more than this waiting for it */
 #define MANIFEST_GROWTH 4            /* the memory for a manifest, relative to its text */
@@ -127,6 +131,136 @@ files_deliver(struct store_client *store, const json_t *task, const json_t *entr
 	if (error == ZKQ_OK)
 		error = entries ? deliver_entries(&reading, entries, &source) : deliver_archive(&reading, &source);
 	close_tree(&reading);
+	return error;
+}
+
+/* ---- jobs ---- */
+
+struct member_tree {
+	struct returned_tree tree;
+	json_t *task; /* owns the strings of tree */
+};
+
+struct job_reading {
+	struct reading reading; /* its tree is that of the member that was read last */
+	struct manifest_merge merge;
+	struct member_tree *members;
+	int count, room;
+	json_t *owners; /* by the SHA-256 of a piece: the position of a member that has it */
+};
+
+static void
+add_member(void *context, json_t *task)
+{
+	struct job_reading *job = context;
+
+	if (json_object_get(task, "error") && job->reading.tree.error == ZKQ_OK)
+		job->reading.tree.error = ZKQ_ENOENT;
+	if (get_count(task, "files_bytes") == 0 || get_bool(json_object_get(task, "return_spec"), "intermediate"))
+		return;
+	struct member_tree *member = array_add(&job->members, &job->count, &job->room, sizeof *member);
+
+	member->task = copy_members(json_object(), task, "id worker files_sha256 files_bytes attempt return_spec");
+}
+
+/* A client cannot tell which member a file of the archive is from, so each member's patterns are applied here. */
+static bool
+merge_member(struct job_reading *job, int position)
+{
+	const json_t *spec = json_object_get(job->members[position].task, "return_spec");
+	const json_t *patterns = json_object_get(spec, "return");
+	const size_t from_script = (size_t)get_count(spec, "script_returns");
+	struct manifest_report *report = &job->reading.report;
+
+	EACH_ENTRY (entry, &job->reading.manifest) {
+		if (!return_patterns_cover(patterns, 0, entry->path))
+			return manifest_fail(report, MANIFEST_INVALID, "%.300s was not requested", entry->path);
+		if (path_is_hidden(entry->path) && !return_patterns_cover(patterns, from_script, entry->path))
+			continue;
+		manifest_merge_add(&job->merge, &(struct manifest){ .entries = entry, .count = 1 }, position, report);
+		for (size_t i = 0; i < entry->extent_count; i++)
+			put_int(job->owners, entry->extents[i].piece, position);
+	}
+	return report->status == MANIFEST_OK;
+}
+
+static const char *
+get_member_piece(void *context, const char *sha256, size_t *len)
+{
+	struct job_reading *job = context;
+	struct returned_tree *tree = &job->members[get_count(job->owners, sha256)].tree;
+
+	job->reading.tree.error = returned_get_piece(tree, sha256, job->reading.piece, len);
+	return job->reading.tree.error == ZKQ_OK ? job->reading.piece : NULL;
+}
+
+/* Leaves the merged tree in job->reading.manifest. */
+static int
+merge_members(struct job_reading *job, struct store_client *store)
+{
+	struct reading *reading = &job->reading;
+	int error = ZKQ_OK;
+
+	for (int i = 0; i < job->count && error == ZKQ_OK && reading->report.status == MANIFEST_OK; i++) {
+		close_tree(reading);
+		error = open_tree(reading, store, job->members[i].task);
+		job->members[i].tree = reading->tree;
+		if (error == ZKQ_OK)
+			merge_member(job, i);
+	}
+	manifest_free(&reading->manifest);
+	if (error != ZKQ_OK)
+		return error;
+	if (!manifest_merge_finish(&job->merge, &reading->report)) {
+		char text[MANIFEST_MESSAGE_SIZE];
+
+		utf8_copy(reading->report.message, strlen(reading->report.message), text, sizeof text);
+		return call_fail(store->call, ZKQ_EINVAL,
+		    "the files of two members do not fit in one directory: %s; download those of each member", text);
+	}
+	for (int i = 0; i < job->count; i++) {
+		struct manifest taken = { 0 };
+
+		manifest_merge_take(&job->merge, i, &taken);
+		EACH_ENTRY (entry, &taken)
+			manifest_add(&reading->manifest, entry);
+		manifest_free(&taken);
+	}
+	manifest_sort(&reading->manifest, &reading->report);
+	return ZKQ_OK;
+}
+
+int
+files_deliver_job(struct store_client *store, const char *id, struct output_items *items)
+{
+	struct zkq_call *call = store->call;
+	json_auto_t *request = json_pack("{s[s+] sb}", "ids", id, "[*]", "earlier_members", true);
+	const struct filter filter = filter_parse(request, SELECT_ALL);
+	json_t *own_request = call->request;
+	struct job_reading job = { .owners = json_object() };
+	const struct extent_source source = { piece_cache_get,
+		&(struct piece_cache){ .get = get_member_piece, .context = &job } };
+
+	call->request = request; /* from which the selection is read */
+	int error = select_objects(call, &filter, false, add_member, &job);
+	call->request = own_request;
+	if (error == ZKQ_OK && (job.reading.tree.error != ZKQ_OK || job.count == 0)) {
+		snprintf(store->why, sizeof store->why, "%s",
+		    job.count ? "the results of some members have been removed; download the others one by one"
+			      : "it has returned no files that no later stage receives");
+		error = ZKQ_ENOENT;
+	}
+	if (error == ZKQ_OK)
+		error = merge_members(&job, store);
+	job.reading.items = items;
+	if (error == ZKQ_OK)
+		error = deliver_archive(&job.reading, &source);
+	close_tree(&job.reading);
+	manifest_merge_free(&job.merge);
+	for (int i = 0; i < job.count; i++)
+		json_decref(job.members[i].task);
+	free(job.members);
+	json_decref(job.owners);
 	return error;
 }
 

@@ -13,3 +13,8 @@
  * the archive is emitted first. Blocks store->call, and returns an error of returned.h, or ZKQ_EINVAL after call_fail().
  */
 int files_deliver(struct store_client *store, const json_t *task, const json_t *entries, struct output_items *items);
+/*
+ * Like files_deliver(), for a job that has succeeded: one archive with the files of the members that no later stage
+ * receives, including the members that a retry has kept.
+ */
+int files_deliver_job(struct store_client *store, const char *id, struct output_items *items);

@@ -778,16 +778,23 @@ static enum source
 read_files(struct output *output, json_t *reply)
 {
 	const char *why = output->options.store->why;
+	const json_t *entries = json_object_get(output->call->request, "entries");
+	const bool is_job = json_object_get(output->task, "job") && !entries;
 
-	if (get_count(output->task, "files_bytes") == 0 || !get_string(output->task, "worker")) {
+	if (is_job && !has_string(output->task, "state", "done")) {
+		put_problem(reply, "NotFound",
+		    "the job has not succeeded; download the files of its members one by one");
+		return SOURCE_NONE;
+	}
+	if (!is_job && (get_count(output->task, "files_bytes") == 0 || !get_string(output->task, "worker"))) {
 		const bool requested = json_object_get(json_object_get(output->task, "task"), "return") != NULL;
 
 		put_problem(reply, "NotFound", "it has returned no files%s",
 		    requested ? "" : "; --return names the files to keep");
 		return SOURCE_NONE;
 	}
-	const int error = files_deliver(output->options.store, output->task,
-	    json_object_get(output->call->request, "entries"), &output->items);
+	const int error = is_job ? files_deliver_job(output->options.store, output->options.id, &output->items)
+				 : files_deliver(output->options.store, output->task, entries, &output->items);
 	if (error == ZKQ_OK)
 		return SOURCE_WORKER;
 	if (error == ZKQ_EDAMAGED)

@@ -349,7 +349,9 @@ add_fields(json_t *fields, json_t *object)
 	EACH_ITEM (input, json_object_get(object, "inputs"))
 		add_field(fields, input_is(input, INPUT_STDIN) ? "stdin" : "files", input);
 	json_object_foreach (object, key, value) {
-		if (has_word("v inputs lineage stages shared schedule job_files job_size script script_returns", key))
+		if (has_word(
+			"v inputs intermediate lineage stages shared schedule job_files job_size script script_returns",
+			key))
 			continue;
 		char *name = xstrdup(key), *encoding = strrchr(name, '_');
 		if (encoding && has_word("_base64 _digest", encoding))

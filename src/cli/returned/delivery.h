@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * delivery.h: brings the result of one task into a local directory. The result is not trusted.
+ *
+ * delivery_plan() decides about every path and changes nothing. delivery_apply() downloads the files under temporary
+ * names, checks that the local files are still those that were compared, and only then renames and, last, deletes.
+ */
+#pragma once
+
+#include <sys/stat.h>
+
+#include "cli/returned/rule.h"
+
+struct place {
+	size_t name_at;      /* the offset in the path up to which the directories exist */
+	size_t followed_len; /* the length of the part of the path that ends at the last followed link, or 0 */
+};
+
+/* What happens to one entry of the result. */
+struct change {
+	const struct manifest_entry *entry;
+	const struct manifest_entry *earlier; /* as in struct versions; set by the caller */
+	bool is_decided;                      /* the caller has set the decision */
+	enum decision decision;
+
+	struct manifest_entry local; /* without its path and target */
+	struct stat seen;            /* of the local file, from before it was read */
+	struct place place;
+	mode_t mode;       /* if it replaces a local file of its type */
+	char *temporary;   /* its name in the last directory that exists, or NULL */
+	bool has_unlocked; /* it has made that directory writable */
+	bool is_done;
+};
+
+struct delivery {
+	const char *id;
+	int directory_fd;
+	bool is_nested; /* the directory is below the one that the user has named */
+	struct manifest returned;
+	struct change *changes; /* one for each entry of returned */
+
+	const json_t *patterns; /* of the task */
+	size_t script_patterns; /* so many of the first patterns come from a script, and permit no hidden files */
+
+	/* For zkq get: */
+	bool is_download, force;
+	/* Otherwise: */
+	struct manifest sent;
+	const json_t *excludes;
+	bool is_own; /* see permit.h */
+	bool is_old; /* see struct versions */
+
+	/* Returns whether this process has created a directory. */
+	bool (*has_created)(const char *path);
+	const char *hidden; /* set to a path that was left out because only a script's pattern covers it */
+};
+
+#define EACH_CHANGE(change, delivery) \
+	for (struct change *change = (delivery)->changes; change < (delivery)->changes + (delivery)->returned.count; \
+	     change++)
+
+/*
+ * Opens (O_PATH) the last directory that exists within the first limit bytes of a path, and describes it in *place.
+ * Follows only the links that the user has named. Returns -1 with errno if a directory cannot be opened.
+ */
+int delivery_open(const struct delivery *delivery, const char *path, size_t limit, struct place *place);
+/* Sets the decisions. Returns 0, or the exit code after printing an error. */
+int delivery_plan(struct delivery *delivery);
+/*
+ * Carries out the decisions, and sets is_done. Returns 0, or the exit code after printing an error. If a local file has
+ * changed since the plan, its decision becomes DECISION_CONFLICT; if that happened during the download, nothing is
+ * applied.
+ */
+int delivery_apply(struct delivery *delivery);

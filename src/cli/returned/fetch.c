@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * fetch.c: reads the manifests of returned and of sent files.
+ */
+#include "config.h"
+
+#include "cli/returned/fetch.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <utlist.h>
+
+#include "base/exit_codes.h"
+#include "cli/submit/files.h"
+#include "core/util/alloc.h"
+
+#define NS_PER_S 1000000000
+
+static void
+on_entry(void *manifest, json_t *item)
+{
+	const int64_t ns = get_int(item, "mtime_ns", 0), rest = (ns % NS_PER_S + NS_PER_S) % NS_PER_S;
+	size_t len;
+	struct manifest_entry entry = { .path = get_bytes(item, "path", &len),
+		/* The other types are the initials of their names. */
+		.type =
+		    has_string(item, "type", "deleted") ? ENTRY_DELETED : (enum entry_type)get_string(item, "type")[0],
+		.flags = get_bool(item, "unchanged") ? ENTRY_UNCHANGED : 0,
+		.mode = (mode_t)get_count(item, "mode"),
+		.mtime = { .tv_sec = (ns - rest) / NS_PER_S, .tv_nsec = rest },
+		.size = (uint64_t)get_count(item, "size"),
+		.link = get_bytes(item, "target", &len),
+		.history = xstrdup(get_string(item, "history")) };
+
+	snprintf(entry.checksum, sizeof entry.checksum, "%s", get_string_or(item, "sha256", ""));
+	manifest_add(manifest, &entry);
+	manifest_free_entry(&entry);
+}
+
+int
+fetch_returned(const char *id, struct manifest *returned, bool is_silent)
+{
+	json_t *request = cli_request("id", id), *reply;
+
+	if (settings.timeout_given)
+		put_ms(request, "timeout_seconds", cli_left());
+	if (cli_try("task.manifest", request, on_entry, returned, &reply) == ZKQ_OK)
+		return 0;
+	json_t *error = json_object_get(reply, "error");
+	if (is_silent)
+		return EXIT_NO;
+	if (has_any(error, "code", "Busy StoreDown"))
+		return cli_fail(EXIT_UNAVAILABLE, "WorkerUnreachable", id, !cli_has_accepted(),
+		    "%s, then run 'zkq get %s'", get_string(error, "message"), id);
+	if (has_string(error, "code", "Damaged"))
+		return cli_fail(EXIT_NO, "OutputIncomplete", id, !cli_has_accepted(), "%s",
+		    get_string(error, "message"));
+	return cli_report(reply);
+}
+
+int
+fetch_sent(const char *queue, const json_t *expected, struct manifest *sent, bool *is_own)
+{
+	/* The members of a stage share one manifest, from which each has its own selection. */
+	static struct loaded {
+		struct loaded *next;
+		const json_t *files;
+		struct manifest manifest;
+	} * all;
+	const json_t *files = json_object_get(expected, "files");
+	struct loaded *loaded;
+
+	LL_SEARCH_SCALAR(all, loaded, files, files);
+	if (!loaded) {
+		struct manifest manifest = { 0 };
+		const int code = files_load_sent(queue, files, &manifest);
+
+		if (code) {
+			manifest_free(&manifest);
+			return code == FILES_INVALID ? EXIT_IO : code;
+		}
+		loaded = xmemdup(&(struct loaded){ .files = files, .manifest = manifest }, sizeof *loaded);
+		LL_PREPEND(all, loaded);
+	}
+	*is_own |= files_were_packed(files);
+	manifest_select_member(&loaded->manifest, expected, sent);
+	return 0;
+}
+
+int
+fetch_check_reply(const char *id, json_t *reply)
+{
+	const json_t *problem = json_object_get(reply, "incomplete");
+
+	if (json_object_get(reply, "error"))
+		return cli_report(reply);
+	if (!problem)
+		return 0;
+	return cli_fail(has_string(problem, "code", "WorkerUnreachable") ? EXIT_UNAVAILABLE : EXIT_NO,
+	    get_string(problem, "code"), id, !cli_has_accepted(), "%s: %s", id, get_string(problem, "message"));
+}

@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * fetch.h: reads the manifests that a delivery compares. The functions return 0, or the exit code after printing an
+ * error. Manifests are empty at first, and the caller frees them even after an error.
+ */
+#pragma once
+
+#include "base/manifest.h"
+
+/* Reads the manifest of a result. With is_silent, an error is not printed. */
+int fetch_returned(const char *id, struct manifest *returned, bool is_silent);
+/*
+ * Finds what was sent to a task or member, which is from returned_expect(). If this process has packed these files,
+ * sets *is_own; otherwise reads their manifest from the definition, which is stored in this queue.
+ */
+int fetch_sent(const char *queue, const json_t *expected, struct manifest *sent, bool *is_own);
+/* Evaluates the reply of task.files or task.output for the files or the result data of a task. */
+int fetch_check_reply(const char *id, json_t *reply);

@@ -1,0 +1,413 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * plan.c: compares a result with the local files, and limits what it may change.
+ */
+#include "config.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/confine.h"
+#include "base/exit_codes.h"
+#include "base/return_pattern.h"
+#include "cli/common/cli.h"
+#include "cli/returned/delivery.h"
+#include "cli/returned/permit.h"
+#include "cli/returned/snapshot.h"
+#include "core/util/alloc.h"
+
+#define LINKS_MAX 40 /* in one path, as in Linux */
+
+static struct change *
+find_change(const struct delivery *delivery, const char *path, size_t len)
+{
+	char *prefix = xstrndup(path, len);
+	const struct manifest_entry *entry = manifest_find(&delivery->returned, prefix);
+
+	free(prefix);
+	return entry ? &delivery->changes[entry - delivery->returned.entries] : NULL;
+}
+
+static bool
+is_effective(const struct change *change)
+{
+	return change->decision == DECISION_WRITE || change->decision == DECISION_DELETE;
+}
+
+/* ---- patterns ---- */
+
+/* With --trust-file, the patterns of the task count as named, except for those of a script. */
+static const json_t *
+get_named(const struct delivery *delivery, size_t *first)
+{
+	*first = settings.trust_file ? delivery->script_patterns : 0;
+	return settings.trust_file ? delivery->patterns : permit_get_named();
+}
+
+static bool
+is_covered_by_named(const struct delivery *delivery, const char *path)
+{
+	size_t first;
+	const json_t *named = get_named(delivery, &first);
+
+	return return_patterns_cover(named, first, path);
+}
+
+/* Returns whether a named pattern begins with the first len bytes of a path, and covers wanted unless that is NULL. */
+static bool
+is_named(const struct delivery *delivery, const char *path, size_t len, const char *wanted)
+{
+	size_t first;
+	const json_t *named = get_named(delivery, &first);
+	bool found = false;
+
+	for (size_t i = first; i < json_array_size(named) && !found; i++) {
+		char *pattern = path_normalize(json_is_string(json_array_get(named, i))
+			? json_string_value(json_array_get(named, i))
+			: "");
+
+		found = strncmp(pattern, path, len) == 0 && (pattern[len] == '/' || !pattern[len]) &&
+		    (!wanted || return_pattern_covers(pattern, wanted));
+		free(pattern);
+	}
+	return found;
+}
+
+/* The path "" is the top directory itself, a link to which would give its hidden files other names. */
+static bool
+is_protected(const struct delivery *delivery, const char *path)
+{
+	return !settings.trust_file &&
+	    (path[0] ? confine_is_protected(path, !delivery->is_nested) : !delivery->is_nested) &&
+	    !is_covered_by_named(delivery, path);
+}
+
+static bool
+is_hidden_from_script(const struct delivery *delivery, const char *path)
+{
+	return delivery->script_patterns > 0 && path_is_hidden(path) &&
+	    !return_patterns_cover(delivery->patterns, delivery->script_patterns, path);
+}
+
+/* ---- local files ---- */
+
+/* A link that was sent, and that the task has replaced by a directory, is replaced here too. */
+static bool
+may_follow(const struct delivery *delivery, const char *path, size_t len)
+{
+	if (!is_named(delivery, path, len, path))
+		return false;
+	const struct change *change = find_change(delivery, path, len);
+	const struct manifest_entry *sent = change ? manifest_find(&delivery->sent, change->entry->path) : NULL;
+
+	return !sent || sent->type != ENTRY_LINK;
+}
+
+int
+delivery_open(const struct delivery *delivery, const char *path, size_t limit, struct place *place)
+{
+	const int flags = O_PATH | O_DIRECTORY | O_CLOEXEC;
+	int fd = openat(delivery->directory_fd, ".", flags);
+
+	*place = (struct place){ 0 };
+	for (const char *slash; fd >= 0 && place->name_at < limit && (slash = strchr(path + place->name_at, '/'));) {
+		const size_t len = (size_t)(slash - path);
+		char *name = xstrndup(path + place->name_at, len - place->name_at);
+		int next = openat(fd, name, flags | O_NOFOLLOW);
+
+		if (next < 0 && errno == ENOTDIR && may_follow(delivery, path, len) &&
+		    (next = openat(fd, name, flags)) >= 0)
+			place->followed_len = len;
+		free(name);
+		if (next < 0 && (errno == ENOENT || errno == ENOTDIR || errno == ELOOP))
+			break;
+		const int saved = errno;
+		close(fd);
+		errno = saved;
+		fd = next;
+		place->name_at = len + 1;
+	}
+	return fd;
+}
+
+/* Reads a file into *local, which the caller frees, and into change->seen. Returns false with errno. */
+static bool
+read_local(const struct delivery *delivery, struct change *change, int parent, struct manifest_entry *local)
+{
+	const char *path = change->entry->path, *name = path + change->place.name_at;
+	struct stat target;
+
+	if (fstatat(parent, name, &change->seen, AT_SYMLINK_NOFOLLOW) != 0)
+		return errno == ENOENT;
+	if (S_ISLNK(change->seen.st_mode) && change->entry->type == ENTRY_DIRECTORY &&
+	    may_follow(delivery, path, strlen(path)) && fstatat(parent, name, &target, 0) == 0 &&
+	    S_ISDIR(target.st_mode)) {
+		*local = (struct manifest_entry){ .type = ENTRY_DIRECTORY, .mode = target.st_mode & ACCESSPERMS };
+		return true;
+	}
+	return manifest_read_local(parent, name, local);
+}
+
+/*
+ * Decides about a path of which a directory is missing or is no directory. decision is that for an absent file. parent
+ * is the last directory that exists.
+ */
+static enum decision
+decide_without_parent(const struct delivery *delivery, const struct change *change, int parent, enum decision decision)
+{
+	const char *path = change->entry->path;
+	const size_t len = change->place.name_at + strcspn(path + change->place.name_at, "/");
+	const struct change *above = find_change(delivery, path, len);
+	char *missing = xstrndup(path, len);
+	struct stat file;
+
+	if (change->entry->type == ENTRY_DELETED) {
+		const bool is_new_link = above && above->entry->type == ENTRY_LINK;
+
+		if (!delivery->is_download && !is_new_link && manifest_find(&delivery->sent, path) &&
+		    fstatat(parent, path + change->place.name_at, &file, AT_SYMLINK_NOFOLLOW) == 0)
+			decision = DECISION_THROUGH_LINK;
+	} else if (decision == DECISION_KEEP || (above && above->decision == DECISION_WRITE)) {
+		/* Nothing is to be written, or the directory will be created. */
+	} else if (fstatat(parent, missing + change->place.name_at, &file, AT_SYMLINK_NOFOLLOW) == 0) {
+		decision = DECISION_OBSTACLE;
+	} else if (manifest_find(&delivery->sent, missing) &&
+	    !snapshot_matches(missing, NULL, &(struct manifest_entry){ .type = ENTRY_DELETED })) {
+		decision = DECISION_CONFLICT;
+	}
+	free(missing);
+	return decision;
+}
+
+static mode_t
+get_umask(void)
+{
+	static mode_t mask = (mode_t)-1;
+
+	if (mask == (mode_t)-1)
+		umask(mask = umask(S_IRWXG | S_IRWXO));
+	return mask;
+}
+
+/* Applies the rule. Returns false with errno if the local file cannot be read. */
+static bool
+compare(const struct delivery *delivery, struct change *change)
+{
+	const char *path = change->entry->path;
+	struct manifest_entry local = { .type = ENTRY_DELETED };
+	struct versions versions = { .sent = manifest_find(&delivery->sent, path),
+		.earlier = change->earlier,
+		.returned = change->entry,
+		.local = &local,
+		.is_excluded = path_is_excluded(delivery->excludes, path),
+		.is_old = delivery->is_old };
+
+	if (delivery->is_download ? change->entry->type == ENTRY_DELETED : rule_is_unchanged(&versions))
+		return true;
+	const int parent = delivery_open(delivery, path, SIZE_MAX, &change->place);
+	if (parent < 0)
+		return false;
+	const bool has_parent = !strchr(path + change->place.name_at, '/');
+	const int error = has_parent && !read_local(delivery, change, parent, &local) ? errno : 0;
+
+	versions.is_untouched = snapshot_matches(path, &change->seen, &local);
+	change->decision =
+	    delivery->is_download ? rule_download(change->entry, &local, delivery->force) : rule_write_back(&versions);
+	if (!has_parent)
+		change->decision = decide_without_parent(delivery, change, parent, change->decision);
+	if (error == ENOTSUP)
+		change->decision = DECISION_OBSTACLE;
+	change->mode = rule_replace_mode(&versions, get_umask());
+	change->local = (struct manifest_entry){ .type = local.type, .mode = local.mode };
+	strcpy(change->local.checksum, local.checksum);
+	manifest_free_entry(&local);
+	close(parent);
+	errno = error;
+	return !error || error == ENOTSUP;
+}
+
+/* ---- limits ---- */
+
+/* To replace a directory by something else, or the reverse, is to delete it. */
+static bool
+is_deletion(const struct change *change)
+{
+	const enum entry_type old = change->local.type, new = change->entry->type;
+
+	return is_effective(change) && old != ENTRY_DELETED &&
+	    (new == ENTRY_DELETED || (old == ENTRY_DIRECTORY) != (new == ENTRY_DIRECTORY));
+}
+
+static void
+limit_change(struct delivery *delivery, struct change *change)
+{
+	const char *path = change->entry->path;
+	const bool is_harmless = change->decision <= DECISION_TOUCH;
+
+	if (change->decision == DECISION_KEEP)
+		return;
+	if (is_hidden_from_script(delivery, path)) {
+		delivery->hidden = is_harmless ? delivery->hidden : path;
+		change->decision = DECISION_KEEP;
+	} else if (is_protected(delivery, path)) {
+		change->decision = is_harmless ? DECISION_KEEP : DECISION_PROTECTED;
+	} else if (is_deletion(change) && !delivery->is_own) {
+		change->decision = DECISION_FOREIGN;
+	} else if (is_deletion(change) && change->place.followed_len > 0) {
+		change->decision = DECISION_THROUGH_LINK;
+	}
+}
+
+/* Returns the new target of the link that will be at the first len bytes of a path, or NULL if there will be none. */
+static char *
+read_future_link(const struct delivery *delivery, const char *path, size_t len)
+{
+	const struct change *change = find_change(delivery, path, len);
+	char *prefix = xstrndup(path, len), target[PATH_MAX];
+	const ssize_t target_len = readlinkat(delivery->directory_fd, prefix, target, sizeof target);
+
+	free(prefix);
+	if (change && is_effective(change))
+		return xstrdup(change->entry->link);
+	if (change && change->decision == DECISION_LINK_LEAVES)
+		return xstrdup("/");
+	return target_len > 0 ? xstrndup(target, (size_t)target_len) : NULL;
+}
+
+/*
+ * Follows a path through the local and the returned links, except for those in its first skip bytes. Takes ownership of
+ * the path, which is NULL if it leaves the directory.
+ */
+static enum decision
+check_target(const struct delivery *delivery, char *path, size_t skip)
+{
+	for (int links = 0; path && links < LINKS_MAX && !is_protected(delivery, path); links++) {
+		char *target = NULL;
+		size_t len = skip;
+
+		while (!target && path[len]) {
+			len += 1 + strcspn(path + len + 1, "/");
+			target = read_future_link(delivery, path, len);
+		}
+		if (!target)
+			break;
+		char *link = xstrndup(path, len), *resolved = path_resolve_link(link, target);
+		char *joined = resolved ? xasprintf("%s%s", resolved, path + len) : NULL;
+
+		free(path);
+		path = joined ? path_normalize(joined) : NULL;
+		free(joined);
+		free(resolved);
+		free(link);
+		free(target);
+	}
+	if (!path)
+		return DECISION_LINK_LEAVES;
+	const enum decision decision = is_protected(delivery, path) ? DECISION_PROTECTED : DECISION_WRITE;
+
+	free(path);
+	return decision;
+}
+
+/* A link may only lead to a file that the result could have written itself, or to a regular file that was sent. */
+static enum decision
+check_link(struct delivery *delivery, const struct change *change)
+{
+	const char *path = change->entry->path, *text = change->entry->link;
+	const size_t skip = change->place.followed_len;
+	/* Above a link that was followed, ".." leads elsewhere. */
+	char *inner = path_resolve_link(path + skip + (skip > 0), text);
+	char *target = inner ? path_resolve_link(path, text) : NULL;
+
+	free(inner);
+	if (!target)
+		return DECISION_LINK_LEAVES;
+	const struct manifest_entry *sent = manifest_find(&delivery->sent, target);
+	/* Files are written through a link that the user names, so no other pattern may choose where it leads. */
+	const bool is_requested = is_named(delivery, path, strlen(path), NULL)
+	    ? is_covered_by_named(delivery, target)
+	    : return_patterns_cover(delivery->patterns, 0, target) && !is_hidden_from_script(delivery, target);
+
+	if (is_requested || settings.trust_file || (sent && sent->type == ENTRY_FILE))
+		return check_target(delivery, target, skip);
+	free(target);
+	return DECISION_LINK_UNREQUESTED;
+}
+
+/* Leaving out one link changes where others lead. */
+static void
+limit_links(struct delivery *delivery)
+{
+	for (bool again = true; again;) {
+		again = false;
+		EACH_CHANGE(change, delivery)
+		if (change->decision == DECISION_WRITE && change->entry->type == ENTRY_LINK)
+			again |= (change->decision = check_link(delivery, change)) != DECISION_WRITE;
+	}
+}
+
+struct emptying {
+	const struct delivery *delivery;
+	struct change *directory;
+};
+
+static bool
+check_deleted(void *context, int parent, const char *name, const char *path, const struct stat *file)
+{
+	const struct emptying *emptying = context;
+	const struct change *change = find_change(emptying->delivery, path, strlen(path));
+
+	if (change != emptying->directory && (!change || change->decision != DECISION_DELETE))
+		emptying->directory->decision = DECISION_OBSTACLE;
+	return true;
+}
+
+/* On a file system that ignores case, a file that the task has renamed is found under both of its names. */
+static void
+limit_deletions(struct delivery *delivery)
+{
+	json_auto_t *present = json_object();
+
+	EACH_CHANGE(change, delivery)
+	if (change->decision == DECISION_PRESENT && !delivery->is_old)
+		json_object_setn_new_nocheck(present, (const char *)&change->seen.st_ino, sizeof(ino_t), json_true());
+	EACH_CHANGE(change, delivery)
+	{
+		const char *path = change->entry->path;
+
+		if (!is_deletion(change))
+			continue;
+		if (json_object_getn(present, (const char *)&change->seen.st_ino, sizeof(ino_t)))
+			change->decision = DECISION_CONFLICT;
+		else if (change->decision == DECISION_WRITE && change->local.type == ENTRY_DIRECTORY)
+			walk_file(delivery->directory_fd, path, path, check_deleted,
+			    &(struct emptying){ delivery, change });
+	}
+}
+
+int
+delivery_plan(struct delivery *delivery)
+{
+	EACH_ENTRY (entry, &delivery->returned)
+		if (!return_patterns_cover(delivery->patterns, 0, entry->path))
+			return cli_fail(EXIT_IO, "OutputIncomplete", delivery->id, false,
+			    "%s: its result contains %s, which was not requested, so nothing was written; check the "
+			    "worker that ran it with 'zkq show %s'",
+			    delivery->id, entry->path, delivery->id);
+	EACH_CHANGE(change, delivery)
+	{
+		if (!change->is_decided && !compare(delivery, change))
+			return cli_fail(EXIT_IO, "OutputIncomplete", delivery->id, false,
+			    "%s: cannot read the local file %s, so nothing was written: %s; 'zkq get --directory=DIR "
+			    "%s' fetches the task's files",
+			    delivery->id, change->entry->path, strerror(errno), delivery->id);
+		limit_change(delivery, change);
+	}
+	limit_links(delivery);
+	limit_deletions(delivery);
+	return 0;
+}

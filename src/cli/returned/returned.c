@@ -1,0 +1,559 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * returned.c: prepares the delivery of each result, orders the versions of several members, and reports the outcome.
+ */
+#include "config.h"
+
+#include "cli/returned/returned.h"
+
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/exit_codes.h"
+#include "base/manifest_merge.h"
+#include "base/words.h"
+#include "cli/returned/delivery.h"
+#include "cli/returned/fetch.h"
+#include "cli/returned/snapshot.h"
+#include "cli/submit/files.h"
+#include "codec/task_fields.h"
+#include "core/util/alloc.h"
+
+#define PATHS_SHOWN 10    /* in the messages of one kind */
+#define WILDCARDS_MAX 100 /* each costs a listing in the search for remaining files */
+
+static struct {
+	struct manifest_merge chosen;     /* the newest version of each path that a task of this command has */
+	json_t *ids;                      /* of its sources */
+	struct manifest_merge superseded; /* from returned_supersede() */
+	json_t *files;                    /* see find_files() */
+	json_t *created;                  /* the set of the directories that were created */
+	/* For returned_finish(): */
+	json_t *known;    /* the set of the paths that were sent or returned */
+	json_t *patterns; /* the set of the patterns of the results */
+	size_t deleted;
+} state;
+
+static void
+add_to_set(json_t **set, const char *key)
+{
+	if (!*set)
+		*set = json_object();
+	json_object_set_new_nocheck(*set, key, json_true());
+}
+
+/* ---- versions ---- */
+
+/* Returns the number of a new source of state.chosen. */
+static int
+add_source(const char *id)
+{
+	if (!state.ids)
+		state.ids = json_array();
+	add_string(state.ids, id);
+	return (int)json_array_size(state.ids) - 1;
+}
+
+static const char *
+get_source_id(int source)
+{
+	return json_string_value(json_array_get(state.ids, (size_t)source));
+}
+
+/* Adds one entry, unless it conflicts. */
+static void
+add_version(struct manifest_merge *merge, const struct manifest_entry *entry, int source)
+{
+	const struct manifest one = { .entries = (struct manifest_entry *)entry, .count = 1 };
+
+	manifest_merge_add(merge, &one, source, &(struct manifest_report){ 0 });
+}
+
+static bool
+has_created(const char *path)
+{
+	return json_object_get(state.created, path) != NULL;
+}
+
+static int
+load_result(const json_t *ended, struct delivery *delivery)
+{
+	delivery->id = get_string(ended, "id");
+	delivery->has_created = has_created;
+	const int code = fetch_returned(delivery->id, &delivery->returned, false);
+
+	delivery->changes = xcalloc(delivery->returned.count + 1, sizeof *delivery->changes);
+	EACH_CHANGE(change, delivery)
+	change->entry = &delivery->returned.entries[change - delivery->changes];
+	return code;
+}
+
+static void
+set_patterns(struct delivery *delivery, const json_t *task)
+{
+	delivery->patterns = json_object_get(task, "return");
+	delivery->script_patterns = (size_t)get_count(task, "script_returns");
+}
+
+static void
+free_delivery(struct delivery *delivery)
+{
+	if (delivery->directory_fd >= 0)
+		close(delivery->directory_fd);
+	manifest_free(&delivery->returned);
+	manifest_free(&delivery->sent);
+	free(delivery->changes);
+}
+
+/* ---- messages ---- */
+
+/* Returns whether a decision prevents all changes, because the others alone would leave a tree that never existed. */
+static bool
+is_blocking(const struct delivery *delivery, enum decision decision, bool is_done)
+{
+	if (delivery->is_download)
+		return decision == DECISION_CONFLICT || (decision == DECISION_EXISTS && is_done);
+	return decision >= DECISION_CONFLICT && decision <= DECISION_OBSTACLE;
+}
+
+static void
+print_collision(const char *id, const char *path)
+{
+	int source;
+
+	manifest_merge_find(&state.chosen, path, &source);
+	cli_message("%s: %s was also changed by %s, differently; use another name in each task or member", id, path,
+	    get_source_id(source));
+}
+
+static void
+print_problem(const struct delivery *delivery, const struct change *change)
+{
+	static const char *const texts[] = {
+		[DECISION_CONFLICT] = "was changed both here and by the task",
+		[DECISION_EXISTS] = "already exists with other contents or permissions",
+		[DECISION_EXCLUDED] = "is excluded, so the task has not seen the local file, but has its own",
+		[DECISION_OBSTACLE] =
+		    "cannot be written, because a file of another type, a directory with other files, or "
+		    "a symbolic link is in the way (a link is followed only with --trust-file, or if "
+		    "--return names it)",
+		[DECISION_PROTECTED] = "is a hidden name at the top, is in a .git, or is a link to either",
+		[DECISION_LINK_LEAVES] = "would lead out of the directory",
+		[DECISION_LINK_UNREQUESTED] = "would lead to a file that was not requested",
+		[DECISION_FOREIGN] =
+		    "is deleted only with --trust-file, because the task was not defined in this directory",
+		[DECISION_THROUGH_LINK] = "is below a symbolic link, through which nothing is deleted",
+	};
+	const struct manifest_entry *entry = change->entry;
+	const char *text = texts[change->decision];
+
+	if (change->decision == DECISION_COLLISION)
+		print_collision(delivery->id, entry->path);
+	else if (change->decision == DECISION_LINK_LEAVES || change->decision == DECISION_LINK_UNREQUESTED)
+		cli_message("%s: the link %s -> %s %s; create it with ln -s if you want it", delivery->id, entry->path,
+		    entry->link, text);
+	else
+		cli_message("%s: %s%s %s", delivery->id, entry->path,
+		    entry->type == ENTRY_DELETED ? ", which the task has deleted," : "", text);
+}
+
+/* Prints the blocking problems, or else all. Returns them as a set of bits, with their number in *count. */
+static unsigned
+print_problems(const struct delivery *delivery, bool only_blocking, bool is_done, size_t *count)
+{
+	unsigned found = 0;
+
+	*count = 0;
+	EACH_CHANGE(change, delivery)
+	{
+		if (change->decision < DECISION_CONFLICT ||
+		    (only_blocking && !is_blocking(delivery, change->decision, is_done)))
+			continue;
+		found |= 1U << change->decision;
+		if (++*count <= PATHS_SHOWN)
+			print_problem(delivery, change);
+	}
+	return found;
+}
+
+/* place is the directory of the delivery. */
+static int
+report_left_out(const struct delivery *delivery, const char *place, bool is_done)
+{
+	const unsigned links = 1U << DECISION_LINK_LEAVES | 1U << DECISION_LINK_UNREQUESTED;
+	const unsigned deletions = 1U << DECISION_FOREIGN | 1U << DECISION_THROUGH_LINK;
+	const char *id = delivery->id;
+	size_t count;
+	const unsigned found = print_problems(delivery, false, is_done, &count);
+	char *quoted = shell_quote(place), *advice;
+
+	if (found & 1U << DECISION_PROTECTED)
+		advice = xasprintf("; if you trust the task, write all of its files with: zkq get --force --trust-file "
+				   "--directory=%s %s",
+		    quoted, id);
+	else if (found & ~(links | deletions))
+		advice = xasprintf("%s; 'zkq get --directory=DIR %s' fetches the task's files",
+		    is_done ? "" : ", because a task that did not succeed replaces no file", id);
+	else
+		advice = xstrdup(found & deletions ? "; delete the files yourself if you agree" : "");
+	const int code = !found
+	    ? 0
+	    : cli_fail(found & 1U << DECISION_OBSTACLE ? EXIT_IO : EXIT_NO, "OutputIncomplete", id, !cli_has_accepted(),
+		  "%s: %zu change%s left out%s", id, count, count == 1 ? " was" : "s were", advice);
+
+	free(advice);
+	free(quoted);
+	return code;
+}
+
+static int
+report_blocked(const struct delivery *delivery, bool is_done)
+{
+	const char *id = delivery->id;
+	size_t count;
+
+	if (!print_problems(delivery, true, is_done, &count))
+		return 0;
+	if (count > PATHS_SHOWN)
+		cli_message("%s: the same holds for %zu more files", id, count - PATHS_SHOWN);
+	if (delivery->is_download)
+		return cli_fail(EXIT_NO, "Exists", id, true,
+		    "%s: nothing was written; use --force to replace files, or choose another --directory", id);
+	return cli_fail(EXIT_NO, "Conflict", id, false,
+	    "%s: none of its changes were applied; 'zkq get --directory=DIR %s' fetches its files", id, id);
+}
+
+static void
+warn_about_modes(const struct delivery *delivery)
+{
+	size_t count = 0;
+
+	EACH_CHANGE(change, delivery)
+	{
+		const struct manifest_entry *entry = change->entry;
+		const struct manifest_entry *sent =
+		    change->is_done ? manifest_find(&delivery->sent, entry->path) : NULL;
+
+		if (sent && change->decision == DECISION_WRITE && change->local.type == entry->type &&
+		    sent->mode != entry->mode && change->mode != entry->mode && ++count <= PATHS_SHOWN)
+			cli_message(
+			    "warning: %s has the mode %o in place of the task's %o, because a returned file never "
+			    "becomes more readable; use chmod to change it",
+			    entry->path, (unsigned)change->mode, (unsigned)entry->mode);
+	}
+}
+
+/* ---- delivering ---- */
+
+/* Plans and applies a delivery. *is_applied is false if nothing has changed, because of an error. */
+static int
+deliver(struct delivery *delivery, const char *place, bool is_done, json_t *names, bool *is_applied)
+{
+	int code = delivery_plan(delivery);
+
+	*is_applied = false;
+	if (code || (code = report_blocked(delivery, is_done)))
+		return code;
+	code = delivery_apply(delivery);
+	bool has_changed = false, has_conflict = false;
+	EACH_CHANGE(change, delivery)
+	{
+		has_changed |= change->is_done;
+		has_conflict |= change->decision == DECISION_CONFLICT;
+	}
+	if (!has_changed && (code || has_conflict))
+		return code ? code : report_blocked(delivery, is_done);
+	*is_applied = true;
+	EACH_CHANGE(change, delivery)
+	{
+		const struct manifest_entry *entry = change->entry;
+
+		if (entry->type == ENTRY_DELETED)
+			state.deleted += change->is_done && change->local.type != ENTRY_DIRECTORY;
+		else if (entry->type != ENTRY_DIRECTORY && (change->is_done || change->decision == DECISION_PRESENT))
+			add_value(names, json_string_nocheck(entry->path));
+		else if (change->is_done && change->local.type != ENTRY_DIRECTORY)
+			add_to_set(&state.created, entry->path);
+	}
+	if (delivery->hidden)
+		files_warn_about_hidden(delivery->hidden, "return");
+	warn_about_modes(delivery);
+	const int left_out = report_left_out(delivery, place, is_done);
+	return code ? code : left_out;
+}
+
+/* ---- zkq run and --follow ---- */
+
+/* Replaces each variable by its value in the task, or by a wildcard if only the worker knows that. */
+static char *
+expand_pattern(const json_t *task, const char *pattern)
+{
+	char *text = xstrdup("");
+
+	for (const char *start, *end; get_bool(task, "expand_variables") && (start = strstr(pattern, TASK_REFERENCE)) &&
+	     (end = strchr(start, '}'));
+	     pattern = end + 1) {
+		const char *name = start + strlen(TASK_REFERENCE);
+		const char *value =
+		    json_string_value(json_object_getn(json_object_get(task, "env"), name, (size_t)(end - name)));
+		char *longer = xasprintf("%s%.*s%s", text, (int)(start - pattern), pattern,
+		    value && !strstr(value, TASK_REFERENCE) ? value : "*");
+
+		free(text);
+		text = longer;
+	}
+	char *whole = xasprintf("%s%s", text, pattern);
+
+	free(text);
+	return whole;
+}
+
+/* Returns the fields that describe sent files as a borrowed object, which all members with these files share. */
+static json_t *
+find_files(const json_t *task)
+{
+	json_auto_t *files = copy_members(json_object(), task, "files_base64 files_digest inputs excluded");
+	json_auto_t *identity = copy_members(json_object(), files,
+	    get_string(files, "files_digest") ? "files_digest excluded" : "files_base64 inputs excluded");
+	char *key = xcheck(json_dumps(identity, JSON_COMPACT));
+
+	if (!state.files)
+		state.files = json_object();
+	json_t *found = json_object_get(state.files, key);
+	if (!found)
+		found = put_value(state.files, key, json_incref(files));
+	free(key);
+	return found;
+}
+
+json_t *
+returned_expect(const json_t *task, const json_t *shared)
+{
+	if (json_array_size(json_object_get(task, "return")) == 0 || get_bool(task, "intermediate"))
+		return NULL;
+	json_t *expected = copy_members(json_object(), task, "script_returns send_each send_each_base64");
+
+	EACH_ITEM (item, json_object_get(task, "return")) {
+		char *pattern = expand_pattern(task, json_is_string(item) ? json_string_value(item) : "/");
+
+		snapshot_add(pattern);
+		add_string(ensure_array(expected, "return"), pattern);
+		free(pattern);
+	}
+	put_value(expected, "files", json_incref(find_files(get_bool(task, "job_files") ? shared : task)));
+	return expected;
+}
+
+void
+returned_supersede(const json_t *ended)
+{
+	struct manifest returned = { 0 };
+
+	if (fetch_returned(get_string(ended, "id"), &returned, true) == 0)
+		EACH_ENTRY (entry, &returned)
+			if (entry->history && entry->type != ENTRY_DIRECTORY)
+				add_version(&state.superseded, entry, 0);
+	manifest_free(&returned);
+}
+
+/* Compares an entry with that of an earlier member. The local directory shows whether their modes conflict. */
+static void
+order_change(struct change *change)
+{
+	const struct manifest_entry *entry = change->entry;
+	int source;
+	const struct manifest_entry *other = manifest_merge_find(&state.chosen, entry->path, &source);
+
+	if (!other) {
+		change->earlier = manifest_merge_find(&state.superseded, entry->path, &source);
+	} else if (entry->type != ENTRY_DIRECTORY || other->type != ENTRY_DIRECTORY) {
+		const enum entry_order order = manifest_merge_order(entry, other);
+
+		change->earlier = other;
+		change->decision = order == ORDER_CONFLICT ? DECISION_COLLISION : DECISION_KEEP;
+		change->is_decided = order != ORDER_NEWER || manifest_same(entry, other);
+	}
+}
+
+static void
+record_delivery(const struct delivery *delivery, const json_t *ended)
+{
+	const int source = add_source(delivery->id);
+
+	EACH_ITEM (pattern, json_object_get(json_object_get(ended, "return_spec"), "return"))
+		if (json_is_string(pattern))
+			add_to_set(&state.patterns, json_string_value(pattern));
+	EACH_ENTRY (entry, &delivery->sent) {
+		const struct manifest_entry *returned = manifest_find(&delivery->returned, entry->path);
+
+		if (!returned || returned->type != ENTRY_DELETED)
+			add_to_set(&state.known, entry->path);
+	}
+	EACH_CHANGE(change, delivery)
+	{
+		const struct manifest_entry *entry = change->entry;
+
+		if (entry->type != ENTRY_DELETED || change->decision >= DECISION_CONFLICT)
+			add_to_set(&state.known, entry->path);
+		if (entry->history && change->decision < DECISION_CONFLICT)
+			add_version(&state.chosen, entry, source);
+	}
+}
+
+int
+returned_write_back(const json_t *ended, const json_t *expected, const struct write_back *options, json_t *names)
+{
+	struct delivery delivery = { .directory_fd = -1,
+		.excludes = json_object_get(json_object_get(expected, "files"), "excluded"),
+		.is_own = !options->is_foreign || settings.trust_file,
+		.is_old = options->is_old };
+	bool is_applied = false;
+	int code = load_result(ended, &delivery);
+
+	set_patterns(&delivery, expected);
+	if (code == 0 && !options->has_no_base)
+		code = fetch_sent(options->queue, expected, &delivery.sent, &delivery.is_own);
+	if (code == 0)
+		code = files_open_directory(".", NULL, &delivery.directory_fd);
+	if (code == 0) {
+		EACH_CHANGE(change, &delivery)
+		order_change(change);
+		code = deliver(&delivery, ".", true, names, &is_applied);
+	}
+	if (is_applied)
+		record_delivery(&delivery, ended);
+	free_delivery(&delivery);
+	return code;
+}
+
+struct remaining {
+	bool spares_top; /* the pattern says nothing about the other files of the current directory */
+	char list[512];
+	size_t count;
+};
+
+static bool
+check_remaining(void *context, int parent, const char *name, const char *path, const struct stat *file)
+{
+	struct remaining *remaining = context;
+
+	if (json_object_get(state.known, path))
+		return true;
+	if (remaining->spares_top && !strchr(path, '/'))
+		return false;
+	if (++remaining->count <= PATHS_SHOWN)
+		append_format(remaining->list, sizeof remaining->list, ", ", "%s%s", path,
+		    S_ISDIR(file->st_mode) ? "/" : "");
+	add_to_set(&state.known, path);
+	return false;
+}
+
+void
+returned_finish(void)
+{
+	struct remaining remaining = { 0 };
+	const char *pattern;
+	const json_t *value;
+	int wildcards = 0;
+
+	if (state.deleted)
+		cli_message("deleted %zu file%s", state.deleted, plural((long long)state.deleted));
+	json_object_foreach (state.patterns, pattern, value) {
+		remaining.spares_top = pattern[0] == '*';
+		if (!strpbrk(pattern, "*?[") || ++wildcards <= WILDCARDS_MAX)
+			walk_pattern(pattern, check_remaining, &remaining);
+	}
+	if (remaining.count)
+		cli_message("warning: %zu local file%s among the returned ones, but %s not part of the result: %s%s; "
+			    "remove what is left from an earlier run",
+		    remaining.count, remaining.count == 1 ? " remains" : "s remain",
+		    remaining.count == 1 ? "is" : "are", remaining.list, remaining.count > PATHS_SHOWN ? ", ..." : "");
+	state.deleted = 0;
+	json_object_clear(state.patterns);
+}
+
+/* ---- zkq get ---- */
+
+static int
+fail_merge(const struct manifest_report *report)
+{
+	return cli_fail(EXIT_NO, "Conflict", NULL, true,
+	    "%s and %s: %s, so nothing was written; add --directory='DIR/{}' to give each member its own directory",
+	    get_source_id(state.chosen.conflict[0]), get_source_id(state.chosen.conflict[1]), report->message);
+}
+
+int
+returned_merge(const json_t *ended)
+{
+	struct manifest_report report = { 0 };
+	struct manifest returned = { 0 };
+
+	/* returned_download() reports a result that cannot be read. */
+	if (!ended)
+		manifest_merge_finish(&state.chosen, &report);
+	else if (fetch_returned(get_string(ended, "id"), &returned, true) == 0)
+		manifest_merge_add(&state.chosen, &returned, add_source(get_string(ended, "id")), &report);
+	manifest_free(&returned);
+	return report.status == MANIFEST_OK ? 0 : fail_merge(&report);
+}
+
+/* Leaves out the versions of which another member has a newer one. Its directories may be needed for other files. */
+static void
+choose_versions(struct delivery *delivery)
+{
+	EACH_CHANGE(change, delivery)
+	{
+		struct manifest_entry *entry = &delivery->returned.entries[change - delivery->changes];
+		int source;
+		const struct manifest_entry *chosen = manifest_merge_find(&state.chosen, entry->path, &source);
+
+		if (chosen && entry->type == ENTRY_DIRECTORY && chosen->type == ENTRY_DIRECTORY)
+			entry->mode = chosen->mode;
+		else
+			change->is_decided = chosen && strcmp(get_source_id(source), delivery->id) != 0;
+	}
+}
+
+static void
+warn_about_deletions(const struct delivery *delivery)
+{
+	const char *first = NULL;
+	size_t count = 0;
+	struct stat file;
+
+	EACH_ENTRY (entry, &delivery->returned)
+		if (entry->type == ENTRY_DELETED &&
+		    fstatat(delivery->directory_fd, entry->path, &file, AT_SYMLINK_NOFOLLOW) == 0 && count++ == 0)
+			first = entry->path;
+	if (count)
+		cli_message(
+		    "warning: %s has deleted %zu file%s that you still have, such as %s; zkq get deletes nothing, "
+		    "so use a new --directory to get exactly its files",
+		    delivery->id, count, plural((long long)count), first);
+}
+
+int
+returned_download(const json_t *ended, const struct download *options, json_t *names)
+{
+	const bool is_done = has_string(ended, "state", "done");
+	struct delivery delivery = { .directory_fd = -1,
+		.is_nested = options->subdirectory != NULL,
+		.is_download = true,
+		.force = options->force && is_done };
+	char *place = xasprintf("%s/%s", options->directory, options->subdirectory ? options->subdirectory : "");
+	bool is_applied = false;
+	int code = files_open_directory(options->directory, options->subdirectory, &delivery.directory_fd);
+
+	set_patterns(&delivery, json_object_get(ended, "return_spec"));
+	if (code == 0 && (code = load_result(ended, &delivery)) == 0) {
+		choose_versions(&delivery);
+		code = deliver(&delivery, place, is_done, names, &is_applied);
+	}
+	if (is_applied)
+		warn_about_deletions(&delivery);
+	free_delivery(&delivery);
+	free(place);
+	return code;
+}

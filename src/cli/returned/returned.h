@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * returned.h: writes the files that tasks have returned to a local directory. All members of a job, and all tasks of
+ * one command, share one layout, in which two of them must not change a path differently.
+ *
+ * ended is a task object with "files_bytes". Functions that return an int return 0, or the exit code after printing an
+ * error. They call methods, which releases the previous reply. They append the paths of the files that are in place,
+ * which need not be UTF-8, to the array names.
+ */
+#pragma once
+
+#include "cli/common/call.h"
+
+/* ---- zkq run and --follow ---- */
+
+/* Where the definition of a task comes from. Zeros stand for this process. */
+struct write_back {
+	const char *queue; /* of a stored definition */
+	bool is_foreign;   /* it is stored, and permit_load() has not found it */
+	bool is_old;       /* the task has ended before this command began */
+	bool has_no_base;  /* it may have been sent other files than the definition has */
+};
+
+/*
+ * Records the local files that a task or member may replace; call this before it is submitted. shared has the files of
+ * its job, and may be NULL. Returns a new object with what returned_write_back() needs of the definition, or NULL if
+ * the task returns nothing, or only to later stages.
+ */
+json_t *returned_expect(const json_t *task, const json_t *shared);
+/* Lets the files of a member that runs again be replaced, as far as they are unchanged. Prints no errors. */
+void returned_supersede(const json_t *ended);
+/* Applies what a successful task has changed. expected is from returned_expect(). */
+int returned_write_back(const json_t *ended, const json_t *expected, const struct write_back *options, json_t *names);
+/* Prints the number of deletions, and names the local files that remain among the returned ones. */
+void returned_finish(void);
+
+/* ---- zkq get ---- */
+
+struct download {
+	const char *directory;    /* created if it is missing */
+	const char *subdirectory; /* the one below it that receives the files, or NULL */
+	bool force;               /* replace files, unless the task has not succeeded */
+};
+
+/* Chooses among the versions of several members. Call it for all of them, and then with NULL, before the downloads. */
+int returned_merge(const json_t *ended);
+int returned_download(const json_t *ended, const struct download *options, json_t *names);

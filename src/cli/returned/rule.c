@@ -1,0 +1,157 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * rule.c: the three-way comparison.
+ */
+#include "config.h"
+
+#include "cli/returned/rule.h"
+
+#include <sys/stat.h>
+
+#define READ_BY_OTHERS (S_IRGRP | S_IROTH)
+#define EXECUTE_BY_OTHERS (S_IXGRP | S_IXOTH)
+
+static bool
+has_same_time(const struct manifest_entry *entry, const struct manifest_entry *other)
+{
+	return entry->mtime.tv_sec == other->mtime.tv_sec && entry->mtime.tv_nsec == other->mtime.tv_nsec;
+}
+
+/* Compares two entries, except for these bits of their modes. */
+static bool
+is_same_except(const struct manifest_entry *entry, const struct manifest_entry *other, mode_t ignored)
+{
+	struct manifest_entry copy = *entry;
+
+	copy.mode = (entry->mode & ~ignored) | (other->mode & ignored);
+	return manifest_same(&copy, other);
+}
+
+static bool
+is_as_sent(const struct manifest_entry *sent, const struct manifest_entry *local)
+{
+	return is_same_except(sent, local, sent->flags & ENTRY_PROGRAM ? S_IXUSR | EXECUTE_BY_OTHERS : 0);
+}
+
+/* A returned file may have lost permissions for other users when it was written. */
+static bool
+has_arrived(const struct manifest_entry *returned, const struct manifest_entry *local)
+{
+	return is_same_except(returned, local, (S_IRWXG | S_IRWXO) & ~local->mode);
+}
+
+/* A file does not replace a link, which the user has probably made to keep the file elsewhere. */
+static bool
+has_compatible_type(const struct manifest_entry *returned, const struct manifest_entry *local)
+{
+	return returned->type == local->type || (returned->type == ENTRY_LINK && local->type == ENTRY_FILE);
+}
+
+bool
+rule_is_unchanged(const struct versions *versions)
+{
+	const struct manifest_entry *sent = versions->sent, *returned = versions->returned;
+
+	if (versions->earlier)
+		return false;
+	if (!sent || (!returned->history && returned->flags & ENTRY_UNCHANGED))
+		return !returned->history;
+	return manifest_same(sent, returned) &&
+	    (sent->type != ENTRY_FILE || sent->flags & ENTRY_EXTERNAL || has_same_time(sent, returned));
+}
+
+static enum decision
+decide_deletion(const struct manifest_entry *sent, const struct manifest_entry *local)
+{
+	if (!sent || local->type == ENTRY_DELETED)
+		return DECISION_KEEP;
+	return is_as_sent(sent, local) ? DECISION_DELETE : DECISION_CONFLICT;
+}
+
+/* The new time matters to make(1), but is no reason for a conflict. */
+static enum decision
+decide_present(const struct versions *versions)
+{
+	return versions->is_untouched && !versions->is_old && versions->returned->type == ENTRY_FILE ? DECISION_TOUCH
+												     : DECISION_PRESENT;
+}
+
+static enum decision
+decide_unsent(const struct versions *versions)
+{
+	const struct manifest_entry *returned = versions->returned, *local = versions->local;
+
+	if (local->type == ENTRY_DELETED)
+		return DECISION_WRITE;
+	if (returned->type == ENTRY_DIRECTORY && local->type == ENTRY_DIRECTORY)
+		return DECISION_PRESENT;
+	if (has_arrived(returned, local))
+		return decide_present(versions);
+	if (!has_compatible_type(returned, local))
+		return DECISION_OBSTACLE;
+	if (versions->is_excluded)
+		return DECISION_EXCLUDED;
+	if (versions->is_old)
+		return DECISION_EXISTS;
+	return versions->is_untouched ? DECISION_WRITE : DECISION_CONFLICT;
+}
+
+enum decision
+rule_write_back(const struct versions *versions)
+{
+	const struct manifest_entry *returned = versions->returned, *local = versions->local, *sent = versions->sent;
+
+	if (rule_is_unchanged(versions))
+		return DECISION_KEEP;
+	if (sent && sent->flags & ENTRY_EXTERNAL)
+		sent = NULL;
+	if (returned->type == ENTRY_DELETED)
+		return decide_deletion(sent, local);
+	if (versions->earlier && versions->is_untouched && has_compatible_type(returned, local) &&
+	    has_arrived(versions->earlier, local))
+		return manifest_same(returned, local) ? decide_present(versions) : DECISION_WRITE;
+	if (!sent)
+		return decide_unsent(versions);
+	if (manifest_same(sent, returned))
+		return sent->type == ENTRY_FILE && is_as_sent(sent, local) && has_same_time(sent, local) &&
+			!has_same_time(sent, returned)
+		    ? DECISION_TOUCH
+		    : DECISION_KEEP;
+	/* A stored definition may be followed in a directory that never had its files. */
+	if (is_as_sent(sent, local) || (local->type == ENTRY_DELETED && versions->is_untouched))
+		return DECISION_WRITE;
+	if (manifest_same(returned, local) || (versions->is_untouched && has_arrived(returned, local)))
+		return decide_present(versions);
+	return DECISION_CONFLICT;
+}
+
+enum decision
+rule_download(const struct manifest_entry *returned, const struct manifest_entry *local, bool force)
+{
+	if (returned->type == ENTRY_DELETED)
+		return DECISION_KEEP;
+	if (local->type == ENTRY_DELETED)
+		return DECISION_WRITE;
+	if (!has_compatible_type(returned, local))
+		return DECISION_OBSTACLE;
+	if (returned->type == ENTRY_DIRECTORY || has_arrived(returned, local))
+		return DECISION_PRESENT;
+	/* The command's script has become executable on its way to the task. */
+	if (!returned->history && is_same_except(returned, local, S_IXUSR | EXECUTE_BY_OTHERS))
+		return DECISION_PRESENT;
+	return force ? DECISION_WRITE : DECISION_EXISTS;
+}
+
+mode_t
+rule_replace_mode(const struct versions *versions, mode_t mask)
+{
+	const struct manifest_entry *sent = versions->sent, *returned = versions->returned, *local = versions->local;
+	mode_t never_added = returned->type == ENTRY_DIRECTORY ? READ_BY_OTHERS | EXECUTE_BY_OTHERS : READ_BY_OTHERS;
+
+	if (sent && sent->flags & ENTRY_PROGRAM && sent->mode == returned->mode)
+		return local->mode;
+	/* Only for a sent file is it known that the task has chosen the mode. */
+	if (!sent)
+		never_added |= mask & ~S_IRWXU;
+	return returned->mode & (local->mode | ~never_added);
+}

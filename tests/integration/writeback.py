@@ -1,0 +1,313 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What a result may do to the user's directory, even if it is forged. localrun.py has the ordinary work."""
+import contextlib
+import glob
+import hashlib
+import json
+import os
+import pathlib
+import shutil
+import signal
+import struct
+import subprocess
+import unittest
+
+import conditions
+import stories
+import storeserver
+from files import Client
+from stories import Cluster
+from zkserver import suspend
+
+ACL = "system.posix_acl_access"
+
+
+def sha256(data):
+    return hashlib.sha256(data).hexdigest()
+
+
+def deleted(path):
+    return "x - 0 0.000000000 0 - %s %s" % ("1" * 16, path)
+
+
+def regular(path, data, mode=0o644):
+    return "f - %o 1.000000000 %d %s %s %s %s:0:%d" % (mode, len(data), sha256(data), "1" * 16, path, sha256(data), len(data))
+
+
+def link(path, target):
+    return "l - 777 1.000000000 0 - %s %s %s" % ("1" * 16, path, target)
+
+
+def read_files(top):
+    return {str(path.relative_to(top)): os.readlink(path) if path.is_symlink() else path.read_text()
+            for path in pathlib.Path(top).rglob("*") if path.is_symlink() or not path.is_dir()}
+
+
+class WriteBack(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = cls.enterClassContext(Cluster())
+        cls.cluster.dispatcher("d1")
+        cls.worker = cls.cluster.worker("w1", 4)
+        cls.cluster.ready(1)
+        cls.store = storeserver.Client(cls.cluster, cls.cluster.store())
+
+    def setUp(self):
+        self.count = 0
+
+    def new_client(self, *names):
+        """Each file has its name as its contents."""
+        self.count += 1
+        client = Client(self.cluster, "%s/%d" % (self.id(), self.count))
+        for name in names:
+            client.write(name, name)
+        return client
+
+    def forge(self, task, lines, **fields):
+        """Replaces the tree of a result, as its worker could."""
+        text = "".join(line + "\n" for line in ["zkq-tree 1", *lines]).encode()
+        self.assertEqual(self.store.put(text), 200)
+        forged = {**self.cluster.result(task), "files_bytes": 1 << 60, "files_sha256": sha256(text), **fields}
+        self.cluster.client.set(self.cluster.result_path(task), json.dumps(forged).encode())
+
+    @contextlib.contextmanager
+    def running(self, client, options, lines, member="", **fields):
+        """Yields the process of a zkq run that gets a forged result."""
+        gate = client.directory + ".gate"
+        command = self.cluster.program("zkq") + ["run", *options, "--shell", "until [ -e %s ]; do sleep 0.02; done" % gate]
+        with subprocess.Popen(command, cwd=client.directory, env=self.cluster.environment, text=True,
+                              stdin=subprocess.DEVNULL, stderr=subprocess.PIPE) as process:
+            try:
+                task = process.stderr.readline().split()[-1]
+                suspend(process.pid)
+                pathlib.Path(gate).touch()
+                self.cluster.result(task)
+                if member:
+                    task = json.loads(client.zkq("show", "--json", task + member).stdout)["items"][0]["id"]
+                self.forge(task, lines, **fields)
+                process.send_signal(signal.SIGCONT)
+                yield process
+            finally:
+                process.kill()
+
+    def run_forged(self, client, options, lines, code, **fields):
+        with self.running(client, options, lines, **fields) as process:
+            messages = process.stderr.read()
+            self.assertEqual(process.wait(), code, messages)
+        return messages
+
+    # ---- deletions ----
+
+    @stories.sanitized
+    def test_deletion_needs_a_pattern(self):
+        client = self.new_client("out/a", "source")
+        options = ["--send=.", "--return=out"]
+        messages = self.run_forged(client, options, [deleted("out/a"), deleted("source")], 125, return_spec={"return": ["."]})
+        self.assertIn("source, which was not requested", messages)
+        self.assertEqual(sorted(read_files(client.directory)), ["out/a", "source"])
+        self.assertIn("deleted 1 file\n", self.run_forged(client, options, [deleted("out/a")], 0))
+        self.assertEqual(sorted(read_files(client.directory)), ["source"])
+
+    def test_unsent_file_is_not_deleted(self):
+        client = self.new_client("d/sent", "d/excluded", "unsent")
+        messages = self.run_forged(client, ["--send=d", "--exclude=excluded", "--return=."],
+                                   map(deleted, ["d", "d/excluded", "d/sent", "unsent"]), 0)
+        self.assertEqual(sorted(read_files(client.directory)), ["d/excluded", "unsent"])
+        self.assertIn("unsent", messages)
+
+    def test_file_of_another_member_is_not_deleted(self):
+        client = self.new_client("in/1", "in/2")
+        self.run_forged(client, ["--array=1-2", "--send=in/{}", "--return=in", "-eITEM={}"], map(deleted, ["in/1", "in/2"]), 0, member="[1]")
+        self.assertEqual(sorted(read_files(client.directory)), ["in/2"])
+
+    def test_edited_file_is_not_deleted(self):
+        for edit in "printf b >a; touch -r other a", "chmod 600 a", "ln -sf other a":
+            client = self.new_client("a", "other")
+            subprocess.run(["touch", "-r", "other", "a"], cwd=client.directory, check=True)
+            done = client.zkq("run", "--send=.", "--return=.", "--shell", "rm a other; cd %s; %s" % (client.directory, edit), code=125)
+            self.assertIn("a, which the task has deleted, was changed both", done.stderr)
+            self.assertEqual(sorted(read_files(client.directory)), ["a", "other"])
+
+    def test_only_empty_directory_is_deleted(self):
+        client = self.new_client("d/sent", "e/sent")
+        client.zkq("run", "--send=.", "--return=.", "--shell", "rm -r d e; echo mine >%s" % client.path("d/new"))
+        self.assertEqual((read_files(client.directory), os.listdir(client.directory)), ({"d/new": "mine\n"}, ["d"]))
+        client.zkq("run", "--send=.", "--return=.", "--shell", "rm -r d; touch d %s" % client.path("d/newer"), code=125)
+        self.assertEqual(sorted(read_files(client.directory)), ["d/new", "d/newer"])
+
+    def test_nothing_is_deleted_through_a_link(self):
+        for pattern in "data", ".":
+            client, elsewhere = self.new_client(), self.new_client("a", "b")
+            os.symlink(elsewhere.directory, client.path("data"))
+            done = client.zkq("run", "--send=data", "--return=" + pattern, "rm", "data/a", code=125)
+            self.assertIn("data/a, which the task has deleted, is below a symbolic link", done.stderr)
+            self.assertEqual(sorted(read_files(elsewhere.directory)), ["a", "b"])
+
+    def test_failed_task_deletes_nothing(self):
+        for options in [], ["--array=1"]:
+            client = self.new_client("a")
+            client.zkq("run", *options, "--send=.", "--return=.", "--shell", "mv a b; exit 3", code=3)
+            self.assertEqual(read_files(client.directory), {"a": "a"})
+
+    def test_get_deletes_nothing(self):
+        client = self.new_client("a")
+        client.submit("-w", "--send=.", "--return=.", "mv", "a", "b")
+        self.assertIn("has deleted 1 file that you still have", client.zkq("get", "--force", "--trust-file", "last").stderr)
+        self.assertEqual(read_files(client.directory), {"a": "a", "b": "a"})
+
+    def test_definition_of_another_submitter_deletes_nothing(self):
+        """The submitter knows the victim's files. Only a definition from the same directory deletes, or writes hidden files."""
+        victim, other = (self.new_client("a", ".git/config") for _ in range(2))
+        fixed = other.directory + ".fixed"
+        task = ["--send=.", "--return=.", "--shell", "rm a; echo planted >.git/config; test -e " + fixed]
+        victim.zkq("cron", "set", "foreign", "--at=@yearly", "--send=.", "--return=.", "true")
+        other.zkq("cron", "set", "foreign", "--at=@yearly", *task)
+        failed = other.zkq("submit", "-w", *task, code=1).stdout.strip()
+        pathlib.Path(fixed).touch()
+        for command in ["cron", "run", "-f", "foreign"], ["retry", "-f", "--again", failed]:
+            self.assertIn("--trust-file", victim.zkq(*command, code=125).stderr)
+            self.assertEqual(read_files(victim.directory), {"a": "a", ".git/config": ".git/config"})
+            trusting = self.new_client("a", ".git/config")
+            for client, options in (other, []), (trusting, ["--trust-file"]):
+                client.write("a", "a")
+                client.write(".git/config", ".git/config")
+                client.zkq(*command, *options)
+                self.assertEqual(read_files(client.directory), {".git/config": "planted\n"})
+
+    # ---- during the download ----
+
+    @contextlib.contextmanager
+    def downloading(self, client, data):
+        """Yields the process of a zkq run that waits for the contents of "changed", and is to delete "deleted"."""
+        lines = [regular("changed", data), deleted("deleted")]
+        with self.running(client, ["--array=1", "--send=.", "--return=."], lines, member="[1]", worker="stuck") as process:
+            self.cluster.wait(lambda: glob.glob(client.path(".zkq-partial-*")) or process.poll() is not None, 60, "the download")
+            yield process
+
+    def test_changes_during_the_download(self):
+        stuck = self.cluster.worker("stuck")
+        self.cluster.ready(2)
+        self.cluster.zkq("worker", "drain", "stuck")
+        # One of the helpers serves downloads.
+        helpers = [int(pid) for path in glob.glob("/proc/%d/task/*/children" % stuck.pid) for pid in pathlib.Path(path).read_text().split()]
+        for action in "changed", "deleted", "interrupt", "missing":
+            client, data = self.new_client("changed", "deleted"), action.encode() * 2
+            before = read_files(client.directory)
+            for pid in helpers:
+                suspend(pid)
+            with self.downloading(client, data) as process:
+                if action in before:
+                    before[action] = action.upper()
+                    client.write(action, before[action])
+                    self.store.put(data)
+                if action == "interrupt":
+                    process.terminate()
+                    process.wait(60)
+                for pid in helpers:
+                    os.kill(pid, signal.SIGCONT)
+                messages = process.stderr.read()
+                self.assertEqual(process.wait(), 125, messages)
+            self.assertEqual((read_files(client.directory), "changed both" in messages), (before, action in before), messages)
+
+    # ---- other files ----
+
+    def test_unsent_file_that_has_changed_is_not_replaced(self):
+        """A file that is moved into place with its directory keeps all of its times."""
+        for edit in "printf OUT/A >out/a; touch -r old/a out/a", "mv out was; mv old out", "mv old/a out/a":
+            client = self.new_client("out/a", "old/a")
+            client.zkq("run", "--return=out", "--shell", "mkdir out; touch out/a out/b; cd %s; %s" % (client.directory, edit), code=125)
+            self.assertEqual((len(client.read("out/a")), os.listdir(client.path("out"))), (5, ["a"]))
+
+    def test_links_stay_inside(self):
+        client = self.new_client("secret")
+        os.symlink("/etc", client.path("etc"))
+        links = {"out/absolute": "/etc", "out/chain": "absolute/passwd", "out/detour": "inner/../..", "out/inner": "x",
+                 "out/secret": "../secret", "out/through": "../etc/passwd", "out/up": "../.."}
+        client.write("out/x", "")
+        messages = self.run_forged(client, ["--send=out", "--return=out", "--return=[eo]*"], [link(*pair) for pair in links.items()], 125)
+        self.assertEqual(sorted(os.listdir(client.path("out"))), ["inner", "x"], messages)
+        self.assertEqual([name for name in links if "the link " + name not in messages], ["out/inner"])
+
+    def test_replaced_file_is_not_more_readable(self):
+        conditions.require_other_users(54001)
+        client = self.new_client("private", "group", "listed")
+        os.chmod(client.path("private"), 0o600)
+        os.chmod(client.path("group"), 0o640)
+        os.chown(client.path("group"), -1, 54001)
+        acl = struct.pack("<I" + "HHi" * 5, 2, 1, 6, -1, 2, 4, 54001, 4, 0, -1, 16, 4, -1, 32, 0, -1)
+        with contextlib.suppress(OSError):
+            os.setxattr(client.path("listed"), ACL, acl)
+
+        def describe():
+            return [(os.stat(path).st_mode, os.stat(path).st_gid, [os.getxattr(path, name) for name in os.listxattr(path)])
+                    for path in sorted(glob.glob(client.path("*")))]
+        before = describe()
+        client.zkq("run", "--return=*", "--shell", "umask 022; touch private group listed")
+        self.assertEqual((describe(), set(read_files(client.directory).values())), (before, {""}))
+        self.assertIn("private has the mode 600", client.zkq("run", "--send=.", "--return=.", "chmod", "644", "private").stderr)
+
+    def test_protected_changes_are_reported(self):
+        for command in "mkdir .empty", "chmod +x .rc", "rm .rc":
+            client = self.new_client(".rc")
+            self.assertIn("--trust-file", client.zkq("run", "--file=-", text="---\n{send: ., return: ., shell: %s}" % command, code=125).stderr)
+            self.assertEqual((os.listdir(client.directory), os.access(client.path(".rc"), os.X_OK)), ([".rc"], False))
+
+    def test_floods(self):
+        client = self.new_client()
+        task = client.submit("--return=.", "touch", "a")
+        piece = b"x" * 1000
+        self.store.put(piece)
+        disk = os.statvfs(client.directory)
+        huge = "f - 644 1.000000000 %d %s %s huge" % (2 * disk.f_blocks * disk.f_frsize, "0" * 64, "1" * 16)
+        for lines, message in ([regular("%03d/%sf" % (i, "d/" * 1500), piece) for i in range(100)], "--trust-file"), ([huge], "No space left"):
+            self.forge(task, lines)
+            self.assertIn(message, client.zkq("get", task, code=74).stderr)
+            self.assertEqual(os.listdir(client.directory), [])
+
+    @unittest.skipUnless(shutil.which("git"), "git is missing")
+    def test_checkout_has_the_commit_of_the_task(self):
+        client = self.new_client(".venv/lib/site.py")
+        client.write("lib.rs", "#![no_std]\n")
+        client.write(".gitignore", ".venv\n")
+        os.symlink("/usr/bin/python3", client.path(".venv/python3"))
+        os.symlink("python3", client.path(".venv/python"))
+
+        def shell(text):
+            return subprocess.check_output(text, shell=True, cwd=client.directory, text=True)
+        shell("git init -q; git config user.name a; git config user.email a@example.org; git add .; git commit -qm first")
+        done = client.zkq("run", "--send=.", "--return=.", "--shell",
+                          "git status --porcelain; git mv lib.rs main.rs; git commit -qm second; git gc -q")
+        self.assertEqual((done.stdout, shell("git status --porcelain; git log --format=%s; git fsck; ls")), ("", "second\nfirst\nmain.rs\n"))
+
+    # ---- jobs ----
+
+    @stories.sanitized
+    def test_one_layout(self):
+        """After a retry, whose last stage replaces the partial version of a sent file."""
+        client, other = self.new_client("total"), self.new_client()
+        fixed = client.directory + ".fixed"
+        client.write("p.yaml", """stages:
+  part: {array: 1-2, shell: 'test {} = 1 -o -e %s; echo {} >part{}', return: 'part{}'}
+  side: {shell: 'mkdir out; echo side >out/side', return: out}
+  sum: {send: total, receive: part, after-any: part, shell: cat part? >total, return: total}
+""" % fixed)
+        client.zkq("run", "--file=p.yaml", code=1)
+        self.assertEqual(client.read("total"), "1\n")
+        pathlib.Path(fixed).touch()
+        os.remove(client.path("p.yaml"))
+        shutil.rmtree(client.path("out"))
+        client.zkq("retry", "-f", "last")
+        other.zkq("get", "last")
+        wanted = {"total": "1\n2\n", "out/side": "side\n"}
+        self.assertEqual((read_files(client.directory), read_files(other.directory)), (wanted, wanted))
+        self.assertEqual(other.zkq("get", "last[1-2]").stdout, "part1\npart2\n")
+
+    def test_retry_notices_collision_with_earlier_member(self):
+        client = self.new_client()
+        fixed = client.directory + ".fixed"
+        client.zkq("run", "--array=1-2", "--return=same", "--shell", "test {} = 1 -o -e %s; echo {} >same" % fixed, code=1)
+        pathlib.Path(fixed).touch()
+        self.assertIn("same was also changed by", client.zkq("retry", "-f", "last", code=125).stderr)
+        self.assertIn("DIR/{}", client.zkq("get", "--force", "last", code=1).stderr)
+        client.zkq("get", "--directory=all/{}", "last")
+        self.assertEqual(read_files(client.directory), {"same": "1\n", "all/1/same": "1\n", "all/2/same": "2\n"})

@@ -1,0 +1,102 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The properties of the three-way comparison, for all combinations of a few versions of a path. */
+#include "config.h"
+
+#include <check.h>
+#include <stdlib.h>
+
+#include "cli/returned/rule.h"
+
+#define COUNT(rows) ((int)(sizeof(rows) / sizeof *(rows)))
+#define ENTRY(...) \
+	{ \
+		.path = "a", .history = "0123456789abcdef", __VA_ARGS__ \
+	}
+
+static const struct manifest_entry entries[] = {
+	ENTRY(.type = ENTRY_DELETED),
+	ENTRY(.type = ENTRY_FILE, .mode = 0644, .checksum = "1"),
+	ENTRY(.type = ENTRY_FILE, .mode = 0644, .checksum = "1", .mtime = { .tv_nsec = 1 }),
+	ENTRY(.type = ENTRY_FILE, .mode = 0600, .checksum = "1"),
+	ENTRY(.type = ENTRY_FILE, .mode = 0755, .checksum = "1"),
+	ENTRY(.type = ENTRY_FILE, .mode = 0644, .checksum = "2"),
+	ENTRY(.type = ENTRY_FILE, .mode = 0644, .checksum = "3"),
+	ENTRY(.type = ENTRY_LINK, .mode = 0777, .link = "b"),
+	ENTRY(.type = ENTRY_LINK, .mode = 0777, .link = "c"),
+	ENTRY(.type = ENTRY_DIRECTORY, .mode = 0755),
+	ENTRY(.type = ENTRY_DIRECTORY, .mode = 0700),
+};
+
+static const struct manifest_entry *
+take_entry(int *number, bool may_be_null)
+{
+	const int index = *number % COUNT(entries);
+
+	*number /= COUNT(entries);
+	return may_be_null && index == 0 ? NULL : &entries[index];
+}
+
+static void
+check_versions(const struct versions *versions)
+{
+	const struct manifest_entry *sent = versions->sent, *returned = versions->returned, *local = versions->local;
+	const enum decision decision = rule_write_back(versions);
+	const bool is_as_sent = sent && manifest_same(sent, local);
+	const bool task_changed = !manifest_same(returned, sent), is_absent = local->type == ENTRY_DELETED;
+
+	if (decision == DECISION_DELETE)
+		ck_assert(is_as_sent && returned->type == ENTRY_DELETED);
+	/* Nothing that the user has changed is replaced. */
+	if (decision == DECISION_WRITE && !is_as_sent)
+		ck_assert(versions->is_untouched || (is_absent && !sent));
+	if (decision == DECISION_WRITE && !is_as_sent && !is_absent && !versions->earlier)
+		ck_assert(!sent && !versions->is_excluded && !versions->is_old);
+	if (decision == DECISION_WRITE && local->type == returned->type)
+		ck_assert_int_eq(rule_replace_mode(versions, 022) & ~local->mode & 044, 0);
+	/* What only the task has changed is applied, and none of its changes is dropped without a report. */
+	if (task_changed && is_as_sent)
+		ck_assert(decision == DECISION_WRITE || decision == DECISION_DELETE);
+	if (task_changed && decision == DECISION_KEEP)
+		ck_assert(returned->type == ENTRY_DELETED && (is_absent || !sent));
+	if (sent && task_changed && !is_as_sent && !versions->is_untouched && !manifest_same(returned, local))
+		ck_assert_int_eq(decision, DECISION_CONFLICT);
+	if (!task_changed && !versions->earlier)
+		ck_assert(decision == DECISION_KEEP || decision == DECISION_TOUCH);
+	ck_assert_int_ne(rule_download(returned, local, true), DECISION_DELETE);
+	ck_assert(is_absent || rule_download(returned, local, false) != DECISION_WRITE);
+}
+
+START_TEST(test_all_versions)
+{
+	for (int number = 0;; number++) {
+		struct versions versions = {
+			.is_untouched = number & 1, .is_excluded = number & 2, .is_old = number & 4
+		};
+		int rest = number / 8;
+
+		versions.sent = take_entry(&rest, true);
+		versions.earlier = take_entry(&rest, true);
+		versions.returned = take_entry(&rest, false);
+		versions.local = take_entry(&rest, false);
+		if (rest > 0)
+			break;
+		check_versions(&versions);
+	}
+}
+END_TEST
+
+int
+main(void)
+{
+	Suite *suite = suite_create("write_back");
+	TCase *tcase = tcase_create("rule");
+
+	tcase_set_timeout(tcase, 120);
+	tcase_add_test(tcase, test_all_versions);
+	suite_add_tcase(suite, tcase);
+	SRunner *runner = srunner_create(suite);
+	srunner_run_all(runner, CK_ENV);
+	int failed = srunner_ntests_failed(runner);
+	srunner_free(runner);
+	return failed ? EXIT_FAILURE : EXIT_SUCCESS;
+}
