@@ -85,6 +85,7 @@ EXTRA_DIST += \
 	%D%/kubernetes.py \
 	%D%/leakcheck.py \
 	%D%/lease.py \
+	%D%/localrun.py \
 	%D%/logins.py \
 	%D%/logs.py \
 	%D%/logtest.py \
