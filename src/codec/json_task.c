@@ -1134,6 +1134,22 @@ task_output_names(struct arena *arena, const char *json, const struct task_id *i
 	}
 }
 
+/* Returns a word for display, with ${NAME} in place of each reference. */
+static const char *
+format_references(struct arena *arena, const char *word)
+{
+	struct text out = { .arena = arena };
+
+	for (const char *at; (at = strstr(word, TASK_REFERENCE));) {
+		const bool is_dollar = strncmp(at, TASK_DOLLAR, strlen(TASK_DOLLAR)) == 0;
+
+		text_raw(&out, word, (size_t)(at - word) + strlen(is_dollar ? "$" : "${"));
+		word = at + strlen(is_dollar ? TASK_DOLLAR : TASK_REFERENCE);
+	}
+	text_append(&out, word);
+	return out.data;
+}
+
 const char *
 task_command(struct arena *arena, const struct task_spec *spec)
 {
@@ -1149,7 +1165,8 @@ task_command(struct arena *arena, const struct task_spec *spec)
 
 		text_append(&line, line.len ? " " : "");
 		text_append(&line, quote);
-		for (const char *at = *argv; *at && line.len <= COMMAND_BYTES; at++)
+		const char *word = spec->expand_variables ? format_references(arena, *argv) : *argv;
+		for (const char *at = word; *at && line.len <= COMMAND_BYTES; at++)
 			text_raw(&line, *at == '\'' ? "'\\''" : at, *at == '\'' ? 4 : 1);
 		text_append(&line, quote);
 	}

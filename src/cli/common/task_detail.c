@@ -9,10 +9,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/conf.h"
 #include "base/duration.h"
 #include "base/exit_codes.h"
 #include "base/words.h"
 #include "cli/common/selector.h"
+#include "cli/common/task_text.h"
 #include "cli/submit/files.h"
 #include "core/util/alloc.h"
 
@@ -93,6 +95,9 @@ print_command(const json_t *argv)
 	}
 }
 
+/* Their references to variables are shown as they are written in YAML. */
+#define EXPANDED_FIELDS "argv shell_args env return stdout stderr"
+
 static const struct definition_row {
 	const char *label, *key;
 	const char *unit; /* follows a number */
@@ -152,7 +157,10 @@ task_print_definition(const json_t *definition)
 {
 	for (size_t i = 0; i < sizeof definition_rows / sizeof *definition_rows; i++) {
 		const struct definition_row *row = &definition_rows[i];
-		const json_t *value = json_object_get(definition, row->key);
+		json_t *stored = json_object_get(definition, row->key);
+		const bool is_expanded =
+		    get_bool(definition, "expand_variables") && has_word(EXPANDED_FIELDS, row->key);
+		json_auto_t *value = is_expanded ? task_value_to_yaml(definition, stored) : json_incref(stored);
 
 		if (!value || json_is_null(value) || (json_is_object(value) && json_object_size(value) == 0))
 			continue;

@@ -37,6 +37,15 @@ task_text_has_variable(const char *text)
 	return false;
 }
 
+bool
+task_text_has_substitution(const char *text)
+{
+	for (; *text; text += has_prefix(text, "$$") ? 2 : 1)
+		if (has_prefix(text, "$("))
+			return true;
+	return false;
+}
+
 char *
 task_text_from_yaml(json_t *task, const char *text, const char **why)
 {
@@ -68,8 +77,8 @@ task_text_from_yaml(json_t *task, const char *text, const char **why)
 	return result;
 }
 
-char *
-task_text_to_yaml(const json_t *task, const char *text)
+static char *
+text_to_yaml(const json_t *task, const char *text)
 {
 	const bool has_references = get_bool(task, "expand_variables");
 	char *result = xmalloc(2 * strlen(text) + 1), *end = result;
@@ -82,13 +91,32 @@ task_text_to_yaml(const json_t *task, const char *text)
 			end = stpcpy(end, "${");
 			text += strlen(TASK_REFERENCE);
 		} else {
-			if (measure_name(text) || has_prefix(text, "$$"))
+			if (measure_name(text) || has_prefix(text, "$$") || has_prefix(text, "$("))
 				*end++ = '$';
 			*end++ = *text++;
 		}
 	}
 	*end = '\0';
 	return result;
+}
+
+json_t *
+task_value_to_yaml(const json_t *task, json_t *value)
+{
+	json_t *copy = json_copy(value), *member;
+	const char *key;
+
+	if (json_is_string(value)) {
+		char *text = text_to_yaml(task, json_string_value(value));
+
+		json_string_set_nocheck(copy, text);
+		free(text);
+	}
+	EACH_ITEM (element, value)
+		json_array_set_new(copy, element_index, task_value_to_yaml(task, element));
+	json_object_foreach (value, key, member)
+		put_value(copy, key, task_value_to_yaml(task, member));
+	return copy;
 }
 
 void

@@ -13,10 +13,12 @@
  * caller frees, or NULL with a static message in *why.
  */
 char *task_text_from_yaml(json_t *task, const char *text, const char **why);
-/* The reverse of task_text_from_yaml(). The caller frees the result. */
-char *task_text_to_yaml(const json_t *task, const char *text);
+/* Returns a new copy of a value, with the reverse conversion of each string in it. task has the value, or is NULL. */
+json_t *task_value_to_yaml(const json_t *task, json_t *value);
 /* Returns whether text from YAML contains $NAME or ${NAME. */
 bool task_text_has_variable(const char *text);
+/* Returns whether text from YAML contains "$(", with which a shell would run a command. */
+bool task_text_has_substitution(const char *text);
 /* Sets the shell text of a task. text need not be UTF-8. */
 void task_set_shell(json_t *task, const char *text);
 /* Returns a shell text that runs an array of commands, and stops at the first that fails. The caller frees it. */

@@ -23,26 +23,6 @@
 	"intermediate shell shell_base64 shell_args expand_variables " \
 	"stdin stdin_base64 warn_before send_each excluded " FILE_MEMBERS
 
-/* Returns a copy of a value in which the texts are as YAML must have them. task has the value, or is NULL. */
-static json_t *
-escape_dollars(const json_t *task, json_t *value)
-{
-	json_t *copy = json_copy(value), *member;
-	const char *key;
-
-	if (json_is_string(value)) {
-		char *text = task_text_to_yaml(task, json_string_value(value));
-
-		json_string_set_nocheck(copy, text);
-		free(text);
-	}
-	EACH_ITEM (element, value)
-		json_array_set_new(copy, element_index, escape_dollars(task, element));
-	json_object_foreach (value, key, member)
-		put_value(copy, key, escape_dollars(task, member));
-	return copy;
-}
-
 /* Returns a copy in which numbers are strings, and an array of one element is that element. */
 static json_t *
 format_value(json_t *value)
@@ -97,14 +77,14 @@ describe_command(const json_t *task, json_t *mapping)
 		json_array_append_new(argv, decode_member(encoded, "word"));
 	}
 	json_object_set_new(mapping, "shell", decode_member(task, "shell"));
-	json_object_set_new(mapping, "args", escape_dollars(task, json_object_get(task, "shell_args")));
+	json_object_set_new(mapping, "args", task_value_to_yaml(task, json_object_get(task, "shell_args")));
 	if (json_unpack(argv, "[s]", &program) != 0)
 		return;
 	const bool is_command = get_bool(task, "script") || program[0] == '/' || !strpbrk(program, "/.");
 
 	if (get_bool(task, "script") && !has_prefix(program, "./"))
 		json_array_set_new(argv, 0, json_sprintf("./%s", program));
-	put_value(mapping, is_command ? "command" : "argv", escape_dollars(task, argv));
+	put_value(mapping, is_command ? "command" : "argv", task_value_to_yaml(task, argv));
 }
 
 /* Returns false if no option yields the member. */
@@ -131,7 +111,7 @@ describe_member(const json_t *task, const char *key, json_t *value, json_t *mapp
 		put_value(mapping, row->name, format_value(value));
 	if (!has_word(LITERAL_FIELDS, row->name))
 		put_value(mapping, row->name,
-		    escape_dollars(task_options_expands(row) ? task : NULL, json_object_get(mapping, row->name)));
+		    task_value_to_yaml(task_options_expands(row) ? task : NULL, json_object_get(mapping, row->name)));
 	if (strcmp(key, "resources") == 0 && json_object_del(json_object_get(mapping, row->name), "mem") == 0)
 		put_value(mapping, "mem", format_size(json_object_get(value, "mem")));
 	if (json_is_object(value) && json_object_size(json_object_get(mapping, row->name)) == 0)
@@ -154,9 +134,9 @@ describe_task(const json_t *task, json_t *mapping)
 		    !describe_member(task, key, value, mapping))
 			json_object_set(rest, key, value);
 	if (json_object_get(task, "send_each"))
-		put_value(mapping, "send", escape_dollars(NULL, json_object_get(task, "send_each")));
+		put_value(mapping, "send", task_value_to_yaml(NULL, json_object_get(task, "send_each")));
 	if (json_object_get(task, "excluded"))
-		put_value(mapping, "exclude", escape_dollars(NULL, json_object_get(task, "excluded")));
+		put_value(mapping, "exclude", task_value_to_yaml(NULL, json_object_get(task, "excluded")));
 	if (json_object_size(files))
 		json_object_set(mapping, "files", files);
 	char *text = xcheck(json_dumps(rest, JSON_SORT_KEYS));

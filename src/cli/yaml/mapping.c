@@ -109,6 +109,11 @@ read_text(const struct field *field, const char *written)
 		    "'%s': variables are expanded only in arguments, env, return, stdout and stderr; write $$ for a "
 		    "dollar sign",
 		    written);
+	if (!is_literal && task_text_has_substitution(written))
+		return layer_fail(field->layer, row->name,
+		    "'%s': no shell runs this $(...); compute the value in 'shell' or in a script, or write $$ for a "
+		    "dollar sign",
+		    written);
 	char *text =
 	    is_literal ? xstrdup(written) : task_text_from_yaml(json_object_get(field->layer, "fields"), written, &why);
 	for (char *at = text; at && *at && row->kind == OPTION_FLAG; at++)
