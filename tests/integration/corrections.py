@@ -67,6 +67,27 @@ class Corrections(unittest.TestCase):
         self.assertEqual(self.logged(), ["extract-prod", "transform-prod", "old-prod", "new-prod"])
         self.cluster.audit()
 
+    def test_summary_proposes_the_correction(self):
+        client, zkq = self.client, self.client.zkq
+        client.write("p.yaml", "env: {A: $ZKQ_QUEUE}\nstages: [{command: [test, $A, =, '$${zkq:A}']}]")
+        zkq("cron", "set", "etl", "--at=@yearly", "p.yaml")
+        summaries = [zkq(*start, code=1).stderr for start in (["run", "p.yaml"], ["cron", "run", "-f", "etl"])]
+        for shown in *summaries, zkq("cron", "show", "etl").stdout:
+            self.assertRegex(shown, r"test '\${A}' = '\$?\${zkq:A}'")
+        client.write("p.yaml", "stages: [{command: echo corrected}]")
+        zkq("cron", "set", "etl", "p.yaml")
+        for summary in summaries:
+            self.assertEqual(zkq(*summary.splitlines()[-1].partition(": zkq ")[2].split(), "-f").stdout, "corrected\n")
+
+    def test_from_repeats_the_stage_or_fails(self):
+        client, zkq = self.client, self.client.zkq
+        client.write("p.yaml", "stages: [{name: load, shell: echo 1}, {name: report, shell: echo 2}, {shell: test $OK}]")
+        zkq("cron", "set", "etl", "--at=@yearly", "p.yaml")
+        zkq("cron", "run", "--wait", "etl", code=1)
+        self.assertEqual(zkq("retry", "-f", "-eOK=1", "--keep-results", "--from=report", "--schedule=etl").stdout, "2\n")
+        self.assertIn("repeated nothing", zkq("retry", "--from=report", "--schedule=etl", code=1).stderr)
+        zkq("retry", "--from=report", "--failed")
+
     def test_terminal_asks(self):
         self.fail_pipeline()
         for answers, code in (b"n\nn\n", 125), (b"n\ny\n", 0):

@@ -240,7 +240,8 @@ static int
 confirm_name(const struct lookup *lookup)
 {
 	const char *id = get_string(lookup->task, "id"), *state = get_string(lookup->task, "state");
-	const char *by = get_string_or(lookup->task, "submitter", "an unknown user");
+	const char *by = get_string_or(lookup->task, "submitter",
+	    get_string(lookup->task, "schedule") ? "a schedule" : "an unknown user");
 
 	if (!lookup->states || !lookup->doubt) {
 		if (!settings.quiet && !settings.json && (lookup->doubt || isatty(STDERR_FILENO)))

@@ -16,6 +16,7 @@
 #include "cli/common/causes.h"
 #include "cli/common/number.h"
 #include "cli/common/task_view.h"
+#include "cli/submit/reread.h"
 #include "core/util/alloc.h"
 
 #define BAR_COLUMNS_MAX 30
@@ -237,15 +238,24 @@ print_drained(const char *id)
 	json_decref(workers);
 }
 
-char *
-job_propose_retry(const char *id, char **refusal)
+/* Returns the new item of a dry run of a plain retry, or NULL. */
+static json_t *
+preview_retry(const char *id)
 {
-	json_auto_t *items = json_array(), *words = json_pack("[ss]", "zkq", "retry");
+	json_auto_t *items = json_array();
 	json_t *reply;
 
 	cli_try("task.retry", json_pack("{s[s] sb si}", "ids", id, "dry_run", true, "timeout_seconds", HINT_TIMEOUT_S),
 	    collect_item, items, &reply);
-	const json_t *item = json_array_get(items, 0), *error = json_object_get(item, "error");
+	return json_incref(json_array_get(items, 0));
+}
+
+static char *
+format_retry(const char *id, const json_t *item, char **refusal)
+{
+	json_auto_t *words = json_pack("[ss]", "zkq", "retry");
+	const json_t *error = json_object_get(item, "error");
+
 	if (has_string(error, "code", "Invalid") && !get_element(item, "from", 0)) {
 		*refusal = xstrdup(get_string(error, "message"));
 		return NULL;
@@ -256,15 +266,28 @@ job_propose_retry(const char *id, char **refusal)
 	return join_command(words);
 }
 
+char *
+job_propose_retry(const char *id, char **refusal)
+{
+	json_auto_t *item = preview_retry(id);
+
+	return format_retry(id, item, refusal);
+}
+
 static void
 print_retry_step(const char *id)
 {
-	char *refusal = NULL, *command = job_propose_retry(id, &refusal);
+	json_auto_t *item = preview_retry(id);
+	char *refusal = NULL, *command = format_retry(id, item, &refusal);
 
 	if (command)
 		cli_message("to run the members that are not done: %s", command);
 	else
 		cli_message("it cannot be retried as it is: %s", refusal);
+	if (command && get_string(item, "schedule"))
+		cli_message("to do so after you have corrected the schedule: zkq retry --reread %s", id);
+	else if (command && reread_has_sources(item))
+		cli_message("to do so after you have corrected the pipeline or a script: zkq retry --reread %s", id);
 	free(command);
 	free(refusal);
 }

@@ -108,6 +108,12 @@ reread_is_possible(const json_t *old)
 }
 
 bool
+reread_has_sources(const json_t *old)
+{
+	return json_object_size(json_object_get(get_origin(old), "checksums")) > 0;
+}
+
+bool
 reread_warn_if_changed(const json_t *old)
 {
 	static json_t *known; /* by path; thousands of tasks may have the same script */

@@ -11,6 +11,8 @@
 void reread_record(const struct definition *definition);
 /* Returns whether the command line has submitted the old task or job, and has recorded its origin. */
 bool reread_is_possible(const json_t *old);
+/* Returns whether the task was submitted from a local pipeline file or script. */
+bool reread_has_sources(const json_t *old);
 /* Warns about the pipeline and the scripts whose local copies now have other checksums. Returns whether there are any. */
 bool reread_warn_if_changed(const json_t *old);
 /*

@@ -140,7 +140,8 @@ sends_files(const json_t *item)
 static const char *
 find_file_option(void)
 {
-	for (const char *const *name = (const char *[]){ "file", "each", "script", "send", "exclude", NULL }; *name; name++)
+	for (const char *const *name = (const char *[]){ "file", "each", "script", "send", "exclude", NULL }; *name;
+	     name++)
 		if (options_given(*name))
 			return *name;
 	return NULL;
@@ -567,6 +568,14 @@ cmd_retry(int argc, char **argv)
 	keep_new_ids();
 	if (!settings.json && !settings.quiet && state.items > (state.by_options ? 0 : 1))
 		print_summary();
+	/* The user may mean a job that has succeeded, so repeating nothing is no success. */
+	if (code == EXIT_OK && from.count && state.by_options && !choice.failed &&
+	    state.items == state.before + state.superseded) {
+		cli_message(
+		    "--from has repeated nothing, because options select only failed jobs; to repeat a stage of "
+		    "a successful job, give its id, which 'zkq status --all' lists");
+		code = EXIT_NO;
+	}
 	if (!settings.json && !settings.quiet && state.old_files && json_array_size(state.created))
 		cli_message("the retry uses the script and files as they were submitted");
 	if (!cli_signal)

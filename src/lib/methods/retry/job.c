@@ -325,10 +325,19 @@ is_selected(const struct rebuild *rebuild, uint32_t number)
 	return rebuild->states[number] && (!rebuild->old->members || get_bool(rebuild->old->members, text));
 }
 
+/* "from" also takes this name, because the label of a stage may have been generated. */
+static const char *
+get_task_name(const json_t *stage)
+{
+	return get_string_or(json_object_get(stage, "task"), "name", lineage_name_stage(stage));
+}
+
 static bool
 is_start(const struct rebuild *rebuild, const json_t *stage)
 {
-	return contains_string(json_object_get(rebuild->request, "from"), lineage_name_stage(stage));
+	const json_t *from = json_object_get(rebuild->request, "from");
+
+	return contains_string(from, lineage_name_stage(stage)) || contains_string(from, get_task_name(stage));
 }
 
 /* Checks that "from" names stored stages, and lists the names that it can take. */
@@ -343,6 +352,8 @@ check_start(const struct rebuild *rebuild)
 			add_string(list, lineage_name_stage(stage));
 		put_bool(names, lineage_name_stage(stage), true);
 	}
+	EACH_ITEM (stage, rebuild->stored)
+		put_bool(names, get_task_name(stage), true);
 	EACH_ITEM (name, json_object_get(rebuild->request, "from")) {
 		const char *text = json_string_value(name);
 
