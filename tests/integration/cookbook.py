@@ -113,7 +113,7 @@ class Tasks(unittest.TestCase):
         self.assertEqual(read(home + "/customers.txt"), "a\nb\nc\n")
         write(home + "/orders.csv", "1,d\n")
         site.run()
-        site.desk.output("rm -r [1-6] && zkq cron run --wait etl && zkq get last && zkq cron remove etl")
+        site.desk.output("zkq cron run --wait etl && zkq get --force last && zkq cron remove etl")
         self.assertEqual(read(home + "/customers.txt"), "d\n")
 
     @recipe("Fanning out over a computed list")
