@@ -296,7 +296,7 @@ manifest_select_member(const struct manifest *manifest, const json_t *task, stru
 
 		paths[item_index] = get_bytes(holder, "path", &(size_t){ 0 });
 	}
-	manifest_select(manifest, (const char *const *)paths, false, selected);
+	manifest_select(manifest, (const char *const *)paths, true, selected);
 	for (size_t i = 0; i < json_array_size(list); i++)
 		free(paths[i]);
 	free(paths);

@@ -160,7 +160,7 @@ void manifest_overlay(struct manifest *manifest, const struct manifest *newer);
  */
 void manifest_select(const struct manifest *manifest, const char *const *paths, bool only_own,
     struct manifest *selected);
-/* Like manifest_select() without only_own, for the field send_each of a member of a job. */
+/* Like manifest_select() with only_own, for the field send_each of a member of a job. */
 void manifest_select_member(const struct manifest *manifest, const json_t *task, struct manifest *selected);
 /* Appends a file with a copy of these contents, the mode 0755 and no time. See manifest_add(). */
 void manifest_add_data(struct manifest *manifest, const char *path, const char *data, size_t len, unsigned flags);

@@ -546,7 +546,7 @@ SBATCH = {
     "--no-requeue": '"on_lost":"fail"',
     "--signal=B:USR1@60": '"warn_signal":"(SIG)?USR1"',
     "--mail-type=FAIL": r'"notify":\["mailto:ops@example.org"\]',
-    "--wrap='date; uptime'": '"-c","date; uptime"',
+    "--wrap='date; uptime'": '"shell":"date; uptime"',
     "--wait": "(?m)^exit 3$",
     "--test-only": r'^\{"v":1,"argv":\["true"\]',
 }

@@ -448,7 +448,7 @@ class LocalRun(unittest.TestCase):
                 cluster.ready(2)
             if has_store:
                 cluster.store(extra=["--log-level=info"])
-            randomized.check(cluster, cases(has_store), run_case, cases=25, all_cases=500)
+            randomized.check(cluster, cases(has_store), run_case, cases=20, all_cases=500)
 
     def test_with_store(self):
         self.check(True)

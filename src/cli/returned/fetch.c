@@ -65,7 +65,7 @@ fetch_sent(const char *queue, const json_t *expected, struct manifest *sent, boo
 	static struct loaded {
 		struct loaded *next;
 		const json_t *files;
-		struct manifest manifest;
+		struct manifest manifest, common;
 	} * all;
 	const json_t *files = json_object_get(expected, "files");
 	struct loaded *loaded;
@@ -80,10 +80,14 @@ fetch_sent(const char *queue, const json_t *expected, struct manifest *sent, boo
 			return code == FILES_INVALID ? EXIT_IO : code;
 		}
 		loaded = xmemdup(&(struct loaded){ .files = files, .manifest = manifest }, sizeof *loaded);
+		manifest_select(&manifest, NULL, false, &loaded->common);
 		LL_PREPEND(all, loaded);
 	}
 	*is_own |= files_were_packed(files);
 	manifest_select_member(&loaded->manifest, expected, sent);
+	EACH_ENTRY (entry, &loaded->common)
+		manifest_add(sent, entry);
+	manifest_sort(sent, &(struct manifest_report){ 0 });
 	return 0;
 }
 
