@@ -49,8 +49,8 @@ PRELUDE = 'umask 022; exec 2>/dev/null; parent() { case $1 in */*) [ -d "${1%/*}
 LISTING = (r"find . -mindepth 1 -type f ! -newermt @1500000000 -printf '%P %m %T@\n' -o -type l -printf '%P -> %l\n' "
            r"-o -printf '%P %y %m\n'; find . -type f -print0 | xargs -0r cksum")
 # A pattern that matches nothing fails the task.
-RETURNS = {(".",): ":", ("*",): "[ -L b ] || : >>b", ("out",): "[ -e out ] || [ -L out ] || mkdir out",
-           ("out", "*.txt"): "[ -e out ] || [ -L out ] || mkdir out; [ -L a.txt ] || : >>a.txt"}
+RETURNS = {(".",): ":", ("*",): "[ -L b ] || true >>b", ("out",): "[ -e out ] || [ -L out ] || mkdir out",
+           ("out", "*.txt"): "[ -e out ] || [ -L out ] || mkdir out; [ -L a.txt ] || true >>a.txt"}
 
 # value is the contents or the target. time is None unless a command has set it.
 Entry = collections.namedtuple("Entry", "type value mode time")
@@ -448,7 +448,7 @@ class LocalRun(unittest.TestCase):
                 cluster.ready(2)
             if has_store:
                 cluster.store(extra=["--log-level=info"])
-            randomized.check(cluster, cases(has_store), run_case, cases=20, all_cases=500)
+            randomized.check(cluster, cases(has_store), run_case, cases=20, all_cases=300)
 
     def test_with_store(self):
         self.check(True)

@@ -302,6 +302,12 @@ class WriteBack(unittest.TestCase):
         self.assertEqual((read_files(client.directory), read_files(other.directory)), (wanted, wanted))
         self.assertEqual(other.zkq("get", "last[1-2]").stdout, "part1\npart2\n")
 
+    def test_time_passes_through_stages(self):
+        client = self.new_client("stamp")
+        text = "send: .\nreturn: .\nstages: {a: {shell: touch -d @1 stamp}, b: {receive: a, shell: touch b}}"
+        client.zkq("run", "--file=-", text=text)
+        self.assertEqual(os.stat(client.path("stamp")).st_mtime, 1)
+
     def test_retry_notices_collision_with_earlier_member(self):
         client = self.new_client()
         fixed = client.directory + ".fixed"

@@ -8,6 +8,7 @@
 
 #include <sys/stat.h>
 
+#define NS_PER_S 1000000000
 #define READ_BY_OTHERS (S_IRGRP | S_IROTH)
 #define EXECUTE_BY_OTHERS (S_IXGRP | S_IXOTH)
 
@@ -15,6 +16,16 @@ static bool
 has_same_time(const struct manifest_entry *entry, const struct manifest_entry *other)
 {
 	return entry->mtime.tv_sec == other->mtime.tv_sec && entry->mtime.tv_nsec == other->mtime.tv_nsec;
+}
+
+/* Returns whether a file system with coarser times would store a time as this other one. */
+static bool
+is_rounded(struct timespec stored, struct timespec time)
+{
+	for (int64_t unit = 10; unit <= NS_PER_S; unit *= 10)
+		if (stored.tv_sec == time.tv_sec && stored.tv_nsec == time.tv_nsec - time.tv_nsec % unit)
+			return true;
+	return false;
 }
 
 /* Compares two entries, except for these bits of their modes. */
@@ -54,10 +65,13 @@ rule_is_unchanged(const struct versions *versions)
 
 	if (versions->earlier)
 		return false;
-	if (!sent || (!returned->history && returned->flags & ENTRY_UNCHANGED))
+	if (!sent)
 		return !returned->history;
-	return manifest_same(sent, returned) &&
-	    (sent->type != ENTRY_FILE || sent->flags & ENTRY_EXTERNAL || has_same_time(sent, returned));
+	if (!manifest_same(sent, returned))
+		return !returned->history &&
+		    returned->flags & ENTRY_UNCHANGED; /* the worker's file system has changed it */
+	return sent->type != ENTRY_FILE || sent->flags & ENTRY_EXTERNAL || has_same_time(sent, returned) ||
+	    (returned->flags & ENTRY_UNCHANGED && is_rounded(returned->mtime, sent->mtime));
 }
 
 static enum decision
