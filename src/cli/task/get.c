@@ -221,8 +221,7 @@ report_members(const char *id)
 					      : "; to fetch what such a member has returned, name it, as in JOB[2]");
 	if (!state.fetched && state.intermediate && !result)
 		return cli_fail(EXIT_NO, "NotFound", NULL, true,
-		    "%s: all of its files were received by later stages; name a member, as in JOB[1]",
-		    id);
+		    "%s: all of its files were received by later stages; name a member, as in JOB[1]", id);
 	if (!state.fetched)
 		return cli_fail(EXIT_NO, "NotFound", NULL, true, "%s: no member has %s", id,
 		    result ? "written to $ZKQ_RESULT_FILE" : "returned files; --return names the files to keep");
