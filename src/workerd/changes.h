@@ -25,8 +25,8 @@ bool changes_save_given(struct manifest *placed, const struct manifest *received
 /* Reads that file into an empty manifest, which the caller frees. An empty file means that the task was given none. */
 bool changes_load_given(struct manifest *given, int fd, struct manifest_report *report);
 /*
- * Fills in the other members, which must be zero, for the task with this id and these NULL-terminated patterns. A file that has
- * the contents that it was given gets its checksum. The caller frees the tree, even after an error.
+ * Fills in the other members, which must be zero, for the task with this id and these NULL-terminated patterns. A file
+ * that has the contents that it was given gets its checksum. The caller frees the tree, even after an error.
  */
 bool changes_find(struct changes *changes, const struct manifest *given, const char *id, char *const *patterns,
     struct manifest_report *report);

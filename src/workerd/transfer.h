@@ -50,8 +50,8 @@ struct transfer_report {
 };
 
 /*
- * Receives the result of a transfer, which must not be used afterwards. MANIFEST_OK together with a message means that a
- * pattern matched no file or that files were left out, and that the other files were returned.
+ * Receives the result of a transfer, which must not be used afterwards. MANIFEST_OK together with a message means that
+ * a pattern matched no file or that files were left out, and that the other files were returned.
  */
 typedef void transfer_callback(void *context, const struct transfer_report *report);
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * uploader.c: the stager's two methods that write to the store. One passes on the pieces that a transfer sends (pack.h).
- * The other uploads what an attempt has left on the disk (daemon/stored_output.h, piece_file.h), and then removes its
- * marker (uploads.h). Its items report progress, as the number of pieces that the store has accepted.
+ * uploader.c: the stager's two methods that write to the store. One passes on the pieces that a transfer sends
+ * (pack.h). The other uploads what an attempt has left on the disk (daemon/stored_output.h, piece_file.h), and then
+ * removes its marker (uploads.h). Its items report progress, as the number of pieces that the store has accepted.
  */
 #include "config.h"
 

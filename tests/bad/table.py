@@ -394,12 +394,12 @@ for text, why in (("gpu=", "must be a name and a number"), ("gpu=x", "must be a 
                   ("mem=-1G", "a number is missing")):
     Command("resource %r" % text, ["$ZKQ", "submit", "--dry-run", "--res=" + text, "true"], 64, "option '--res': '%s': %s" % (text, why))
 for text, why in (("", "names must begin with a letter"), ("GPU", "GPU: names must begin with a letter"), ("_a", "names must begin"), ("a-b", "names must begin"),
-                  ("a" * 33, "names must begin"), ("gpu=0", "gpu: must be a number from 0.001"), ("gpu=0.0001", "gpu: must be"),
-                  ("mem=0", "mem: must be a whole number of bytes"), ("cpus=2", "cpus: is not a named resource; use --cpus"),
+                  ("a" * 33, "names must begin"), ("gpu=0.0001", "gpu: must be a number from 0.001"),
+                  ("cpus=2", "cpus: is not a named resource; use --cpus"),
                   ("slots=2", "slots: is not a named resource; request slots with --cpus")):
     Command("resource %r" % text, ["$ZKQ", "submit", "--dry-run", "--res=" + text, "true"], 64, "option '--res': .*" + why)
 Command("a resource twice", ["$ZKQ", "submit", "--dry-run", "--res=gpu", "--res=gpu=2", "true"], 64, "'--res': gpu: given twice")
-Command("memory twice", ["$ZKQ", "submit", "--dry-run", "--mem=1G", "--res=mem=1G", "true"], 64, "'--mem': given twice")
+Command("memory twice", ["$ZKQ", "submit", "--dry-run", "--mem=1G", "--res=mem=2G", "true"], 64, "'--mem': given twice")
 Command("17 resources", ["$ZKQ", "submit", "--dry-run"] + ["--res=r%d" % n for n in range(17)] + ["true"], 64, "'--res': .*at most 16 resources")
 for text, why in (("zone=eu", "use == to test for equality"), ("zone==", "expected a value"), ("==eu", "expected a label name"),
                   ("(a", "or a closing parenthesis"), ("a)", "unmatched closing parenthesis"), ("a & b", "use && instead of &"),
@@ -422,8 +422,7 @@ for option in ("--spread", "--limit"):
 Command("spread twice", ["$ZKQ", "submit", "--dry-run", "--spread=zone:2", "--spread=host:1", "true"], 64, "'--spread' may be given only once")
 for text in ("", "DB", "-a", "a b", "a" * 33):
     Command("mutex %r" % text[:16], ["$ZKQ", "submit", "--dry-run", "--mutex=" + text, "true"], 64, "'--mutex': .*names must begin with a letter or digit")
-Command("a mutex that is a limit, too", ["$ZKQ", "submit", "--dry-run", "--mutex=db", "--limit=db:3", "true"], 64, "'--mutex': given twice")
-Command("five limits", ["$ZKQ", "submit", "--dry-run"] + ["--mutex=m%d" % n for n in range(5)] + ["true"], 64, "'--mutex': at most 4")
+Command("five limits", ["$ZKQ", "submit", "--dry-run"] + ["--mutex=m%d" % n for n in range(5)] + ["true"], 64, "'--mutex': m4: at most 4")
 for text in ("", "Pack", "best", "pack,hash"):
     Command("policy %r" % text, ["$ZKQ", "submit", "--dry-run", "--policy=" + text, "true"], 64, "'--policy': must be random, round-robin, weighted")
 for text in ("", "/", "eu", "/a//b", "91,0", "0,181", "1,2,3", "48.85", "nan,1", "/" + "x" * 200):

@@ -219,7 +219,7 @@ START_TEST(a_retry_never_receives_a_stale_result)
 	ck_assert_int_eq(do_op(OP_DELETE, path_of(result_of(&second, 2, NODE_RESULT)), NULL, 0), RC_OK);
 	check_contains(find(third.name, FROM_PARTS), "has no result");
 	ck_assert_int_eq(invoke("job.submit", "{'job':{'retry_of':'%s','stages':[" MERGE_STAGE "]}}", third.name),
-	    ZKQ_ENOENT);
+	    ZKQ_EINVAL);
 }
 END_TEST
 

@@ -275,9 +275,9 @@ download(struct work *work)
 	const char *id = work->delivery->id;
 	json_auto_t *request = json_pack("{ss s[]}", "id", id, "entries");
 
-	EACH_CHANGE(change, work->delivery)
-	if (writes(change, ENTRY_FILE) && change->entry->size > 0)
-		add_value(json_object_get(request, "entries"), json_integer(change - work->delivery->changes));
+	EACH_CHANGE (change, work->delivery)
+		if (writes(change, ENTRY_FILE) && change->entry->size > 0)
+			add_value(json_object_get(request, "entries"), json_integer(change - work->delivery->changes));
 	work->current = work->delivery->changes;
 	advance(work);
 	if (work->left == 0 || work->error)
@@ -310,8 +310,7 @@ prepare(struct work *work)
 	const struct delivery *delivery = work->delivery;
 	uint64_t files = 0;
 
-	EACH_CHANGE(change, delivery)
-	{
+	EACH_CHANGE (change, delivery) {
 		if (change->decision != DECISION_WRITE)
 			continue;
 		const char *path = change->entry->path, *slash = strrchr(path, '/');
@@ -334,8 +333,7 @@ prepare(struct work *work)
 		    "%s: cannot write %llu files of %llu bytes: %s; 'zkq get --directory=DIR %s' fetches them again",
 		    delivery->id, (unsigned long long)files, (unsigned long long)work->expected, strerror(ENOSPC),
 		    delivery->id);
-	EACH_CHANGE(change, delivery)
-	{
+	EACH_CHANGE (change, delivery) {
 		if (!changes_parent(change) || work->error)
 			continue;
 		const int fd = open_existing(work, change);
@@ -386,8 +384,7 @@ verify_all(struct work *work)
 {
 	bool ok = true;
 
-	EACH_CHANGE(change, work->delivery)
-	{
+	EACH_CHANGE (change, work->delivery) {
 		if (change->decision != DECISION_WRITE && change->decision != DECISION_DELETE)
 			continue;
 		const int existing = open_existing(work, change);
@@ -466,14 +463,14 @@ apply_all(struct work *work)
 {
 	struct change *changes = work->delivery->changes;
 
-	EACH_CHANGE(change, work->delivery)
-	if (change->decision == DECISION_TOUCH ||
-	    (change->decision == DECISION_WRITE && change->local.type != ENTRY_DIRECTORY))
-		apply_change(work, change);
+	EACH_CHANGE (change, work->delivery)
+		if (change->decision == DECISION_TOUCH ||
+		    (change->decision == DECISION_WRITE && change->local.type != ENTRY_DIRECTORY))
+			apply_change(work, change);
 	/* The deletions come last, and only if no file is missing that the task may have renamed them to. */
 	bool is_complete = !work->error;
-	EACH_CHANGE(change, work->delivery)
-	is_complete &= change->decision != DECISION_CONFLICT;
+	EACH_CHANGE (change, work->delivery)
+		is_complete &= change->decision != DECISION_CONFLICT;
 	for (size_t i = work->delivery->returned.count; is_complete && i-- > 0;)
 		if (changes_parent(&changes[i]) &&
 		    (changes[i].decision == DECISION_DELETE || changes[i].local.type == ENTRY_DIRECTORY))

@@ -344,9 +344,9 @@ limit_links(struct delivery *delivery)
 {
 	for (bool again = true; again;) {
 		again = false;
-		EACH_CHANGE(change, delivery)
-		if (change->decision == DECISION_WRITE && change->entry->type == ENTRY_LINK)
-			again |= (change->decision = check_link(delivery, change)) != DECISION_WRITE;
+		EACH_CHANGE (change, delivery)
+			if (change->decision == DECISION_WRITE && change->entry->type == ENTRY_LINK)
+				again |= (change->decision = check_link(delivery, change)) != DECISION_WRITE;
 	}
 }
 
@@ -372,11 +372,11 @@ limit_deletions(struct delivery *delivery)
 {
 	json_auto_t *present = json_object();
 
-	EACH_CHANGE(change, delivery)
-	if (change->decision == DECISION_PRESENT && !delivery->is_old)
-		json_object_setn_new_nocheck(present, (const char *)&change->seen.st_ino, sizeof(ino_t), json_true());
-	EACH_CHANGE(change, delivery)
-	{
+	EACH_CHANGE (change, delivery)
+		if (change->decision == DECISION_PRESENT && !delivery->is_old)
+			json_object_setn_new_nocheck(present, (const char *)&change->seen.st_ino, sizeof(ino_t),
+			    json_true());
+	EACH_CHANGE (change, delivery) {
 		const char *path = change->entry->path;
 
 		if (!is_deletion(change))
@@ -398,8 +398,7 @@ delivery_plan(struct delivery *delivery)
 			    "%s: its result contains %s, which was not requested, so nothing was written; check the "
 			    "worker that ran it with 'zkq show %s'",
 			    delivery->id, entry->path, delivery->id);
-	EACH_CHANGE(change, delivery)
-	{
+	EACH_CHANGE (change, delivery) {
 		if (!change->is_decided && !compare(delivery, change))
 			return cli_fail(EXIT_IO, "OutputIncomplete", delivery->id, false,
 			    "%s: cannot read the local file %s, so nothing was written: %s; 'zkq get --directory=DIR "

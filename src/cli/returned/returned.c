@@ -85,8 +85,8 @@ load_result(const json_t *ended, struct delivery *delivery)
 	const int code = fetch_returned(delivery->id, &delivery->returned, false);
 
 	delivery->changes = xcalloc(delivery->returned.count + 1, sizeof *delivery->changes);
-	EACH_CHANGE(change, delivery)
-	change->entry = &delivery->returned.entries[change - delivery->changes];
+	EACH_CHANGE (change, delivery)
+		change->entry = &delivery->returned.entries[change - delivery->changes];
 	return code;
 }
 
@@ -166,8 +166,7 @@ print_problems(const struct delivery *delivery, bool only_blocking, bool is_done
 	unsigned found = 0;
 
 	*count = 0;
-	EACH_CHANGE(change, delivery)
-	{
+	EACH_CHANGE (change, delivery) {
 		if (change->decision < DECISION_CONFLICT ||
 		    (only_blocking && !is_blocking(delivery, change->decision, is_done)))
 			continue;
@@ -230,8 +229,7 @@ warn_about_modes(const struct delivery *delivery)
 {
 	size_t count = 0;
 
-	EACH_CHANGE(change, delivery)
-	{
+	EACH_CHANGE (change, delivery) {
 		const struct manifest_entry *entry = change->entry;
 		const struct manifest_entry *sent =
 		    change->is_done ? manifest_find(&delivery->sent, entry->path) : NULL;
@@ -258,16 +256,14 @@ deliver(struct delivery *delivery, const char *place, bool is_done, json_t *name
 		return code;
 	code = delivery_apply(delivery);
 	bool has_changed = false, has_conflict = false;
-	EACH_CHANGE(change, delivery)
-	{
+	EACH_CHANGE (change, delivery) {
 		has_changed |= change->is_done;
 		has_conflict |= change->decision == DECISION_CONFLICT;
 	}
 	if (!has_changed && (code || has_conflict))
 		return code ? code : report_blocked(delivery, is_done);
 	*is_applied = true;
-	EACH_CHANGE(change, delivery)
-	{
+	EACH_CHANGE (change, delivery) {
 		const struct manifest_entry *entry = change->entry;
 
 		if (entry->type == ENTRY_DELETED)
@@ -391,8 +387,7 @@ record_delivery(const struct delivery *delivery, const json_t *ended)
 		if (!returned || returned->type != ENTRY_DELETED)
 			add_to_set(&state.known, entry->path);
 	}
-	EACH_CHANGE(change, delivery)
-	{
+	EACH_CHANGE (change, delivery) {
 		const struct manifest_entry *entry = change->entry;
 
 		if (entry->type != ENTRY_DELETED || change->decision >= DECISION_CONFLICT)
@@ -418,8 +413,8 @@ returned_write_back(const json_t *ended, const json_t *expected, const struct wr
 	if (code == 0)
 		code = files_open_directory(".", NULL, &delivery.directory_fd);
 	if (code == 0) {
-		EACH_CHANGE(change, &delivery)
-		order_change(change);
+		EACH_CHANGE (change, &delivery)
+			order_change(change);
 		code = deliver(&delivery, ".", true, names, &is_applied);
 	}
 	if (is_applied)
@@ -503,8 +498,7 @@ returned_merge(const json_t *ended)
 static void
 choose_versions(struct delivery *delivery)
 {
-	EACH_CHANGE(change, delivery)
-	{
+	EACH_CHANGE (change, delivery) {
 		struct manifest_entry *entry = &delivery->returned.entries[change - delivery->changes];
 		int source;
 		const struct manifest_entry *chosen = manifest_merge_find(&state.chosen, entry->path, &source);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * reread.c: adds to the origin of a definition (origin.h) what only a retry needs: the checksums of the pipeline and the
- * scripts, and the standard input that cannot be read again.
+ * reread.c: adds to the origin of a definition (origin.h) what only a retry needs: the checksums of the pipeline and
+ * the scripts, and the standard input that cannot be read again.
  */
 #include "config.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * reread.h: records in the lineage of a task or job where its definition comes from, and reads it from there again for a
- * retry. "old" is an item of a dry run of task.retry without corrections. Its lineage is not trusted.
+ * reread.h: records in the lineage of a task or job where its definition comes from, and reads it from there again for
+ * a retry. "old" is an item of a dry run of task.retry without corrections. Its lineage is not trusted.
  */
 #pragma once
 
@@ -13,7 +13,9 @@ void reread_record(const struct definition *definition);
 bool reread_is_possible(const json_t *old);
 /* Returns whether the task was submitted from a local pipeline file or script. */
 bool reread_has_sources(const json_t *old);
-/* Warns about the pipeline and the scripts whose local copies now have other checksums. Returns whether there are any. */
+/*
+ * Warns about the pipeline and the scripts whose local copies now have other checksums. Returns whether there are any.
+ */
 bool reread_warn_if_changed(const json_t *old);
 /*
  * Builds the definition from the old origin, if there is one, and the options of the running command. Sets *whole to a

@@ -47,9 +47,9 @@ static const struct {
 const struct field_rules *
 definition_find_field(const char *name)
 {
-	EACH_KEY(key)
-	if (name[0] == definition_fields[key].name[0] && strcmp(name, definition_fields[key].name) == 0)
-		return &definition_fields[key];
+	EACH_KEY (key)
+		if (name[0] == definition_fields[key].name[0] && strcmp(name, definition_fields[key].name) == 0)
+			return &definition_fields[key];
 	return NULL;
 }
 
@@ -166,8 +166,8 @@ read_layer(struct definition *definition, const json_t *layer)
 static void
 free_definition(struct definition *definition)
 {
-	EACH_KEY(key)
-	json_decref(definition->values[key]);
+	EACH_KEY (key)
+		json_decref(definition->values[key]);
 	json_decref(definition->unknown);
 }
 
@@ -210,8 +210,7 @@ move_mutexes(struct definition *layer)
 static void
 normalize_layer(struct definition *layer)
 {
-	EACH_KEY(key)
-	{
+	EACH_KEY (key) {
 		const char *text = layer->values[key] ? json_string_value(layer->values[key]) : NULL;
 		int64_t ms;
 
@@ -240,8 +239,7 @@ is_from_same_file(const struct definition *one, const struct definition *other)
 static void
 apply_removals(struct definition *first, const struct definition *layer)
 {
-	EACH_KEY(key)
-	{
+	EACH_KEY (key) {
 		if (!json_is_null(layer->values[key]) || definition_fields[key].merge < MERGE_ADD)
 			continue;
 		for (struct definition *below = first; below < layer; below++) {
@@ -269,9 +267,9 @@ contradicts(const struct definition *definition, enum field_key key, enum field_
 static void
 drop_dependents(struct definition *below, enum field_key needed)
 {
-	EACH_KEY(key)
-	if (definition_fields[key].needs == needed)
-		set_value(below, key, NULL);
+	EACH_KEY (key)
+		if (definition_fields[key].needs == needed)
+			set_value(below, key, NULL);
 }
 
 static void
@@ -298,9 +296,9 @@ drop_group(struct definition *below, enum field_group group)
 {
 	if (group == NO_GROUP)
 		return;
-	EACH_KEY(key)
-	if (definition_fields[key].group == group)
-		set_value(below, key, NULL);
+	EACH_KEY (key)
+		if (definition_fields[key].group == group)
+			set_value(below, key, NULL);
 	if (json_array_size(below->values[KEY_inputs]) == 0)
 		return;
 	json_auto_t *kept = json_array();
@@ -314,8 +312,7 @@ drop_group(struct definition *below, enum field_group group)
 static void
 drop_displaced(struct definition *below, const struct definition *above)
 {
-	EACH_KEY(key)
-	{
+	EACH_KEY (key) {
 		const struct field_rules *rules = &definition_fields[key];
 		const json_t *value = above->values[key];
 
@@ -336,14 +333,13 @@ static void
 merge_layer(struct definition *below, const struct definition *above, bool replaces)
 {
 	drop_displaced(below, above);
-	EACH_KEY(key)
-	{
-		json_t *old = below->values[key], *new = above->values[key];
+	EACH_KEY (key) {
+		json_t *weaker = below->values[key], *stronger = above->values[key];
 
-		if (new &&old)
-			set_value(below, key, merge_values(definition_fields[key].merge, old, new, replaces));
-		else if (new)
-			below->values[key] = json_incref(new);
+		if (weaker && stronger)
+			set_value(below, key, merge_values(definition_fields[key].merge, weaker, stronger, replaces));
+		else if (stronger)
+			below->values[key] = json_incref(stronger);
 	}
 	if (above->unknown && below->unknown)
 		json_object_update(below->unknown, above->unknown);
@@ -430,11 +426,11 @@ escape_references(struct definition *definitions, size_t count)
 	for (struct definition *layer = definitions; expands && layer < definitions + count; layer++) {
 		if (json_is_true(layer->values[KEY_expand_variables]))
 			continue;
-		EACH_KEY(key)
-		if (layer->values[key] &&
-		    (definition_fields[key].expands || key == KEY_inherited_env || key == KEY_override_env))
-			set_value(layer, key,
-			    replace_in_strings(layer->values[key], TASK_REFERENCE, TASK_DOLLAR "{zkq:"));
+		EACH_KEY (key)
+			if (layer->values[key] &&
+			    (definition_fields[key].expands || key == KEY_inherited_env || key == KEY_override_env))
+				set_value(layer, key,
+				    replace_in_strings(layer->values[key], TASK_REFERENCE, TASK_DOLLAR "{zkq:"));
 	}
 }
 
@@ -502,8 +498,7 @@ format_definition(struct definition *definition, bool is_partial)
 		join_variables(definition);
 	if (!is_partial && json_is_string(definition->values[KEY_origin]))
 		set_value(definition, KEY_origin, NULL);
-	EACH_KEY(key)
-	{
+	EACH_KEY (key) {
 		const enum merge_rule rule = definition_fields[key].merge;
 
 		if (!is_partial && (rule == MERGE_BY_NAME || rule == MERGE_LOWEST) &&
@@ -564,8 +559,7 @@ void
 definition_move_job_fields(json_t *layer, json_t *moved)
 {
 	copy_members(moved, layer, "origin");
-	EACH_KEY(key)
-	{
+	EACH_KEY (key) {
 		const char *name = definition_fields[key].name;
 
 		/* The name of a job is also that of its tasks without a label. */

@@ -148,7 +148,8 @@ describe_outcome(json_t *task, const struct outcome *outcome)
 	if (outcome->dropped_bytes)
 		put_string(task, "dropped_reason",
 		    outcome->stdout_bytes > STORED_BYTES_MAX || outcome->stderr_bytes > STORED_BYTES_MAX
-			? "workers keep only the first 64 MiB and the last 1 MiB of a stream (for more, write to a file and use --return)"
+			? "workers keep only the first 64 MiB and the last 1 MiB of a stream "
+			  "(for more, write to a file and use --return)"
 			: "the worker's disk was full or failed");
 	put_bool(task, "log_complete", outcome->log_complete);
 	if (outcome->tail_masked)

@@ -10,7 +10,8 @@
 /*
  * Passes the files of an ended task, which has files_bytes and a worker, to items. They are a tar archive if entries is
  * NULL, and otherwise the contents of the files at those positions in the manifest. If items has a sink, the length of
- * the archive is emitted first. Blocks store->call, and returns an error of returned.h, or ZKQ_EINVAL after call_fail().
+ * the archive is emitted first. Blocks store->call, and returns an error of returned.h, or ZKQ_EINVAL after
+ * call_fail().
  */
 int files_deliver(struct store_client *store, const json_t *task, const json_t *entries, struct output_items *items);
 /*

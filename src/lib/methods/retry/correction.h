@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * correction.h: turns the definition of an old task or job into that of its retry. A correction is a whole new
- * definition, further options ("changes"), or both; see task.retry in zkq-api(7). The corrections of earlier retries are
- * applied again to a new definition.
+ * definition, further options ("changes"), or both; see task.retry in zkq-api(7). The corrections of earlier retries
+ * are applied again to a new definition.
  *
  * The caller has verified the signature of the old definition. The functions that return an int may block, and return
  * ZKQ_OK or an error with a message in call->error. They upload nothing in a dry run.

@@ -170,7 +170,9 @@ check_counterparts(struct check *check, const json_t *stage, const char *id, boo
 	return check_source(check, id, list_indexes(call, stage, 0));
 }
 
-/* Checks the members of one stage that a retry receives from but does not repeat. known marks those that need no check. */
+/*
+ * Checks the members of one stage that a retry receives from but does not repeat. known marks those that need no check.
+ */
 static int
 check_earlier_stage(struct check *check, const char *retry_of, const char *wanted, bool *known)
 {

@@ -12,7 +12,9 @@
 #include "lib/handle/submission.h"
 #include "lib/reader/sources.h"
 
-/* Returns ZKQ_ENOENT if the files of these sources are lost, and otherwise ZKQ_OK or an error of the call. May block. */
+/*
+ * Returns ZKQ_ENOENT if the files of these sources are lost, and otherwise ZKQ_OK or an error of the call. May block.
+ */
 typedef int receive_check_fn(const struct sources *sources);
 
 /* task comes from submit_prepare(). */
