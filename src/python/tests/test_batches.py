@@ -118,7 +118,7 @@ def test_time_limit_applies_to_each_call(together):
     (first, guilty, *others), _ = together(*calls, time_limit=10)
     assert guilty.exception().task.state == "timeout" and guilty.task.output() == b"epoch 1\n"
     assert not any(future.exception() for future in [first, *others])
-    with zkq.Executor(time_limit=10) as executor:
+    with zkq.Executor(time_limit="10s") as executor:
         assert list(executor.map(time.sleep, [2] * 6, chunksize=6)) == [None] * 6
 
 
