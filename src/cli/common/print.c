@@ -63,8 +63,9 @@ print_add_connection(const char *text)
 
 		fwrite(text, 1, len ? len : 1, out);
 		text += len ? len : 1;
-		/* Some proposals repeat the user's command line. */
-		if (len && !memmem(text, strcspn(text, "\n"), connection, strlen(connection)))
+		/* Some proposals repeat the user's command line, or name the ensemble themselves. */
+		if (len && !has_prefix(text, " --zk ") &&
+		    !memmem(text, strcspn(text, "\n"), connection, strlen(connection)))
 			terminal_write(out, connection, strlen(connection), false);
 	}
 	if (fclose(out) != 0)
