@@ -144,6 +144,7 @@ class Api(unittest.TestCase):
         done, failed, running, delayed = [item["id"] for item in call("task.submit", tasks=tasks)["items"]]
         call("task.submit", tasks=[{"argv": ["true"], "where": "("}], error="Invalid")
         members = call("job.submit", job={"tasks": [{"argv": ["echo"], "items": ["a"]}]}, dry_run=True, members=True)["items"]
+        self.assertEqual(len(call("job.expand", stages=[{"numbers": "1-2", "task": {"argv": ["echo"]}}])["items"]), 2)
         self.assertEqual([member["command"] for member in members], ["echo a"])
         self.assertEqual("".join(item["data"] for item in call("task.output", id=done, follow=True)["items"]), "hello\n")
         self.assertTrue(any("data_base64" in item for item in call("task.files", id=done)["items"]))

@@ -147,7 +147,7 @@ class Arrays(unittest.TestCase):
             user.write("job.sh", b'#!/bin/sh\n#ZKQ --return {}.out\necho "$ZKQ_INDEX" | tee same > "$1.out"\n')
             self.assertIn("received 2 files", user.zkq("run", "--each=-", "./job.sh", stdin=b"[a]\n*\n")[1])
             self.assertEqual((user.read("[a].out"), user.read("*.out")), (b"1\n", b"2\n"))
-            self.assertIn("several members have returned same",
+            self.assertIn("same was also changed by",
                           user.zkq("run", "--each=-", "--return=same", "./job.sh", stdin=b"a\nb\n", code=125)[1])
             user.zkq("run", "-C.", "--each=-", "--stdout={}-{attempt}", "echo", stdin=b"{id}%j{\n")
             self.assertEqual(user.read("{id}%j{-1"), b"{id}%j{\n")

@@ -56,6 +56,7 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("README.md", "sudo apt install"): ETC,
     ("README.md", "$ zkq run --all-workers"): "needs workers with a role; rolling.py runs it",
     ("README.md", " zkq, libzkq, zkCli"): DRAWING,
+    ("zkq-task.5", "TYPE FLAGS "): "the format of a line",
     ("zkq-http.7", "curl ... |"): "part of a script; cookbook.py runs it with the recipe for CI",
     ("zkq-http.7", '{"script":'): "a request body; httpapi.py sends such bodies",
     ("zkq-web.1", "$ zkq web\n"): "never ends, and uses a fixed port",
