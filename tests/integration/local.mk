@@ -42,6 +42,7 @@ EXTRA_DIST += \
 	%D%/cronfiles.py \
 	%D%/debiancron.py \
 	%D%/deferred.py \
+	%D%/definitions.py \
 	%D%/democlusters.py \
 	%D%/diskimage.py \
 	%D%/doctor.py \
@@ -63,6 +64,7 @@ EXTRA_DIST += \
 	%D%/forgery.py \
 	%D%/following.py \
 	%D%/formats.py \
+	%D%/freshruns.py \
 	%D%/gpus.py \
 	%D%/guarantees.py \
 	%D%/guest.py \
@@ -133,7 +135,9 @@ EXTRA_DIST += \
 	%D%/storeserver.py \
 	%D%/storeworker.py \
 	%D%/stories.py \
+	%D%/taskfields.py \
 	%D%/tasklog.py \
+	%D%/tasktexts.py \
 	%D%/timingcheck.py \
 	%D%/teams.py \
 	%D%/terminal.py \

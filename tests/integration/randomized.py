@@ -14,6 +14,7 @@ import shutil
 import subprocess
 import tempfile
 import time
+import traceback
 import unittest
 
 import stories
@@ -108,6 +109,8 @@ class Search:
             self.run_case(trial, case)
         except Wrong as wrong:
             error = wrong
+        except Exception as exception:      # such as a timeout, or a reply that lacks a member
+            error = Wrong(type(exception).__name__, traceback.format_exc())
         shutil.rmtree(trial.directory, ignore_errors=True)
         report = error and "\n".join([str(error), "the case:", pprint.pformat(case, width=120), *trial.transcript])
         if self.shrink_until is None:
