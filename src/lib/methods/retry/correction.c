@@ -197,14 +197,34 @@ apply_layer(struct zkq_call *call, json_t *task, const json_t *layer)
 	return error;
 }
 
+/*
+ * With an image, a submission leaves out the inherited variables that locate software. A stored task does not record
+ * which of its variables were inherited, so only a definition that is read again can be given an image.
+ */
+static int
+check_new_image(struct zkq_call *call, const struct retry_task *old, const json_t *task, const json_t *layer)
+{
+	const bool may_have_inherited = get_string(task, "cwd") && get_string(json_object_get(task, "env"), "PATH");
+
+	if (!may_have_inherited || find_given(call, old) || get_string(task, "image") || !get_string(layer, "image") ||
+	    json_object_get(json_object_get(layer, "env"), "PATH"))
+		return ZKQ_OK;
+	return call_fail(call, ZKQ_EINVAL,
+	    "image: PATH and other variables of the task may come from --here, and would hide those of the image; "
+	    "give PATH again to keep all variables, or %s",
+	    old->result.schedule ? "set the image with 'zkq cron set' and add --reread" : "add --reread");
+}
+
 /* ---- tasks ---- */
 
 int
 correction_apply_to_task(struct zkq_call *call, const struct retry_task *old, json_t *task)
 {
 	json_auto_t *whole = NULL, *layer = NULL;
-	const int error = read_correction(call, old, lineage_edit(task), &whole, &layer);
+	int error = read_correction(call, old, lineage_edit(task), &whole, &layer);
 
+	if (error == ZKQ_OK)
+		error = check_new_image(call, old, whole ? whole : task, layer);
 	if (error != ZKQ_OK)
 		return error;
 	if (!whole)
@@ -400,5 +420,8 @@ correction_apply_to_job(struct zkq_call *call, const struct retry_task *old, jso
 		error = number_job(call, old->id.queue, whole, job);
 	if (error == ZKQ_OK && whole)
 		replace_stages(job, whole);
+	EACH_ITEM (stage, json_object_get(job, "stages"))
+		if (error == ZKQ_OK)
+			error = check_new_image(call, old, json_object_get(stage, "task"), layer);
 	return error == ZKQ_OK && json_object_size(layer) ? apply_to_stages(call, job, layer) : error;
 }
