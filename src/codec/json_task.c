@@ -1192,6 +1192,8 @@ task_strip_archives(json_t *value)
 		if (json_array_size(inputs) == 0)
 			json_object_del(value, "inputs");
 	}
+	/* The stored copy of a large job's stages has their archives too. */
+	json_object_del(json_object_get(value, "lineage"), "definition");
 	json_array_foreach (value, i, member)
 		task_strip_archives(member);
 	json_object_foreach (value, key, member)

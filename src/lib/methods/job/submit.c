@@ -177,7 +177,7 @@ job_normalize(struct zkq_call *call, json_t *job, enum task_source source)
 
 /* Records what a retry needs to compare its definition with this one. */
 static int
-add_lineage(struct zkq_call *call, const char *queue, json_t *job, enum task_source source)
+add_lineage(struct zkq_call *call, const char *queue, json_t *job)
 {
 	const json_t *stages = json_object_get(job, "stages");
 	json_t *lineage = lineage_edit(job);
@@ -186,7 +186,7 @@ add_lineage(struct zkq_call *call, const char *queue, json_t *job, enum task_sou
 
 	put_value(lineage, "digests", lineage_make_table(stages, &digests));
 	free(digests.members);
-	return error == ZKQ_OK && source == TASK_NEW ? lineage_store_stages(call, queue, stages, lineage) : error;
+	return error == ZKQ_OK ? lineage_store_stages(call, queue, stages, lineage) : error;
 }
 
 int
@@ -198,7 +198,7 @@ job_prepare(struct zkq_call *call, const char *queue, const json_t *given, enum 
 
 	/* The lineage of a retry also covers the members that it does not repeat. */
 	if (error == ZKQ_OK && !json_object_get(job, "definition"))
-		error = add_lineage(call, queue, job, source);
+		error = add_lineage(call, queue, job);
 	if (error == ZKQ_OK)
 		error = compile_job(call, job, plan);
 	if (numbered)
