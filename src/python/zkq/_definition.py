@@ -211,7 +211,7 @@ def make_graph(tasks: Iterable[Mapping[str, Any]], options: Mapping[str, Any], o
     members = [make_task({"shell": shell, **task}, {"cwd": origin.get("defaults", {}).get("cwd"), **options})
                for task in tasks]
     defaults = {**origin.get("defaults", {}), **make_task(options)}
-    data = [name for name in ("send", "exclude", "files", "input") if name in options]
+    data = [name for name in ("send", "exclude", "files", "input", "stdin", "stdin_base64") if name in options]
     for name in origin.get("data", ()):
         if name not in data:
             raise Invalid(f"the job was submitted with the option {name}, which is not stored; add it to defaults")
