@@ -131,6 +131,28 @@ pass_stdin(struct definition *definition, json_t *own)
 	return code ? code : script_check_command(merged, get_string(merged, "cwd"), NULL);
 }
 
+/*
+ * Returns the layers below the options as one new layer. The removals among the options move into it, because they may
+ * apply only to what one file has set, and a merged layer does not record that.
+ */
+static json_t *
+merge_below_options(struct definition *definition, json_t *weaker)
+{
+	json_auto_t *options = definition->options;
+	json_t *removals = add_value(weaker, copy_members(json_object(), options, "origin")), *value;
+	const char *key;
+
+	definition->options = json_copy(options);
+	json_object_foreach (options, key, value)
+		if (json_is_null(value)) {
+			json_object_set(removals, key, value);
+			json_object_del(definition->options, key);
+		}
+	if (json_object_size(definition->options) == json_object_size(options))
+		json_array_remove(weaker, json_array_size(weaker) - 1);
+	return zkq_merge(weaker, ZKQ_MERGE_PARTIAL);
+}
+
 int
 definition_from_stack(struct definition *definition, json_t *stack, size_t weak_count)
 {
@@ -164,7 +186,7 @@ definition_from_stack(struct definition *definition, json_t *stack, size_t weak_
 	if (definition->job)
 		json_object_set(definition->job, "defaults", weaker);
 	else
-		definition->task = zkq_merge(weaker, ZKQ_MERGE_PARTIAL);
+		definition->task = merge_below_options(definition, weaker);
 	definition->merged = stack_merge(definition->stack, definition->partial ? ZKQ_MERGE_PARTIAL : 0);
 	files_warn_of_hooks(definition->merged);
 	return code;
