@@ -149,7 +149,7 @@ get_from(const json_t *task)
 		return selector_report_item(task);
 	if (!task_has_ended(task))
 		return cli_fail(EXIT_TEMPORARY, "NotEnded", id, true,
-		    "%s: it has not ended yet; run 'zkq wait %s' first", id, id);
+		    "%s: it has not ended yet; run 'zkq wait %s' first", id, get_string(task, "id"));
 	if (!has_string(task, "state", "done"))
 		cli_message("warning: %s did not succeed: %s%s%s", id, task_state_title(task, title),
 		    *task_outcome(task, outcome) ? ", " : "", outcome);
@@ -212,8 +212,8 @@ report_members(const char *id)
 {
 	if (state.live)
 		return cli_fail(EXIT_TEMPORARY, "NotEnded", NULL, true,
-		    "%s: %lld of %lld members have not ended yet; run 'zkq wait' first", id, (long long)state.live,
-		    (long long)state.selected);
+		    "%s: %lld of %lld members have not ended yet; run 'zkq wait %.*s' first", id, (long long)state.live,
+		    (long long)state.selected, (int)strcspn(id, "["), id);
 	if (state.unsuccessful)
 		return cli_fail(EXIT_NO, "NotFound", NULL, true, "%s: %lld of %lld members did not succeed%s", id,
 		    (long long)state.unsuccessful, (long long)state.selected,
