@@ -121,7 +121,9 @@ add_matches(struct scan_paths *paths, const char *pattern)
 			add_path(paths, path);
 	}
 	globfree(&matches);
-	if (paths->count == before && path_is_below(pattern) && lstat(pattern, &file) == 0)
+	/* The plain name counts even beside other matches: "x[1]" would otherwise be lost because of a file "x1". */
+	if ((paths->count == before || strpbrk(pattern, "*?[\\")) && path_is_below(pattern) &&
+	    lstat(pattern, &file) == 0)
 		add_path(paths, pattern);
 }
 

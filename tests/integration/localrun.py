@@ -356,7 +356,8 @@ class Step:
                     and name in found and found[name].time != entry.time):
                 raise Wrong("a file has another time", name, entry, found[name])
         strays = [name for name, entry in found.items() if name not in sent and name not in left and entry.type != "directory"
-                  and is_covered(name, self.patterns) and getattr(left.get(os.path.dirname(name)), "type", None) == "directory"]
+                  and is_covered(name, self.patterns) and getattr(left.get(os.path.dirname(name)), "type", None) == "directory"
+                  and self.is_excluded(name) == self.is_excluded(os.path.dirname(name))]
         if strays and not any(name.partition("/")[0] in done.stderr for name in strays):
             raise Wrong("a file remains in a returned directory without a message", strays)
 

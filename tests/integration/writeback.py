@@ -218,6 +218,25 @@ class WriteBack(unittest.TestCase):
             client.zkq("run", "--return=out", "--shell", "mkdir out; touch out/a out/b; cd %s; %s" % (client.directory, edit), code=125)
             self.assertEqual((len(client.read("out/a")), os.listdir(client.path("out"))), (5, ["a"]))
 
+    def test_plain_name_is_returned_beside_other_matches(self):
+        client = self.new_client("x1.txt")
+        client.zkq("run", "--send=.", "--return=x[1].txt", "--shell", "printf new >'x[1].txt'")
+        self.assertEqual(read_files(client.directory), {"x1.txt": "x1.txt", "x[1].txt": "new"})
+
+    def test_excluded_files_are_no_leftovers(self):
+        client = self.new_client(".venv/python", "src/cache/a", "out/old")
+        done = client.zkq("run", "--send=.", "--return=.", "--exclude=.venv", "--exclude=cache", "--exclude=out",
+                          "--shell", "mkdir out; touch out/new")
+        self.assertIn("not part of the result: out/old;", done.stderr)
+
+    def test_changed_target_of_a_sent_link(self):
+        for command in "echo more >>data", "rm data":
+            client = self.new_client("real")
+            os.symlink("real", client.path("data"))
+            done = client.zkq("run", "--send=data", "--return=data", "--shell", command, code=125)
+            self.assertIn("is a symbolic link whose target was sent", done.stderr)
+            self.assertEqual(read_files(client.directory), {"data": "real", "real": "real"})
+
     def test_links_stay_inside(self):
         client = self.new_client("secret")
         os.symlink("/etc", client.path("etc"))

@@ -219,6 +219,9 @@ compare(const struct delivery *delivery, struct change *change)
 	    delivery->is_download ? rule_download(change->entry, &local, delivery->force) : rule_write_back(&versions);
 	if (!has_parent)
 		change->decision = decide_without_parent(delivery, change, parent, change->decision);
+	if (change->decision == DECISION_CONFLICT && local.type == ENTRY_LINK && versions.is_untouched &&
+	    versions.sent && versions.sent->type != ENTRY_LINK)
+		change->decision = DECISION_SENT_TARGET;
 	if (error == ENOTSUP)
 		change->decision = DECISION_OBSTACLE;
 	change->mode = rule_replace_mode(&versions, get_umask());

@@ -33,6 +33,7 @@ static struct {
 	/* For returned_finish(): */
 	json_t *known;    /* the set of the paths that were sent or returned */
 	json_t *patterns; /* the set of the patterns of the results */
+	json_t *excludes; /* the array of their patterns of --exclude */
 	size_t deleted;
 } state;
 
@@ -134,7 +135,11 @@ print_problem(const struct delivery *delivery, const struct change *change)
 	static const char *const texts[] = {
 		[DECISION_CONFLICT] = "was changed both here and by the task",
 		[DECISION_EXISTS] = "already exists with other contents or permissions",
-		[DECISION_EXCLUDED] = "is excluded, so the task has not seen the local file, but has its own",
+		[DECISION_EXCLUDED] = "is excluded, so the task's version does not replace it; move it away, or "
+				      "narrow --exclude or --return",
+		[DECISION_SENT_TARGET] =
+		    "is a symbolic link whose target was sent in its place, and the task has changed that copy; "
+		    "give the target's own path to --send and --return",
 		[DECISION_OBSTACLE] =
 		    "cannot be written, because a file of another type, a directory with other files, or "
 		    "a symbolic link is in the way (a link is followed only with --trust-file, or if "
@@ -381,6 +386,11 @@ record_delivery(const struct delivery *delivery, const json_t *ended)
 	EACH_ITEM (pattern, json_object_get(json_object_get(ended, "return_spec"), "return"))
 		if (json_is_string(pattern))
 			add_to_set(&state.patterns, json_string_value(pattern));
+	if (!state.excludes)
+		state.excludes = json_array();
+	EACH_ITEM (pattern, delivery->excludes)
+		if (json_is_string(pattern) && !contains_string(state.excludes, json_string_value(pattern)))
+			json_array_append(state.excludes, pattern);
 	EACH_ENTRY (entry, &delivery->sent) {
 		const struct manifest_entry *returned = manifest_find(&delivery->returned, entry->path);
 
@@ -429,6 +439,19 @@ struct remaining {
 	size_t count;
 };
 
+/* An excluded file, such as .venv, is no leftover, unless the task has returned the excluded directory above it. */
+static bool
+is_kept_local(const char *path)
+{
+	const char *slash = strrchr(path, '/');
+	char *parent = xstrndup(path, slash ? (size_t)(slash - path) : 0);
+	const bool is_kept =
+	    path_is_excluded(state.excludes, path) && !(slash && path_is_excluded(state.excludes, parent));
+
+	free(parent);
+	return is_kept;
+}
+
 static bool
 check_remaining(void *context, int parent, const char *name, const char *path, const struct stat *file)
 {
@@ -436,7 +459,7 @@ check_remaining(void *context, int parent, const char *name, const char *path, c
 
 	if (json_object_get(state.known, path))
 		return true;
-	if (remaining->spares_top && !strchr(path, '/'))
+	if ((remaining->spares_top && !strchr(path, '/')) || is_kept_local(path))
 		return false;
 	if (++remaining->count <= PATHS_SHOWN)
 		append_format(remaining->list, sizeof remaining->list, ", ", "%s%s", path,
@@ -462,7 +485,7 @@ returned_finish(void)
 	}
 	if (remaining.count)
 		cli_message("warning: %zu local file%s among the returned ones, but %s not part of the result: %s%s; "
-			    "remove what is left from an earlier run",
+			    "check for leftovers from an earlier run",
 		    remaining.count, remaining.count == 1 ? " remains" : "s remain",
 		    remaining.count == 1 ? "is" : "are", remaining.list, remaining.count > PATHS_SHOWN ? ", ..." : "");
 	state.deleted = 0;

@@ -18,7 +18,8 @@ enum decision {
 	DECISION_COLLISION, /* another member has changed it, too */
 	DECISION_EXISTS,    /* it may not be replaced */
 	DECISION_EXCLUDED,
-	DECISION_OBSTACLE, /* it, or a directory of its path, has another type */
+	DECISION_SENT_TARGET, /* it is a symbolic link, and the task has changed the copy of its target */
+	DECISION_OBSTACLE,    /* it, or a directory of its path, has another type */
 	DECISION_PROTECTED,
 	DECISION_LINK_LEAVES,
 	DECISION_LINK_UNREQUESTED,

@@ -385,8 +385,8 @@ report_job(void)
 		return EXIT_SIGNAL + follow_interrupted();
 	if (state.incomplete)
 		return cli_fail(EXIT_ZKQ_ERROR, "OutputIncomplete", state.id, false,
-		    "%s: the job ended with exit status %d, but the output or files of %d members are incomplete",
-		    state.id, code, state.incomplete);
+		    "%s: the job ended with exit status %d, but the output or files of %d member%s are incomplete",
+		    state.id, code, state.incomplete, plural(state.incomplete));
 	return code;
 }
 

@@ -287,7 +287,9 @@ print_retry_step(const char *id)
 	if (command && get_string(item, "schedule"))
 		cli_message("to do so after you have corrected the schedule: zkq retry --reread %s", id);
 	else if (command && reread_has_sources(item))
-		cli_message("to do so after you have corrected the pipeline or a script: zkq retry --reread %s", id);
+		cli_message(
+		    "to do so after you have corrected the pipeline, a script or a sent file: zkq retry --reread %s",
+		    id);
 	free(command);
 	free(refusal);
 }
