@@ -554,7 +554,9 @@ class Workers(unittest.TestCase):
                 self.assertEqual(client.read("counts.txt"), "%d words\n" % words)
                 self.assertEqual(client.zkq("get", "--result", "last").stdout, '{"count":%d}\n' % words)
             # Files are read and written with the rights of the task's user.
-            self.assertIn("Permission denied", client.zkq("run", "--return", "x", "ln", "-s", "/etc/shadow", "x", code=125).stderr)
+            self.assertIn("Permission denied", client.zkq("run", "--return=x", "--shell=echo >x; chmod 0 x", code=125).stderr)
+            self.assertIn("the link x -> /etc/shadow would lead out",
+                          client.zkq("run", "--return", "x", "ln", "-s", "/etc/shadow", "x", code=125).stderr)
             self.assertIn("Permission denied", client.zkq("run", "--stdout", cluster.folder + "/x", "true", code=126).stderr)
 
     def test_draining_worker_delivers_files(self):

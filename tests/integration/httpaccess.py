@@ -98,7 +98,7 @@ class Access(unittest.TestCase):
             reading = {method for method in schema.OPERATIONS
                        if web("POST", "/v1/" + method, {"ids": [task], "timeout_seconds": 1}, None, **console).status not in (403, 404)}
             self.assertEqual({method.partition(".")[2] for method in reading} - {"history", "overview"},
-                             {"check", "doctor", "explain", "get", "list", "output", "ping", "read", "select", "wait"})
+                             {"check", "doctor", "explain", "get", "list", "manifest", "output", "ping", "read", "select", "wait"})
             web("POST", "/v1/cluster.doctor", {"dry_run": False}, **console)
             self.assertEqual(web.submit(TRUE, status=403, **console).code, "ReadOnly")
             web("POST", "/v1/tasks/%s/release" % task, status=403, **console)
