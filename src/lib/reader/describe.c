@@ -351,7 +351,7 @@ describe_definition(json_t *task, const char *json, size_t len, int64_t created_
 
 	for (size_t i = 0; i <= json_array_size(words); i++)
 		plain[i] = json_string_value(json_array_get(words, i));
-	if (definition && !words) {
+	if (json_is_object(definition) && !words) {
 		char *text = xcheck(json_dumps(definition, JSON_COMPACT));
 
 		if (task_decode(&arena, text, strlen(text), &spec, &why))
