@@ -252,7 +252,7 @@ manifest_scan(struct manifest *manifest, const struct scan_path *paths, size_t c
 bool
 manifest_read_local(int directory_fd, const char *path, struct manifest_entry *entry)
 {
-	char link[PATH_MAX], source[sizeof "/proc/self/fd/2147483647"];
+	char link[PATH_MAX], source[sizeof "/proc/self/fd/-2147483648"];
 	const char *base;
 	const int parent = manifest_open_parent(directory_fd, path, false, &base);
 	const int fd = parent >= 0 ? openat(parent, base, O_PATH | O_NOFOLLOW | O_CLOEXEC) : -1;

@@ -80,17 +80,18 @@ class Secrets(unittest.TestCase):
             traced, = cluster.submit("--secret=DB", "--", "bash", "-xc", 'echo "uses $DB" | tee "$ZKQ_RESULT_FILE" > "$ZKQ_MESSAGE_FILE"; false "$DB"')
             # The tail has 4096 bytes, and so begins with the last five of the value.
             cut, = cluster.submit("--secret=DB", "--shell", 'printf "%s%4091s" "$DB" end; exit 1')
-            named, = cluster.submit("--secret=DB", "--return=*", "--shell", 'mkfifo "$DB"')
+            named, = cluster.submit("--secret=DB", "--return=*", "--shell", 'mkfifo "$DB"; touch x')
             filed, = cluster.submit("--secret=DB", "--stdout=%s/out" % cluster.folder, "--shell", 'echo "bad $DB"; exit 1')
             self.assertEqual(cluster.result(filed)["error_line"], "bad ****'********")
-            self.assertIn("**** is neither a regular file", cluster.result(named)["reason"])
+            self.assertIn("**** is a socket, a pipe or a device", cluster.result(named)["reason"])
             self.assertIn("+ false '****", cluster.result(traced)["tail"])
             self.assertEqual(cluster.result(traced)["message"], "uses ****'********")
             self.assertNotIn("result", cluster.result(traced))
             self.assertEqual(cluster.zkq("get", "--result", traced).stdout, "uses %s\n" % VALUE)
             self.assertTrue(cluster.result(cut)["tail"].endswith("end"))
             self.assertIn("Wm9v", cluster.zkq("logs", cut).stdout)
-            cluster.judge([traced, cut, named, filed], {"failed"})
+            self.assertEqual(cluster.result(named)["state"], "done")
+            cluster.judge([traced, cut, filed], {"failed"})
             stored = worker.log().encode()
             with cluster.ensemble.stable_logs() as (directory,):
                 for path in glob.glob(directory + "/log.*"):

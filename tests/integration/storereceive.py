@@ -155,7 +155,7 @@ class Receive(unittest.TestCase):
         self.client.zkq("run", "--file", "pipeline")
         self.assertEqual(self.client.zkq("run", "--send=data", "cat", "data").stdout, "1\n2\n")
         self.client.write("pipeline", chain + stage("c", "echo 3 >>data", "data", receive=["a"]))
-        self.assertIn("several members", self.client.zkq("run", "--file", "pipeline", code=125).stderr)
+        self.assertIn("data was also changed by", self.client.zkq("run", "--file", "pipeline", code=125).stderr)
 
     def test_directories_modes_and_links(self):
         parts = self.client.submit("--array", "1-2", "--return", "out", "--shell",
