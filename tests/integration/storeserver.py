@@ -127,10 +127,10 @@ class Server(unittest.TestCase):
             first = run_and_kill(UP, "submit", "--hold", "--send=data", "--", "test", "-s", "data")
             run_and_kill(DOWN, "release", first)
             self.assertEqual(cluster.result(first)["state"], "done")
-            second = run_and_kill(UP, "submit", "--wait", "--send=data", "--return=copy", "--", "cp", "data", "copy")
+            second = run_and_kill(UP, "submit", "--wait", "--send=data", "--return=copy", "--shell=tr a b <data >copy")
             worker.terminate()
             self.assertEqual(cluster.zkq("get", second).returncode, 0)
-            self.assertTrue(files.read("copy") == files.read("data"))
+            self.assertTrue(files.read("copy") == files.read("data").replace(b"a", b"b"))
 
     def test_asking_keeps_a_piece_and_damage_heals(self):
         with started() as (cluster, _, client):
