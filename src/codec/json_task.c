@@ -821,6 +821,10 @@ write_lineage(struct text *text, const void *record)
 static void
 read_lineage(struct reader *reader, void *record)
 {
+	const json_t *value = json_object_get(reader->object, "lineage");
+
+	if (value && !json_is_null(value) && !json_is_object(value))
+		reader_fail(reader, "lineage", "must be an object");
 	((struct task_spec *)record)->lineage = read_json(reader, "lineage", JSON_OBJECT);
 }
 

@@ -31,6 +31,9 @@ correction_check(struct zkq_call *call)
 
 	if (get_bool(request, "keep_results") && get_bool(request, "rerun_changed"))
 		return call_fail(call, ZKQ_EINVAL, "keep_results: cannot be combined with rerun_changed");
+	json_object_foreach (json_object_get(request, "definitions"), key, value)
+		if (!json_is_object(value))
+			return call_fail(call, ZKQ_EINVAL, "definitions: each member must be an object");
 	json_object_foreach (json_object_get(request, "changes"), key, value) {
 		const struct field_rules *rules = definition_find_field(key);
 
