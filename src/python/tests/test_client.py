@@ -332,12 +332,15 @@ def test_messages_escape_text_from_the_cluster(client):
 def test_skipped_workers_are_logged(client, caplog, monkeypatch):
     submit = type(client)._submit
 
-    async def submit_with_a_worker_down(*arguments):
-        return {**await submit(*arguments), "left_out": [{"name": "w9", "reason": "down\n", "reason_code": "Down"}]}
+    async def submit_with_a_worker_left_out(*arguments):
+        left_out = [{"name": "w9", "reason": "draining\n", "reason_code": "Draining"}]
+        return {**await submit(*arguments), "left_out": left_out}
 
-    monkeypatch.setattr(type(client), "_submit", submit_with_a_worker_down)
-    client.graph([{"command": ["true"]}], all_workers=True).wait(check=True)
-    assert r"skipping worker w9, which is down\n" in caplog.text
+    # Other tests leave workers that are down, whose members would fail.
+    running = client.submit(["true"]).wait(check=True).info["worker"]
+    monkeypatch.setattr(type(client), "_submit", submit_with_a_worker_left_out)
+    client.graph([{"command": ["true"]}], all_workers=True, where=f"worker=={running}").wait(check=True)
+    assert r"skipping worker w9, which is draining\n" in caplog.text
 
 
 def test_killed_orphans(client):
