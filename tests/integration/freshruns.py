@@ -605,9 +605,12 @@ class Comparison:
                     raise Wrong("done with another result than a fresh run", result, fresh[member])
             if result in self.latest and result.reserved != fresh[member].reserved:
                 raise Wrong("a member had other resources than in a fresh run", result, fresh[member])
-            if any(self.results[name.rpartition(".")[0]].id != writer for name, writer in received.items()):
-                raise Wrong("done with a result that was made from outdated files", result)
             awaited = self.submitted.awaited(stage_of(member))
+            # A result that the user has kept may come from a stage that its new definition does not wait for.
+            sources = {name.rpartition(".")[0]: writer for name, writer in received.items()}
+            if any(self.results[source].id != writer for source, writer in sources.items()
+                   if member not in self.kept_as or stage_of(source) in awaited):
+                raise Wrong("done with a result that was made from outdated files", result)
             awaited -= set(self.submitted.dependencies(stage_of(member)).get("receive-each", []))
             if member not in self.kept_as and any(self.results[one].position > result.position
                                                   for one in self.submitted.members(awaited)):
