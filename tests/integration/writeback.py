@@ -237,6 +237,16 @@ class WriteBack(unittest.TestCase):
             self.assertIn("is a symbolic link whose target was sent", done.stderr)
             self.assertEqual(read_files(client.directory), {"data": "real", "real": "real"})
 
+    def test_change_to_one_name_of_a_file(self):
+        client = self.new_client("a", "c")
+        os.link(client.path("a"), client.path("b"))
+        os.link(client.path("c"), client.path("backup"))
+        done = client.zkq("run", "--send=a", "--send=b", "--return=a", "--shell", "echo more >>a", code=125)
+        self.assertIn("a is a hard link to another sent file", done.stderr)
+        self.assertEqual(read_files(client.directory), {"a": "a", "b": "a", "c": "c", "backup": "c"})
+        client.zkq("run", "--send=.", "--exclude=backup", "--return=.", "--shell", "for f in a b c; do printf new >$f; done")
+        self.assertEqual(read_files(client.directory), {"a": "new", "b": "new", "c": "new", "backup": "c"})
+
     def test_links_stay_inside(self):
         client = self.new_client("secret")
         os.symlink("/etc", client.path("etc"))

@@ -16,7 +16,7 @@ struct place {
 	size_t followed_len; /* the length of the part of the path that ends at the last followed link, or 0 */
 };
 
-/* What happens to one entry of the result. */
+/* The decision about one entry of the result, and the state of carrying it out. */
 struct change {
 	const struct manifest_entry *entry;
 	const struct manifest_entry *earlier; /* as in struct versions; set by the caller */

@@ -392,6 +392,43 @@ limit_deletions(struct delivery *delivery)
 	}
 }
 
+/* Returns the new set of the inodes of the sent files that the result leaves as they are. */
+static json_t *
+find_kept_inodes(const struct delivery *delivery)
+{
+	json_t *inodes = json_object();
+	struct stat file;
+
+	EACH_ENTRY (sent, &delivery->sent) {
+		const struct change *change = find_change(delivery, sent->path, strlen(sent->path));
+
+		if (sent->type == ENTRY_FILE && (!change || change->decision <= DECISION_TOUCH) &&
+		    fstatat(delivery->directory_fd, sent->path, &file, AT_SYMLINK_NOFOLLOW) == 0 && file.st_nlink > 1)
+			json_object_setn_new_nocheck(inodes, (const char *)&file.st_ino, sizeof(ino_t), json_true());
+	}
+	return inodes;
+}
+
+/*
+ * The task gets a separate copy for each name of a file. If it changes only one copy, the result does not show whether
+ * it has written to the file or replaced it, which decides whether a local run would have changed the other names.
+ */
+static void
+limit_hard_links(struct delivery *delivery)
+{
+	json_auto_t *kept = NULL;
+
+	EACH_CHANGE (change, delivery) {
+		if (change->decision != DECISION_WRITE || change->local.type != ENTRY_FILE ||
+		    change->seen.st_nlink == 1)
+			continue;
+		if (!kept)
+			kept = find_kept_inodes(delivery);
+		if (json_object_getn(kept, (const char *)&change->seen.st_ino, sizeof(ino_t)))
+			change->decision = DECISION_HARD_LINK;
+	}
+}
+
 int
 delivery_plan(struct delivery *delivery)
 {
@@ -410,6 +447,7 @@ delivery_plan(struct delivery *delivery)
 		limit_change(delivery, change);
 	}
 	limit_links(delivery);
+	limit_hard_links(delivery);
 	limit_deletions(delivery);
 	return 0;
 }

@@ -140,6 +140,9 @@ print_problem(const struct delivery *delivery, const struct change *change)
 		[DECISION_SENT_TARGET] =
 		    "is a symbolic link whose target was sent in its place, and the task has changed that copy; "
 		    "give the target's own path to --send and --return",
+		[DECISION_HARD_LINK] =
+		    "is a hard link to another sent file, but the task had two separate copies and changed only "
+		    "this one; replace the link by a copy or by a symbolic link",
 		[DECISION_OBSTACLE] =
 		    "cannot be written, because a file of another type, a directory with other files, or "
 		    "a symbolic link is in the way (a link is followed only with --trust-file, or if "

@@ -19,6 +19,7 @@ enum decision {
 	DECISION_EXISTS,    /* it may not be replaced */
 	DECISION_EXCLUDED,
 	DECISION_SENT_TARGET, /* it is a symbolic link, and the task has changed the copy of its target */
+	DECISION_HARD_LINK,   /* it has another name that was sent too, whose copy the task has not changed */
 	DECISION_OBSTACLE,    /* it, or a directory of its path, has another type */
 	DECISION_PROTECTED,
 	DECISION_LINK_LEAVES,
