@@ -16,9 +16,10 @@ EXTRA_DIST += \
 	%D%/large.py \
 	%D%/parts.py \
 	%D%/peers.py \
+	%D%/realwork.py \
 	%D%/run \
+	%D%/taskvine.py \
 	%D%/timings.py \
-	%D%/transfer.py \
 	%D%/verdict.py \
 	%D%/verdicttest.py \
 	%D%/wide.py

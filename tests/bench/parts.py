@@ -16,8 +16,8 @@ import time
 
 import arrays
 import large
+import realwork
 import timings
-import transfer
 import wide
 from arena import NOOP, Arena, order, processor_share, read_line, resident, stories, wait_until
 from verdict import HIGHER, LOWER
@@ -320,7 +320,7 @@ def profile(table, quick):
 
 PARTS = {"throughput": throughput, "ensemble": ensemble, "processes": processes, "latency": latency, "neighbour": neighbour, "depth": depth,
          "restart": restart, "failover": large.failover, "results": large.results, "schedules": large.schedules, "width": width, "wide": wide.wide,
-         "transfer": transfer.transfer,
+         "realwork": realwork.realwork,
          "array": arrays.array, "million": arrays.million, "console": timings.console, "timings": timings.timings,
          "peers": peers, "profile": profile}
 ASKED_FOR = {"profile"}     # not in --all
