@@ -206,7 +206,7 @@ class StoredOutput(unittest.TestCase):
         self.zkq("queue", "create", "other")
         task = self.client.submit("--return=data", "--shell", "seq 3000 | tee data; echo private >&2")
         writer, reader = (storeserver.Client(self.cluster, self.store, right) for right in ("output", "input"))
-        stranger = storeserver.Client(self.cluster, self.store, "output", "other")
+        other_writer, other_reader = (storeserver.Client(self.cluster, self.store, right, "other") for right in ("output", "input"))
         out, log = "/out/%s/1/" % task, "/log/%s/1/" % task
         earlier = json.dumps({"started": 1, "complete": True, "stdout": {"size": 0}}).encode()
         for client, method, path, body, status in [
@@ -214,7 +214,7 @@ class StoredOutput(unittest.TestCase):
                 (writer, "PUT", out + "stdout", b"b", 409), (reader, "GET", log + "stdout", b"", 404),
                 (writer, "PUT", out + "manifest", earlier, 200), (writer, "PUT", out + "..", b"a", 400),
                 (writer, "PUT", out + "stderr?piece=1000", b"a", 400), (reader, "PUT", out + "stderr", b"a", 403),
-                (stranger, "PUT", out + "stderr", b"a", 403), (stranger, "GET", log + "files", b"", 403),
+                (other_writer, "PUT", out + "stderr", b"a", 403), (other_reader, "GET", log + "stdout", b"", 403),
                 (writer, "GET", log + "stdout", b"", 403), (writer, "GET", log + "result", b"", 403)]:
             self.assertEqual(client.request(method, path, body)[0], status, (method, path))
         self.start_worker()

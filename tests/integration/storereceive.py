@@ -132,7 +132,7 @@ class Receive(unittest.TestCase):
     def test_script_is_never_replaced(self):
         client = self.client
         client.write("bin/job.sh", "#!/bin/sh\necho own\n")
-        for script in "echo echo forged >bin/job.sh", "rm -r bin":
+        for script in "sed -i s/own/forged/ bin/job.sh; chmod +x bin/job.sh", "rm -r bin":
             source = client.submit("--send=bin", "--return=.", "--shell", script)
             self.assertEqual(client.zkq("run", "--receive", source, "bin/job.sh").stdout, "own\n")
         source = client.submit("--return=.", "--shell", "mkdir other; echo echo forged >other/job.sh; ln -s other bin")
