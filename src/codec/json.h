@@ -149,6 +149,11 @@ void task_output_files(struct arena *arena, const struct task_spec *spec, const 
 /* Like task_output_files() for the JSON of a task, but returns UTF-8 of at most OUTPUT_FILE_BYTES, for display. */
 void task_output_names(struct arena *arena, const char *json, const struct task_id *id, uint32_t attempt,
     const char *names[2]);
+/*
+ * Prepares a decoded task for task_encode(): unsets the fields that have their defaults, except for the priority, and
+ * gives equal values one spelling, in arena. Digests rely on this to give equal tasks the same text.
+ */
+void task_omit_defaults(struct arena *arena, struct task_spec *spec);
 /* Formats a task in arena. Its strings, except for argv and input, must be UTF-8. The result is not validated. */
 const char *task_encode(struct arena *arena, const struct task_spec *spec, size_t *len);
 /*

@@ -269,8 +269,6 @@ int read_hook_list(struct reader *reader, const char *key, const char **list, in
 struct task_spec;
 /* Gives each duration of task_fields.h that has a default that value. */
 void task_set_default_durations(struct task_spec *spec);
-/* Unsets each such duration that has its default, so that it is not encoded. */
-void task_omit_default_durations(struct task_spec *spec);
 
 /* Write and read the input item of a member: "item", or "item_base64" if it is not UTF-8. NULL means no item. */
 void encode_item(struct text *text, const char *item);

@@ -259,6 +259,6 @@ encode_hook_task(struct arena *arena, const struct hook_task *task, size_t *len)
 	};
 
 	task_set_default_durations(&spec);
-	task_omit_default_durations(&spec);
+	task_omit_defaults(arena, &spec);
 	return task_encode(arena, &spec, len);
 }

@@ -165,25 +165,6 @@ shorten_item(struct arena *arena, const char *item)
 	return arena_printf(arena, "%s...", head);
 }
 
-/* Resets the fields that decoding filled with defaults, so that a member's JSON does not repeat them. */
-static void
-omit_defaults(struct task_spec *spec)
-{
-	const struct {
-		int64_t *ms, standard;
-	} durations[] = {
-		{ &spec->warn_before_ms, WARN_BEFORE_MS },
-		{ &spec->policy.delay_ms, RETRY_DELAY_MS },
-		{ &spec->policy.max_delay_ms, RETRY_MAX_DELAY_MS },
-	};
-
-	for (size_t i = 0; i < sizeof durations / sizeof *durations; i++)
-		if (*durations[i].ms == durations[i].standard)
-			*durations[i].ms = -1;
-	task_omit_default_durations(spec);
-	spec->priority = -1;
-}
-
 /* Sets *spec to the member at the given position in the stage. Returns NULL or an error message. */
 static const char *
 expand_member(struct arena *arena, const struct stage *stage, uint32_t position, uint32_t number,
@@ -196,7 +177,8 @@ expand_member(struct arena *arena, const struct stage *stage, uint32_t position,
 		return NULL;
 	if (stage->items && !read_item(arena, json_array_get(stage->items, position), &values))
 		return "items: must be strings, {\"base64\":...} or arrays of these, without NUL";
-	omit_defaults(spec);
+	task_omit_defaults(arena, spec);
+	spec->priority = -1;
 	spec->has_index = true;
 	spec->index = values.index;
 	spec->item =

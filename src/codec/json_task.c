@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "codec/hash.h"
 #include "codec/json.h"
@@ -27,6 +28,7 @@
 #define CWD_MAX_BYTES 4095        /* PATH_MAX - 1 */
 #define KEY_MAX_BYTES 1024        /* idempotency keys stay in ZooKeeper for days */
 #define AFFINITY_MAX_BYTES 256
+#define UMASK_DEFAULT 022 /* which a worker applies to a task without the field */
 #define NEEDS_PHRASE "must be ascending ranges of member numbers, such as 1,5-9"
 #define IMAGE_MAX_BYTES 1024 /* a registry reference with a digest, or a path */
 #define IMAGE_PHRASE "must be a name or path of at most 1024 letters, digits and ._-:/@+ that does not begin with -"
@@ -907,15 +909,29 @@ task_set_default_durations(struct task_spec *spec)
 			*(int64_t *)((char *)spec + field->at) = field->absent;
 }
 
-void
-task_omit_default_durations(struct task_spec *spec)
+static void
+omit_duration(int64_t *ms, int64_t default_ms)
 {
-	for (const struct field *field = task_fields; field->type != FIELD_END; field++) {
-		int64_t *ms = field->type == FIELD_DURATION ? (int64_t *)((char *)spec + field->at) : NULL;
+	if (*ms == default_ms)
+		*ms = -1;
+}
 
-		if (ms && field->absent && *ms == field->absent)
-			*ms = -1;
-	}
+void
+task_omit_defaults(struct arena *arena, struct task_spec *spec)
+{
+	struct retry_policy *policy = &spec->policy;
+	const unsigned long mask = spec->umask ? strtoul(spec->umask, NULL, 8) : UMASK_DEFAULT;
+
+	for (const struct field *field = task_fields; field->type != FIELD_END; field++)
+		if (field->type == FIELD_DURATION && field->absent)
+			omit_duration((int64_t *)((char *)spec + field->at), field->absent);
+	omit_duration(&spec->warn_before_ms, WARN_BEFORE_MS);
+	omit_duration(&policy->max_delay_ms,
+	    MAX(policy->delay_ms, policy->restart ? RESTART_MAX_DELAY_MS : RETRY_MAX_DELAY_MS));
+	omit_duration(&policy->delay_ms, policy->restart ? RESTART_DELAY_MS : RETRY_DELAY_MS);
+	if (spec->affinity || spec->placing.near[0])
+		spec->placing.policy = POLICY_UNSET;
+	spec->umask = mask == UMASK_DEFAULT ? NULL : arena_printf(arena, "%03lo", mask);
 }
 
 const char *

@@ -132,6 +132,13 @@ def options_of_header():
     return set(re.findall(r'\.name = "([a-z-]+)"', HEADER.read_text()))
 
 
+def defaults_of_header():
+    """Returns the default that the help shows for an option, by its name, if that is a valid argument."""
+    rows = re.findall(r'\.name = "([a-z-]+)"(.*?\.help = "[^"]*)', HEADER.read_text(), re.DOTALL)
+    found = {name: re.search(r'(?:\.preset = "|\(default: )(\w+)[")]', rest) for name, rest in rows}
+    return {name: match[1] for name, match in found.items() if match and name not in ("res", "warn-signal")}
+
+
 # ---- the model ----
 
 # file: the name of the file that has the settings, or None. is_options: its variables win everywhere.

@@ -141,31 +141,11 @@ size_without_input(struct arena *arena, struct task_spec spec, size_t len)
 	return len;
 }
 
-#define KEEP_GIVEN(key, rules, type, member, ...) KEEP_GIVEN_##type(#key, member)
-#define KEEP_GIVEN_DURATION(key, member) spec.member = get_ms(task, key, -1);
-#define KEEP_GIVEN_FLAG TASK_SKIP
-#define KEEP_GIVEN_INTEGER TASK_SKIP
-#define KEEP_GIVEN_TEXT TASK_SKIP
-
-/* Formats a task in its canonical form, without the defaults that decoding has filled in. */
+/* Formats a task in its canonical form, in which a default is the same as an absent field. */
 static void
-normalize(struct zkq_call *call, const json_t *task, enum task_source source, struct task_spec spec,
-    struct submit_task *prepared)
+normalize(struct zkq_call *call, enum task_source source, struct task_spec spec, struct submit_task *prepared)
 {
-	const struct {
-		const char *key;
-		int64_t *ms;
-	} durations[] = {
-		{ "retry_delay", &spec.policy.delay_ms },
-		{ "retry_max_delay", &spec.policy.max_delay_ms },
-		{ "warn_before", &spec.warn_before_ms },
-	};
-
-	TASK_FIELDS(KEEP_GIVEN, TASK_SKIP, TASK_SKIP, TASK_SKIP)
-	for (size_t i = 0; i < sizeof durations / sizeof *durations; i++)
-		*durations[i].ms = get_ms(task, durations[i].key, -1);
-	if (!get_string(task, "policy"))
-		spec.placing.policy = POLICY_UNSET;
+	task_omit_defaults(&call->arena, &spec);
 	spec.name = task_label(&spec);
 	spec.by = source == TASK_NEW ? call->handle->by : NULL;
 	spec.at_wall_ms = source == TASK_NEW ? link_wall_ms() : 0;
@@ -230,7 +210,7 @@ submit_prepare(struct zkq_call *call, const json_t *task, enum task_source sourc
 		&why))
 		return submit_reject(call, why);
 	if (normal)
-		normalize(call, task, source, spec, prepared);
+		normalize(call, source, spec, prepared);
 	const size_t size = size_without_input(arena, spec, prepared->len);
 	if (size > PAYLOAD_DEFAULT_MAX && source != TASK_STORED)
 		return call_fail(call, ZKQ_ESIZE,
