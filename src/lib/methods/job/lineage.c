@@ -17,7 +17,12 @@
 #include "lib/definition/definition.h"
 #include "lib/methods/store/input.h"
 
-#define ROWS_MAX 500 /* the table stays in the result of the job; its last row takes all further stages */
+#define ROWS_MAX 500      /* the table stays in the result of the job; its last row takes all further stages */
+#define SPLIT_ROWS_MAX 30 /* for the same reason, only the first rows have the sums of groups */
+#define RADIX 32
+#define PLACES 4
+#define GROUPS (1 + PLACES * RADIX)
+#define SUM_DIGITS 16
 
 static const char *const sum_keys[DIGEST_PARTS] = { "task", "items" };
 
@@ -123,7 +128,9 @@ add_stage(struct zkq_call *call, const char *queue, json_t *stage, const json_t 
 	char hex[SHA256_HEX_SIZE];
 	size_t position = 0;
 
-	if (is_expanded && has_own_files)
+	/* A successful job no longer has its files. */
+	if (has_own_files &&
+	    (is_expanded || !(inputs_include(task, INPUT_ARCHIVE) || inputs_include(shared, INPUT_ARCHIVE))))
 		return ZKQ_OK;
 	const int error = has_own_files ? read_own_files(&files, queue, shared, task) : ZKQ_OK;
 
@@ -188,17 +195,52 @@ find_digest(const struct digests *digests, uint32_t number, enum digest_part par
 
 /* ---- the table ---- */
 
-/* Sets *sum for the members in numbers, or returns false if one of their digests is unknown. */
-static bool
-add_digests(const struct digests *digests, const char *numbers, enum digest_part part, uint64_t *sum)
+/*
+ * Group 0 has all members of a row. Each further group has those whose positions agree in one digit of base RADIX, so
+ * the sums identify one changed member among any number, and any changed members among RADIX. place is 0 to PLACES.
+ */
+static size_t
+find_group(size_t position, int place)
 {
-	*sum = 0;
+	for (int i = 1; i < place; i++)
+		position /= RADIX;
+	return place == 0 ? 0 : 1 + (size_t)(place - 1) * RADIX + position % RADIX;
+}
+
+/* Formats the sum of each group. Digests that "first" lacks come from "second". Returns false if both lack one. */
+static bool
+add_digests(const char *numbers, enum digest_part part, const struct digests *first, const struct digests *second,
+    char text[GROUPS * SUM_DIGITS + 1])
+{
+	uint64_t sums[GROUPS] = { 0 };
+	size_t position = 0;
+
 	EACH_NUMBER (number, numbers) {
-		if (!find_digest(digests, number, part))
+		const uint64_t digest = find_digest(find_digest(first, number, part) ? first : second, number, part);
+
+		if (!digest)
 			return false;
-		*sum += find_digest(digests, number, part);
+		for (int place = 0; place <= PLACES; place++)
+			sums[find_group(position, place)] += digest;
+		position++;
 	}
+	for (size_t group = 0; group < GROUPS; group++)
+		sprintf(text + group * SUM_DIGITS, "%0*" PRIx64, SUM_DIGITS, sums[group]);
 	return true;
+}
+
+/* Records the sum of the whole row and, with is_split, those of the groups that distinguish its members. */
+static void
+put_sums(json_t *row, const struct digests *digests, enum digest_part part, bool is_split)
+{
+	const char *numbers = get_string_or(row, "numbers", "");
+	char text[GROUPS * SUM_DIGITS + 1];
+	int groups = 1;
+
+	for (int size = (int)numbers_count(numbers); is_split && size > 1; size = (size + RADIX - 1) / RADIX)
+		groups += MIN(size, RADIX);
+	if (add_digests(numbers, part, digests, digests, text))
+		put_format(row, sum_keys[part], "%.*s", groups * SUM_DIGITS, text);
 }
 
 /* The lines of a list of commands, and the members of a run on all workers, have a stage each. */
@@ -212,7 +254,6 @@ json_t *
 lineage_make_table(const json_t *stages, const struct digests *digests)
 {
 	json_t *table = json_array();
-	uint64_t sum;
 
 	for (size_t next = 0; next < json_array_size(stages) && digests->count;) {
 		const json_t *first = json_array_get(stages, next++);
@@ -234,9 +275,10 @@ lineage_make_table(const json_t *stages, const struct digests *digests)
 			put_string(row, "stage", lineage_name_stage(first));
 		if (next == second && get_string(json_object_get(first, "task"), "label"))
 			put_bool(row, "labeled", true);
-		for (enum digest_part part = 0; part < DIGEST_PARTS; part++)
-			if (add_digests(digests, get_string(row, "numbers"), part, &sum))
-				put_format(row, sum_keys[part], "%016" PRIx64, sum);
+		const bool is_split = json_array_size(table) <= SPLIT_ROWS_MAX &&
+		    (json_object_get(first, "items") || json_object_get(json_object_get(first, "task"), "send_each"));
+		put_sums(row, digests, DIGEST_TASK, false);
+		put_sums(row, digests, DIGEST_ITEM, is_split);
 		arena_free(&arena);
 	}
 	return table;
@@ -261,27 +303,35 @@ lineage_same_members(const json_t *table, const json_t *other)
 	return json_array_size(table) == json_array_size(other);
 }
 
+/* Returns whether the member at this position is in a group that still has its recorded sum. */
+static bool
+is_in_unchanged_group(const char *recorded, const char *sums, size_t position)
+{
+	for (int place = 0; place <= PLACES; place++) {
+		const size_t at = find_group(position, place) * SUM_DIGITS;
+
+		if (strnlen(recorded, at) == at && strncmp(recorded + at, sums + at, SUM_DIGITS) == 0)
+			return true;
+	}
+	return false;
+}
+
 static void
 compare_part(const json_t *row, enum digest_part part, const struct digests *old, const struct digests *new,
     uint8_t *changed)
 {
-	const char *numbers = get_string(row, "numbers"), *recorded = get_string(row, sum_keys[part]);
-	uint64_t sum = 0; /* the recorded one, if the members without an old digest are unchanged */
-	bool has_sum = true;
+	const char *numbers = get_string(row, "numbers"), *recorded = get_string_or(row, sum_keys[part], "");
+	char sums[GROUPS * SUM_DIGITS + 1]; /* the recorded ones, if the members without an old digest are unchanged */
+	const bool has_sums = add_digests(numbers, part, old, new, sums);
+	size_t position = 0;
 
 	EACH_NUMBER (number, numbers) {
 		const uint64_t before = find_digest(old, number, part), after = find_digest(new, number, part);
 
-		if (before && after && before != after)
+		if (before ? after && before != after : has_sums && !is_in_unchanged_group(recorded, sums, position))
 			changed[number] |= 1 << part;
-		has_sum &= before || after;
-		sum += before ? before : after;
+		position++;
 	}
-	if (!has_sum || (recorded && strtoull(recorded, NULL, 16) == sum))
-		return;
-	EACH_NUMBER (number, numbers)
-		if (!find_digest(old, number, part))
-			changed[number] |= 1 << part;
 }
 
 void

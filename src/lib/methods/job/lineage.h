@@ -2,8 +2,8 @@
 /*
  * lineage.h: what a job records for its retries in the field "lineage" of its entry; see "Retries" in PROTOCOL.md.
  *
- * "digests" is a table with a row for each stage, or for several. A row has the sums of the digests of its members, so
- * its size does not depend on their number. "definition" names a copy of the stages in the file store.
+ * "digests" is a table with a row for each stage, or for several. A row has sums of the digests of its members, so
+ * its size is bounded whatever their number. "definition" names a copy of the stages in the file store.
  *
  * The functions that take a call may block. Jobs are in their numbered form, and stages need not be valid.
  */
@@ -41,7 +41,7 @@ json_t *lineage_make_table(const json_t *stages, const struct digests *digests);
 bool lineage_same_members(const json_t *table, const json_t *other);
 /*
  * Sets the bit (1 << part) in changed[number] for each member whose digest in "new" is not the one that the table has
- * added up. Where "old" lacks the digests to find out which members of a row differ, all of those count as changed.
+ * added up. A member whose digest "old" lacks counts as changed unless a sum that includes it is the same.
  */
 void lineage_compare(const json_t *table, const struct digests *old, const struct digests *new, uint8_t *changed);
 

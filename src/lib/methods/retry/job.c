@@ -238,26 +238,6 @@ replace_table(struct rebuild *rebuild, const struct digests *digests)
 	return ZKQ_OK;
 }
 
-/*
- * The table stands in for digests that cannot be computed. A successful job has lost its sent files, so only the items
- * of members without files of their own are known.
- */
-static void
-compute_old_digests(const struct rebuild *rebuild, struct digests *old)
-{
-	const bool is_done = rebuild->old->result.outcome.state == STATE_DONE;
-	json_auto_t *job = xcheck(json_copy(rebuild->next));
-	json_t *stages = put_value(job, "stages", json_array());
-
-	EACH_ITEM (stage, get_stages(rebuild))
-		if (!is_done || !json_object_get(json_object_get(stage, "task"), "send_each"))
-			json_array_append(stages, stage);
-	lineage_compute_digests(rebuild->call, rebuild->old->id.queue, job, old);
-	json_object_clear(rebuild->call->error);
-	for (uint32_t number = 0; is_done && number < old->count; number++)
-		old->members[number][DIGEST_TASK] = 0;
-}
-
 /* Applies the corrections, and finds the members whose definitions they change. */
 static int
 correct_job(struct rebuild *rebuild)
@@ -270,7 +250,11 @@ correct_job(struct rebuild *rebuild)
 	rebuild->is_corrected = is_whole || json_object_size(json_object_get(rebuild->request, "changes"));
 	if (!rebuild->is_corrected)
 		return ZKQ_OK;
-	compute_old_digests(rebuild, &old);
+	/* The table stands in for digests that cannot be computed. A successful job has lost its common files. */
+	lineage_compute_digests(call, queue, rebuild->next, &old);
+	json_object_clear(call->error);
+	for (uint32_t number = 0; rebuild->old->result.outcome.state == STATE_DONE && number < old.count; number++)
+		old.members[number][DIGEST_TASK] = 0;
 	/* A schedule that was written by hand has no table. */
 	if (!get_table(rebuild))
 		put_value(lineage_edit(rebuild->next), "digests", lineage_make_table(get_stages(rebuild), &old));
