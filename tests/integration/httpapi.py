@@ -87,8 +87,10 @@ class Notices(unittest.TestCase):
             orphan, done = {"argv": ["sh", "-c", "sleep 1000 &"], "kill_grace": 0}, r".*\n(.*\n)*.*: done, exit code 0\n$"
             for body in orphan, {"tasks": [orphan]}:
                 self.assertRegex(run(body), "warning: processes that outlived" + done)
-            self.assertEqual(cluster.zkq("worker", "drain", "w2").returncode, 0)
-            self.assertRegex(run({"tasks": [TRUE], "all_workers": True}), "warning: skipping worker w2, which is " + done)
+            self.assertEqual(cluster.zkq("queue", "create", "other").returncode, 0)
+            cluster.worker("w3", queues="other")
+            cluster.ready(3)
+            self.assertRegex(run({"tasks": [TRUE], "all_workers": True}), "warning: skipping worker w3, which is " + done)
 
 
 @stories.sanitized

@@ -245,6 +245,10 @@ class Rolling(unittest.TestCase):
             self.assertEqual(states(cluster), {"up": "up", "drained": "draining", "elsewhere": "up", "stopped": "down", "web": "down"})
 
             command = ["run", "--all-workers", "--where=role==db", "--", "echo", "hello"]
+            done = cluster.zkq(*command)
+            self.assertEqual(done.returncode, 125)
+            self.assertIn("worker drained is draining; resume or repair it, or add --not-on=drained", done.stderr)
+            command.insert(1, "--not-on=drained")
             # The job cannot succeed without the worker that is down, which comes last.
             job, = cluster.submit("--rolling=1", *command[1:])
             cluster.wait(lambda: "hello" in cluster.zkq("logs", job + "[1]").stdout, 10, "the first member has run")
@@ -252,8 +256,7 @@ class Rolling(unittest.TestCase):
             cluster.zkq("cancel", job)
             done = cluster.zkq("run", "--not-on=stopped", *command[1:])
             self.assertEqual((done.returncode, done.stdout), (0, "up\thello\n"), done.stderr)
-            for line in "draining: drained", "not serving queue default: elsewhere":
-                self.assertIn(line, done.stderr)
+            self.assertIn("not serving queue default: elsewhere", done.stderr)
             self.assertNotRegex(done.stderr, "web|idle")
             self.assertIn("is running", cluster.zkq("worker", "remove", "up").stderr)
             self.assertEqual(cluster.zkq("worker", "remove", "nosuch").returncode, 1)

@@ -456,7 +456,7 @@ START_TEST(kept_members_are_compared_at_any_size)
 		ck_assert_str_eq(compare_items_job(width, "a", 9, "'2'"), "Changed:-");
 		continue_job("",
 		    arena_printf(&arena, ",'rerun_changed':true,'job':{%s}", make_items_job(width, "a", 9, "'2'")));
-		ck_assert_str_eq(get("[*]", "", "member"), width == 1 ? "1 2 4" : "1 2 3 4");
+		ck_assert_str_eq(get("[*]", "", "member"), "1 2 4");
 	}
 }
 END_TEST
@@ -716,8 +716,9 @@ START_TEST(rolling_run_takes_over_only_its_own_drains)
 	const json_t *stage = json_array_get(json_object_get(json_object_get(reply, "job"), "stages"), 0);
 	make_drained_worker("w2", get_string(json_object_get(stage, "task"), "drain"));
 	make_drained_worker("w3", "0123456789abcdef");
-	ck_assert_int_eq(invoke("job.submit", "%s", request), ZKQ_OK);
-	ck_assert_str_eq(members_of(json_object_get(reply, "left_out"), "name reason_code"), "w3:Draining");
+	ck_assert_int_eq(invoke("job.submit", "%s", request), ZKQ_ENOENT);
+	ck_assert_str_eq(get_string(json_object_get(reply, "error"), "message"),
+	    "worker w3 is draining; resume or repair it, or add --not-on=w3");
 }
 END_TEST
 

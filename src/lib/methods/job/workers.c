@@ -22,7 +22,7 @@ struct selection {
 	struct tree_snapshot snapshot;
 	struct place_class class;
 	const char *tag; /* the tag for this job's drains; NULL = it drains no workers */
-	/* {"name"} for each selected worker; with "down", or with "reason_code" and "reason" if it cannot get a task */
+	/* {"name"} for each selected worker; with "down", "unavailable", or a "reason" if it cannot get a task */
 	json_t *found;
 };
 
@@ -109,9 +109,9 @@ select_worker(struct selection *selection, const char *name, const struct labels
 }
 
 static void
-leave_out(json_t *item, const char *code, const char *reason)
+leave_out(json_t *item, const char *reason)
 {
-	put_string(item, "reason_code", code);
+	put_string(item, "reason_code", "NoMatch");
 	put_string(item, "reason", reason);
 }
 
@@ -127,16 +127,15 @@ add_running(struct selection *selection, const struct worker *worker, const stru
 	if (!item)
 		return;
 	if (refusal == REFUSAL_QUEUE)
-		leave_out(item, "NoMatch", arena_printf(arena, "not serving queue %s", selection->class.queue));
+		leave_out(item, arena_printf(arena, "not serving queue %s", selection->class.queue));
 	else if (refusal == REFUSAL_FEATURE)
-		leave_out(item, "NoMatch",
-		    arena_printf(arena, "not configured for %.*s", (int)strcspn(what, ","), what));
+		leave_out(item, arena_printf(arena, "not configured for %.*s", (int)strcspn(what, ","), what));
 	else if (refusal != REFUSAL_NONE)
-		leave_out(item, "NoMatch", arena_printf(arena, "too small (%s)", what));
+		leave_out(item, arena_printf(arena, "too small (%s)", what));
 	else if (worker->draining && !own_drain)
-		leave_out(item, "Draining", "draining");
+		put_string(item, "unavailable", "draining");
 	else if (unhealthy)
-		leave_out(item, "Unhealthy", arena_printf(arena, "unhealthy (%s)", unhealthy));
+		put_format(item, "unavailable", "unhealthy (%s)", unhealthy);
 }
 
 static bool
@@ -163,8 +162,7 @@ add_remembered(void *context, const struct zk_reply *entry)
 	if (item && serves_queue(&entry->record.worker, selection->class.queue))
 		put_bool(item, "down", true);
 	else if (item)
-		leave_out(item, "NoMatch",
-		    arena_printf(&selection->call->arena, "not serving queue %s", selection->class.queue));
+		leave_out(item, arena_printf(&selection->call->arena, "not serving queue %s", selection->class.queue));
 }
 
 static int
@@ -196,6 +194,27 @@ compare_names(const void *a, const void *b)
 	return order ? order : strverscmp(get_string(one, "name"), get_string(other, "name"));
 }
 
+/* The member for a draining or unhealthy worker could wait forever, and leaving it out would hide a missed worker. */
+static int
+check_available(const struct selection *selection)
+{
+	struct arena *arena = &selection->call->arena;
+	const char *names = NULL, *states = NULL;
+
+	EACH_ITEM (item, selection->found) {
+		const char *name = get_string(item, "name"), *state = get_string(item, "unavailable");
+
+		if (!state)
+			continue;
+		names = names ? arena_printf(arena, "%s,%s", names, name) : name;
+		states = arena_printf(arena, "%sworker %s is %s; ", states ? states : "", name, state);
+	}
+	if (!names)
+		return ZKQ_OK;
+	return call_fail(selection->call, ZKQ_ENOENT, "%sresume or repair %s, or add --not-on=%s", states,
+	    strchr(names, ',') ? "them" : "it", names);
+}
+
 static int
 add_tasks(struct selection *selection, json_t *job)
 {
@@ -212,11 +231,6 @@ add_tasks(struct selection *selection, json_t *job)
 	for (size_t i = 0; i < count; i++) {
 		const char *name = get_string(sorted[i], "name");
 
-		/* Its member would wait without a limit. */
-		if (has_string(sorted[i], "reason_code", "Unhealthy"))
-			return call_fail(call, ZKQ_ENOENT,
-			    "worker %s is %s; repair it, or leave it out with --not-on=%s", name,
-			    get_string(sorted[i], "reason"), name);
 		if (get_string(sorted[i], "reason")) {
 			add_value(left_out, json_incref(sorted[i]));
 			continue;
@@ -257,6 +271,8 @@ expand_job(struct zkq_call *call, const char *queue, json_t *job, json_t *earlie
 	json_object_set(job, "tasks", earlier);
 	if (error == ZKQ_OK && !earlier)
 		error = find_workers(&selection);
+	if (error == ZKQ_OK && !earlier)
+		error = check_available(&selection);
 	if (error == ZKQ_OK && !earlier)
 		error = add_tasks(&selection, job);
 	/* In the defaults, fields such as on_fail would apply to the job. */
