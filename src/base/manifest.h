@@ -10,8 +10,8 @@
  * Tar (manifest_tar.h) is only for trees that are small enough for a znode, and for HTTP clients.
  *
  * The functions block, and may be called from any thread. Those with a report return whether it has no error, and do
- * nothing if it already has one. A manifest that they have parsed is valid even if it is forged: its paths are normalized,
- * relative and unique, and no entry but a deletion is below a file or a link. The target of a link may be anything.
+ * nothing if it already has one. A parsed manifest is valid even if it is forged: its paths are normalized, relative
+ * and unique, and no entry but a deletion is below a file or a link. The target of a link may be anything.
  */
 #pragma once
 

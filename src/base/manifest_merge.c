@@ -66,7 +66,7 @@ history_of(const struct manifest_entry *entry)
 	return entry->history ? entry->history : "";
 }
 
-/* Of two entries with one history, a task may have set the time of one. */
+/* If two entries have the same history, the one that a task has touched wins, because it may have a new time. */
 static size_t
 rank_entry(const struct manifest_entry *entry)
 {
