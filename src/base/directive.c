@@ -81,8 +81,8 @@ is_one_of(const char *word, const char *programs)
 }
 
 /*
- * Returns whether the word names a script that must be refused. The options of a launcher are unknown, so each later
- * path may be its program. So may a path that begins with ./, after any program.
+ * Returns whether the word names a script that must be refused. Any program may run one of its arguments, so each
+ * is examined. The known interpreters and launchers only determine the role of a word.
  */
 static bool
 examine_word(struct search *search, const char *word)
@@ -102,8 +102,6 @@ examine_word(struct search *search, const char *word)
 	search->next = ROLE_ARGUMENT;
 	const bool is_certain = !search->has_program;
 	search->has_program = true;
-	if (role == ROLE_ARGUMENT && strncmp(word, "./", 2) != 0 && !(search->launches && strchr(word, '/')))
-		return false;
 	return search->lookup(search->context, word, is_certain ? role : ROLE_ARGUMENT);
 }
 

@@ -30,7 +30,7 @@ bool directive_in_text(const char *text);
 enum directive_role {
 	ROLE_FIRST,    /* it is searched in PATH */
 	ROLE_PROGRAM,  /* it follows an interpreter or a launcher, and may be a file in the working directory */
-	ROLE_ARGUMENT, /* a path that the command may run, or may use as data */
+	ROLE_ARGUMENT, /* the command may run it or use it as data, so only a file with "#!" counts */
 };
 
 /* Inspects the file that a word names, and returns whether the task must be refused. */

@@ -205,7 +205,7 @@ lookup_script(void *context, const char *word, enum directive_role role)
 	const struct packing *packing = context;
 	char *name = path_normalize(word);
 	const char *text = word[0] == '/' ? NULL : get_string(packing->scripts, name);
-	const bool found = text && directive_in_text(text);
+	const bool found = text && (role != ROLE_ARGUMENT || has_prefix(text, "#!")) && directive_in_text(text);
 
 	if (text && role != ROLE_ARGUMENT)
 		warn_about_slurm(packing->draft->warnings, name, text);

@@ -150,6 +150,59 @@ class Corrections(unittest.TestCase):
             self.assertIn("convert.sh[3] succeeded with other items or files", zkq("retry", "--reread", "last", code=1).stderr)
             self.assertEqual(sorted(zkq("retry", "-f", "--reread", "--rerun-changed", "last").stdout.split()), ["edited", "good"])
 
+    def test_one_item_or_file_changes_after_a_success(self):
+        """The result has only the sums of the digests, or the store still has the items of a large job."""
+        client, zkq = self.client, self.client.zkq
+        self.cluster.store()
+        for top, count, sending in ("plain", 3, []), ("small", 40, ["--send={}"]), ("large" + ("/" + "x" * 200) * 4, 90, ["--send={}"]):
+            names = ["%s/%d" % (top, number) for number in range(1, count + 1)]
+            for name in *names, "other":
+                client.write(name, name)
+            client.write("list", "\n".join(names))
+            job = zkq("submit", "-w", "--each=list", *sending, "true").stdout.strip()
+            client.write("list", "\n".join(["other", *names[1:]]))
+            self.assertIn("would run true (1)", zkq("retry", "--dry-run", "--rerun-changed", job).stdout)
+            if sending:
+                client.write("list", "\n".join(names))
+                client.write(names[-2], "edited")
+                self.assertIn("would run true (1)", zkq("retry", "--dry-run", "--rerun-changed", job).stdout)
+
+    def test_default_is_no_change(self):
+        self.client.zkq("run", "--array=0-1", "--shell=exit {}", code=1)
+        self.client.zkq("retry", "--umask=22", "last")
+
+    def test_edited_script_outside_the_directory(self):
+        client, zkq = self.client, self.client.zkq
+        client.write("../job.sh", "#!/bin/sh\nexit 3\n")
+        job = zkq("submit", "-w", "../job.sh", code=3).stdout.strip()
+        self.assertNotIn("warning", zkq("retry", "--dry-run", job).stderr)
+        client.write("../job.sh", "#!/bin/sh\necho new\n")
+        self.assertIn("../job.sh has changed", zkq("retry", "--dry-run", job).stderr)
+        self.assertIn("is not checked", Client(self.cluster, "other").zkq("retry", "--dry-run", job).stderr)
+        self.assertEqual(zkq("retry", "-f", "--reread", "--trust-file", job).stdout, "new\n")
+
+    def test_name_means_the_latest_run(self):
+        client, zkq = self.client, self.client.zkq
+        client.write("p.yaml", "stages: [{label: load, shell: echo load}, {label: report, shell: 'false'}]")
+        zkq("cron", "set", "etl", "--at=@yearly", "p.yaml")
+        for year in "2025", "2026":
+            zkq("cron", "run", "--wait", "--date=%s-01-01" % year, "etl", code=1)
+        latest = zkq("status", "--no-header", "-oid", "last").stdout.strip()
+        zkq("run", "p.yaml", code=1)
+        client.write("p.yaml", "stages: [{label: load, shell: echo load}, {label: report, shell: echo report}]")
+        zkq("cron", "set", "etl", "p.yaml")
+        self.assertEqual(zkq("retry", "-f", "--reread", "etl").stdout, "report\n")
+        self.assertIn("already retried", zkq("retry", latest, code=1).stderr)
+        zkq("run", "p.yaml")
+        for name in "etl", "p.yaml":
+            self.assertEqual(zkq("retry", "-f", "--from=report", name).stdout, "report\n")
+
+    def test_mutex_is_refused_for_a_pipeline(self):
+        self.fail_pipeline()
+        self.client.zkq("cron", "set", "etl", "--at=@yearly", "p.yaml")
+        for command, operand in (["submit"], "p.yaml"), (["retry"], "last"), (["cron", "set"], "etl"):
+            self.assertIn("--limit=NAME:1", self.client.zkq(*command, "--mutex=db", operand, code=64).stderr)
+
     @stories.sanitized
     def test_lost_files_name_their_stage(self):
         """The contents are lost, but the manifest that lists them is not."""

@@ -63,6 +63,8 @@ class Way:
             return syntax == "yaml" and option not in WITHOUT_REMOVAL
         if option == "mutex" and syntax == "yaml":
             return not cls.is_job or "stage" in place
+        if option == "mutex" and cls.is_job and not issubclass(cls, Array):
+            return place != "correction" and not (syntax == "options" and issubclass(cls, Pipeline))
         if syntax == "query":
             # A query has only one "where", and the amount of a resource has no unit.
             return option in QUERY_PARAMETERS and setting not in [("where", "a"), ("where", "b"), ("res", "mem=256M")]
@@ -331,13 +333,6 @@ def truth_table(expression):
 
 def comparable(task):
     task = {key: sorted(value) if isinstance(value, list) else value for key, value in task.items() if key not in NOT_COMPARED}
-    # The members of an array leave out other defaults than a single task.
-    defaults = {"kill_grace": 30, "pause_limit": 900, "umask": "022", "warn_before": 60}
-    if "restart" not in task:
-        defaults.update(retry_delay=10, retry_max_delay=3600)
-    if "affinity" in task or "near" in task:
-        defaults["policy"] = "hash" if "affinity" in task else "nearest"
-    task = {**defaults, **task}
     # A job also waits for the tasks whose files its members receive.
     task["after"] = [one for one in task.get("after", []) if one != taskfields.argument("receive", "@fifth")]
     if "where" in task:
@@ -452,6 +447,20 @@ class Definitions(unittest.TestCase):
     def test_every_field_is_generated(self):
         """A new row of task_fields.h needs a line in taskfields.SAMPLES."""
         self.assertEqual(taskfields.options_of_header() - SAMPLES.keys() - taskfields.WITHOUT_SAMPLES.keys(), set())
+
+    def test_a_default_equals_an_absent_field(self):
+        """The stored task is what digests and fingerprints are computed from, so it must have one form."""
+        defaults = taskfields.defaults_of_header()
+        self.assertEqual(defaults["umask"], "022")
+        with Cluster() as cluster:
+            def store(*options):
+                done = cluster.zkq("submit", "--dry-run", *options, "true")
+                self.assertEqual(done.returncode, 0, done.stderr)
+                return {key: value for key, value in json.loads(done.stdout).items() if key != "at"}
+
+            for option, text in [*defaults.items(), ("umask", "22"), ("gpus", "0")]:
+                needed = as_options([PREREQUISITES[option]] if option in PREREQUISITES else [])
+                self.assertEqual(store(*needed, "--%s=%s" % (option, text)), store(*needed), option)
 
     @randomized.needs_hypothesis
     def test_fields_mean_the_same_in_every_place(self):

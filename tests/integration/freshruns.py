@@ -418,7 +418,7 @@ class Generator:
             "edits": [(kind, label, self.value(kind, label)) for kind, label in edits],
             "rereads": rereads and self.one_of(WAYS[self.way].reread_options),
             "interface": self.one_of(WAYS[self.way].interfaces if rereads else ["zkq", "python", "http"]),
-            "options": self.settings(["name"]) if self.one_of([False, False, True]) else [],
+            "options": self.settings(["name", "mutex"]) if self.one_of([False, False, True]) else [],
             "from": self.one_of([None] * 6 + list(self.labels)) if self.way != "Command" else None,
             "keeps": self.draw(st.booleans()),
         }

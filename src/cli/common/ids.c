@@ -73,22 +73,34 @@ ids_name_pattern(const char *name)
 
 /* ---- names ---- */
 
-const char *ids_run_states;
+const char *ids_run_states, *ids_latest_states;
 
 struct lookup {
 	const char *word, *states;
 	json_t *selector;
 	bool jobs_only;
-	json_t *task;      /* the best match so far */
-	const char *doubt; /* why the word is ambiguous; NULL = it is not */
-	int code;          /* after an error, further searches find nothing */
+	const json_t *superseding; /* searches ignore the earlier tasks of its series; may be NULL */
+	json_t *task;              /* the best match so far */
+	const char *doubt;         /* why the word is ambiguous; NULL = it is not */
+	int code;                  /* after an error, further searches find nothing */
 };
 
 struct matches {
-	bool jobs_only;
+	const struct lookup *lookup;
 	json_t *latest;
 	int count; /* without the tasks that a retry has replaced */
 };
+
+/* A series is the runs of a schedule, or the tasks of one user in one queue. latest may be NULL. */
+static bool
+is_superseded(const json_t *task, const json_t *latest)
+{
+	const char *keys = get_string(latest, "schedule") ? "queue schedule" : "queue schedule submitter";
+	json_auto_t *ours = copy_members(json_object(), task, keys),
+		    *theirs = copy_members(json_object(), latest, keys);
+
+	return latest && json_equal(ours, theirs) && !has_string(task, "id", get_string(latest, "id"));
+}
 
 /* Results arrive newest first, but unfinished tasks in the order in which they start. */
 static void
@@ -96,7 +108,8 @@ on_match(void *context, json_t *task)
 {
 	struct matches *matches = context;
 
-	if (progress_show(task) || (matches->jobs_only && !json_object_get(task, "job")))
+	if (progress_show(task) || (matches->lookup->jobs_only && !json_object_get(task, "job")) ||
+	    is_superseded(task, matches->lookup->superseding))
 		return;
 	matches->count += !get_string(task, "retried_as");
 	if (matches->latest &&
@@ -111,7 +124,7 @@ static struct matches
 search(struct lookup *lookup, json_t *conditions)
 {
 	json_auto_t *request = progress_request();
-	struct matches matches = { .jobs_only = lookup->jobs_only };
+	struct matches matches = { .lookup = lookup };
 	json_t *reply;
 
 	json_object_update(request, lookup->selector);
@@ -199,8 +212,13 @@ prefer_run(struct lookup *lookup, bool has_filter)
 static void
 check_other_tasks(struct lookup *lookup)
 {
+	/* The earlier runs of a schedule, and the failures before a success, are not what the user means. */
+	if (ids_latest_states && has_any(lookup->task, "state", ids_latest_states) &&
+	    (get_string(lookup->task, "schedule") || has_string(lookup->task, "state", "done")))
+		lookup->superseding = lookup->task;
 	struct matches usable = search(lookup, json_pack("{so}", "states", split_list(lookup->states)));
 
+	lookup->superseding = NULL;
 	/* A failure stays open while its retry is unfinished or cancelled. */
 	const bool is_open = usable.latest && get_retry_of(lookup->task) && !has_string(lookup->task, "state", "done");
 	const char *id = get_string(lookup->task, "id");

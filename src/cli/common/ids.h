@@ -21,3 +21,8 @@ int ids_resolve(json_t *words, const char *states, bool inbox, json_t *request);
 char *ids_name_pattern(const char *name);
 /* If not NULL, the name of a schedule stands for its latest run in these comma-separated states, if it has one. */
 extern const char *ids_run_states;
+/*
+ * If not NULL, the end states, separated by spaces, in which the latest run of a schedule is meant although the command
+ * also applies to earlier runs. With "done", the same holds for the latest task of a user if that has succeeded.
+ */
+extern const char *ids_latest_states;

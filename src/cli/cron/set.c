@@ -115,7 +115,7 @@ changes_inputs(void)
 {
 	return options_given("send") || options_given("array") || options_given("each") || options_given("colsep") ||
 	    options_given("null") || options_given("all-workers") || options_given("env-file") ||
-	    options_given("exclude");
+	    options_given("exclude") || options_given("ignore-directives");
 }
 
 /*
@@ -132,7 +132,7 @@ keep_origin(const json_t *given, struct definition *definition)
 	/* The working directory decides what a relative output file means. */
 	copy_members(ensure_object(origin, "fields"), json_object_get(given, "options"), "cwd");
 	if (has_command)
-		delete_members(local, LAYER_COMMANDS " args commands file");
+		delete_members(local, LAYER_COMMANDS " args commands file ignore-directives");
 	if (options_given("send"))
 		json_object_del(local, "send");
 	if (options_given("exclude"))
@@ -158,7 +158,7 @@ find_schedule(struct change *change)
 	change->record = json_object_get(existing, "schedule");
 	definition->queue = get_string(existing, "queue");
 	if (!has_command && !changes_inputs())
-		return 0;
+		return job_options_check_mutex(json_object_get(json_object_get(change->record, "job"), "lineage"));
 	const json_t *given = json_object_get(change->record, "given");
 	if (!has_command && !json_object_get(given, "local"))
 		return cli_usage("%s was not set from a command line, so its files and members cannot change alone; "
@@ -254,7 +254,7 @@ store(const char *name, const struct definition *definition, json_t *request, bo
 	if (!settings.json && get_string(reply, "no_worker"))
 		cli_message("warning: no worker can run the tasks of %s now: %s", name, get_string(reply, "no_worker"));
 	const bool existed = get_bool(reply, "existed");
-	/* What is kept of another user's schedule has not been checked by this one. */
+	/* The settings that remain of another user's schedule must not get this user's permissions. */
 	if (!dry &&
 	    (was_own ||
 		(has_command && permit_is_needed(request) && !json_array_size(json_object_get(reply, "kept_fields")))))

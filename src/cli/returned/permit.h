@@ -5,7 +5,8 @@
  * The patterns of a task may come from a file or from the cluster. Only the arguments of --return on the command line,
  * the named patterns, permit protected files (confine_is_protected()) and writing through a link, and only the user's
  * own submission permits deletions. A later command that follows a retry or a schedule has the same permissions if it
- * runs in the same directory, because a file beside that of "last" records them.
+ * runs in the same directory, because a file beside that of "last" records them. The record also permits a retry to
+ * compare the checksums of the submitted scripts that are outside that directory.
  */
 #pragma once
 

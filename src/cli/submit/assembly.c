@@ -24,7 +24,8 @@ check_ignored_directives(const json_t *layer, const struct script *script)
 {
 	json_auto_t *present = script_list_directives(script->path);
 
-	if (json_equal(layer_values(layer, "ignore-directives"), present))
+	if (contains_string(layer_values(layer, "ignore-directives"), "true") ||
+	    json_equal(layer_values(layer, "ignore-directives"), present))
 		return 0;
 	return layer_fail(layer, "ignore-directives",
 	    "the #ZKQ lines of %s differ from this list, and would have no effect; to use them, remove this field and "
@@ -161,7 +162,7 @@ assembly_complete(struct assembly *assembly, bool needs_command)
 	if (code == 0 && !stack_find(assembly->stack, "send"))
 		code = check_program(layer, merged);
 	if (code == 0)
-		code = script_check_command(merged, get_string(merged, "cwd"), layer);
+		code = script_check_command(merged, get_string(merged, "cwd"), assembly->stack);
 	if (code == 0)
 		code = resolve_output(assembly, merged, "stdout");
 	if (code == 0)

@@ -32,6 +32,10 @@ add_source(struct definition *definition, const char *path)
 {
 	char *name = confine_resolve(NULL, path);
 
+	if (!name && !has_prefix(path, "/dev/") && utf8_ok(path, strlen(path))) {
+		name = xstrdup(path);
+		definition->has_outside_source = true;
+	}
 	if (name && !contains_string(definition->sources, name))
 		add_string(definition->sources, name);
 	free(name);
@@ -128,7 +132,7 @@ pass_stdin(struct definition *definition, json_t *own)
 	definition->has_piped_stdin = json_object_size(input) > 0;
 	assembly_add_files(own, input);
 	json_object_update(merged, input);
-	return code ? code : script_check_command(merged, get_string(merged, "cwd"), NULL);
+	return code ? code : script_check_command(merged, get_string(merged, "cwd"), definition->stack);
 }
 
 /*

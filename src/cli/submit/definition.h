@@ -23,14 +23,15 @@ struct definition {
 	int (*on_queue)(struct definition *definition, json_t *layer);
 
 	/* The results. "task" and "options" are fields for zkq_merge(). */
-	json_t *task, *job;   /* one of the two, without the options */
-	json_t *options;      /* the stored options and those of the command line */
-	json_t *changes;      /* those of the command line alone */
-	json_t *merged;       /* the task with the options, or what all tasks of the job have in common */
-	json_t *origin;       /* a layer from which the definition can be made again; NULL if a path is not UTF-8 */
-	json_t *sources;      /* the paths of the scripts, and of the file with the commands */
-	char *script;         /* the path of the script of a single task or array, or NULL */
-	bool has_piped_stdin; /* pass_stdin has taken effect */
+	json_t *task, *job;      /* one of the two, without the options */
+	json_t *options;         /* the stored options and those of the command line */
+	json_t *changes;         /* those of the command line alone */
+	json_t *merged;          /* the task with the options, or what all tasks of the job have in common */
+	json_t *origin;          /* a layer from which the definition can be made again; NULL if a path is not UTF-8 */
+	json_t *sources;         /* the paths of the scripts, and of the file with the commands */
+	char *script;            /* the path of the script of a single task or array, or NULL */
+	bool has_outside_source; /* one of the sources is outside the current directory */
+	bool has_piped_stdin;    /* pass_stdin has taken effect */
 
 	/* For definition_report(): */
 	json_t *stack;  /* of the task or job */

@@ -139,6 +139,21 @@ job_options_check(const json_t *stack, bool has_job)
 	return 0;
 }
 
+int
+job_options_refuse_mutex(const json_t *layer)
+{
+	return layer_fail(layer, "mutex",
+	    "cannot hold for a whole pipeline, because it is released after each stage; put the steps that need it "
+	    "into one stage with 'mutex', or use %s to take it for each stage",
+	    get_string(layer, "file") ? "'limit: {NAME: 1}'" : "--limit=NAME:1");
+}
+
+int
+job_options_check_mutex(const json_t *lineage)
+{
+	return options_given("mutex") && get_element(lineage, "digests", 1) ? job_options_refuse_mutex(NULL) : 0;
+}
+
 /* A command cannot distinguish a file name that starts with a dash from an option. */
 static void
 warn_about_dashes(const json_t *items, const json_t *argv)

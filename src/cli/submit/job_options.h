@@ -16,6 +16,10 @@ const char *job_options_used(void);
 int job_options_set_limits(json_t *layer);
 /* Refuses job options that do not fit together. has_job: limits apply to a job even if the stack makes none. */
 int job_options_check(const json_t *stack, bool has_job);
+/* Refuses the mutex of a layer, or with NULL that of the command line, for a pipeline as a whole. */
+int job_options_refuse_mutex(const json_t *layer);
+/* Does so if the command line adds a mutex to the stored job with this lineage, and that job has several stages. */
+int job_options_check_mutex(const json_t *lineage);
 /*
  * Appends the elements of a job's "tasks" for --array, --each, --commands or --all-workers, which sets fields, too.
  * Appends none if the input is empty. stored_items may be NULL; see definition.h. The caller releases input->lines.

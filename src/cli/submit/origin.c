@@ -38,6 +38,7 @@ is_replaced(const char *name, const json_t *given)
 	if (layer_text(given, "file") && has_word(LAYER_COMMANDS " args " LAYER_MEMBERS, name))
 		return true;
 	return stack_find(stack, layer_group(name)) ||
+	    (strcmp(name, "ignore-directives") == 0 && stack_find(stack, "file " LAYER_COMMANDS)) ||
 	    (has_word("null colsep", name) && !layer_text(given, "each") && stack_find(stack, "file " LAYER_MEMBERS)) ||
 	    (strcmp(name, "args") == 0 && stack_find(stack, "argv shell"));
 }

@@ -18,6 +18,7 @@
 
 #include "base/exit_codes.h"
 #include "cli/common/local_files.h"
+#include "cli/returned/permit.h"
 #include "cli/submit/layer.h"
 #include "core/util/alloc.h"
 
@@ -125,9 +126,13 @@ reread_warn_if_changed(const json_t *old)
 	known = known ? known : json_object();
 	json_object_foreach (json_object_get(get_origin(old), "checksums"), path, recorded) {
 		if (!json_object_get(known, path)) {
-			const bool exists = compute_checksum(local_roots(), path, checksum);
+			bool exists = compute_checksum(local_roots(), path, checksum);
+			const bool is_outside = !exists && errno == EXDEV;
 
-			if (!exists && errno == EXDEV)
+			/* The user has named this file if the submission was made in this directory. */
+			if (is_outside && permit_load(get_string(old, "id")))
+				exists = compute_checksum(NULL, path, checksum);
+			else if (is_outside)
 				cli_message("warning: %s is not checked for changes, because it is outside the current "
 					    "directory; the retry runs the submitted version unless you add --reread "
 					    "--trust-file",
@@ -137,8 +142,8 @@ reread_warn_if_changed(const json_t *old)
 		if (!get_string(known, path) || json_equal(json_object_get(known, path), recorded))
 			continue;
 		cli_message_once("warning: %s has changed since the submission, but the retry runs the old version; "
-				 "--reread uses the new one",
-		    path);
+				 "--reread%s uses the new one",
+		    path, local_is_permitted(path) ? "" : " --trust-file");
 		any = true;
 	}
 	return any;

@@ -397,7 +397,7 @@ refuse_directives(const char *name)
 {
 	return cli_usage(
 	    "%s has #ZKQ lines, which would be ignored here; submit the script itself with --script, or "
-	    "remove the lines and give their options with the task; if it is only data, name it without ./",
+	    "remove the lines and give their options with the task; if it is only data, add --ignore-directives",
 	    name);
 }
 
@@ -450,7 +450,7 @@ inspect_program(void *context, const char *program, enum directive_role role)
 	/* The name of an installed program may also be that of a directory. */
 	char *beside = layer_path(places->layer, program);
 	if ((program[0] == '/' || !is_regular(path)) &&
-	    (strchr(program, '/') || is_regular(beside) || !cli_in_path(program, path)))
+	    (role == ROLE_ARGUMENT || strchr(program, '/') || is_regular(beside) || !cli_in_path(program, path)))
 		snprintf(path, sizeof path, "%s", beside);
 	free(beside);
 	if (role == ROLE_ARGUMENT)
@@ -475,12 +475,14 @@ inspect_program(void *context, const char *program, enum directive_role role)
 }
 
 int
-script_check_command(const json_t *task, const char *directory, const json_t *layer)
+script_check_command(const json_t *task, const char *directory, const json_t *stack)
 {
-	struct places places = { directory, layer };
+	struct places places = { directory, stack_find(stack, LAYER_COMMANDS) };
+	const bool ignores =
+	    stack ? stack_find(stack, "ignore-directives") != NULL : options_given("ignore-directives");
 	const json_t *argv = json_object_get(task, "argv");
 	char *name = get_bool(task, "script") ? NULL : directive_find_script(task, inspect_program, &places);
-	const int code = name ? refuse_directives(name) : 0;
+	const int code = name && !ignores ? refuse_directives(name) : 0;
 	const char *word;
 
 	free(name);
@@ -500,14 +502,14 @@ add_script(struct script **end, char *path, int position)
 	const int code = read_script(script, path);
 	if (code)
 		return code;
-	if (directive_in_text(script->data))
+	if (directive_in_text(script->data) && !options_given("ignore-directives"))
 		return refuse_directives(path);
 	/* Scripts from different directories may have the same base name. */
 	if (!path_is_below(path)) {
 		free(script->name);
 		script->name = xasprintf("zkq-script-%d/%s", position, basename(path));
 	}
-	char *text = xstrdup(script->data);
+	char *text = xstrdup(directive_in_text(script->data) ? "" : script->data);
 	scan_script(path, text, NULL);
 	free(text);
 	return 0;

@@ -43,9 +43,9 @@ bool script_split_words(char *line, struct option_list *words);
 int script_load_line(json_t *task, const char *directory, struct script **scripts);
 void script_free_list(struct script *scripts);
 /*
- * Refuses a task whose program is a script with directives that were not applied. Warns about remains of Slurm. Local
- * paths are relative to the directory of the layer, which may be NULL.
+ * Refuses a command that names a script with directives that were not applied. Warns about remains of Slurm. stack
+ * has the layers of the task (layer.h), or is NULL if the task is a line of a file.
  */
-int script_check_command(const json_t *task, const char *directory, const json_t *layer);
+int script_check_command(const json_t *task, const char *directory, const json_t *stack);
 /* Prints a note if a checked command runs a script below the current directory that was not copied. */
 void script_note_in_place(void);

@@ -245,7 +245,7 @@ submit_task(const struct definition *definition, enum submit_then then)
 	}
 	snprintf(id, sizeof id, "%s", get_string(item, "id"));
 	submit_warn_if_failed(item);
-	if (!get_bool(item, "existed") && permit_is_needed(task))
+	if (!get_bool(item, "existed") && (permit_is_needed(task) || definition->has_outside_source))
 		permit_save(id);
 	announce(task, reply, item, then);
 	return then == SUBMIT_ONLY ? EXIT_OK : follow_task(id, task, &watch);
@@ -318,7 +318,7 @@ submit_job(const struct definition *definition, enum submit_then then)
 	job_options_warn_left_out(reply);
 	snprintf(id, sizeof id, "%s", get_string(reply, "id"));
 	const bool existed = get_bool(reply, "existed");
-	if (!existed && permit_is_needed(job))
+	if (!existed && (permit_is_needed(job) || definition->has_outside_source))
 		permit_save(id);
 	announce(definition->merged, reply, reply, then);
 	if (existed)

@@ -649,6 +649,8 @@ const struct option_row task_options[] = {
 	    .help = "send a file or directory; {} is a member's own" },
 	{ .name = "exclude", .directive = DIRECTIVE_ALLOWED, .argument = "GLOB", .kind = OPTION_LIST,
 	    .help = "leave the files that match GLOB out of sent directories" },
+	{ .name = "ignore-directives", .kind = OPTION_FLAG,
+	    .help = "ignore the #ZKQ lines of the scripts that the command names" },
 	{ .name = "here", .kind = OPTION_FLAG,
 	    .help = "run in the current directory and environment, on a shared file system" },
 	{ .letter = 'Q', .name = "queue", .argument = "QUEUE", .kind = OPTION_TEXT, .into = &queue,

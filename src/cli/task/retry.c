@@ -12,6 +12,7 @@
 #include "base/last_id.h"
 #include "base/output.h"
 #include "base/words.h"
+#include "cli/common/ids.h"
 #include "cli/common/local_files.h"
 #include "cli/common/request.h"
 #include "cli/common/task_view.h"
@@ -27,6 +28,7 @@
 
 #define STAGES_TEXT_SIZE 200 /* the list of the stages that run is cut after a few lines */
 #define PERMITS_MAX 100      /* each costs a search of the notes, so the tasks of a mass retry get none */
+#define UNSUCCESSFUL_STATES "failed timeout lost expired cancelled"
 
 static bool again, all_runs, reread, keep_results, rerun_changed, dry_run, no_deps, allow_unsigned, wait_for, follow;
 static struct option_list from;
@@ -140,8 +142,9 @@ sends_files(const json_t *item)
 static const char *
 find_file_option(void)
 {
-	for (const char *const *name = (const char *[]){ "file", "each", "script", "send", "exclude", NULL }; *name;
-	     name++)
+	static const char *const names[] = { "file", "each", "script", "send", "exclude", "ignore-directives", NULL };
+
+	for (const char *const *name = names; *name; name++)
 		if (options_given(*name))
 			return *name;
 	return NULL;
@@ -247,6 +250,8 @@ add_corrections(json_t *request)
 		if (get_string(item, "queue"))
 			json_array_append(selected, item);
 	EACH_ITEM (old, selected) {
+		if (code == EXIT_OK)
+			code = job_options_check_mutex(json_object_get(old, "lineage"));
 		if (code == EXIT_OK)
 			code = add_correction(request, old, json_array_size(selected), previous);
 		state.returns |= returns_files(old);
@@ -551,6 +556,7 @@ cmd_retry(int argc, char **argv)
 		return cli_usage("--keep-results and --rerun-changed exclude each other: use one of them");
 	if (choice.failed && !choice.states)
 		choice.states = FAILED_STATES;
+	ids_latest_states = from.count || rerun_changed ? "done " UNSUCCESSFUL_STATES : UNSUCCESSFUL_STATES;
 	json_t *request = json_object();
 	put_bool(request, "again", again);
 	put_bool(request, "all_runs", all_runs || argc > 0);

@@ -109,7 +109,7 @@ read_text(const struct field *field, const char *written)
 		    "'%s': variables are expanded only in arguments, env, return, stdout and stderr; write $$ for a "
 		    "dollar sign",
 		    written);
-	if (!is_literal && task_text_has_substitution(written))
+	if (!has_word(LITERAL_FIELDS, row->name) && task_text_has_substitution(written))
 		return layer_fail(field->layer, row->name,
 		    "'%s': no shell runs this $(...); compute the value in 'shell' or in a script, or write $$ for a "
 		    "dollar sign",

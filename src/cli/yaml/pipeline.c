@@ -379,21 +379,14 @@ distribute_files(const struct pipeline *pipeline, json_t *shared)
 
 /* ---- the job ---- */
 
-/* A limit counts running tasks, so nothing holds it from one stage to the next. */
 static int
 check_mutex(const json_t *stack)
 {
 	EACH_ITEM (layer, stack) {
 		const json_t *given = json_object_get(json_object_get(layer, "locations"), "mutex");
 
-		if (given && get_string(layer, "file") && !get_bool(json_object_get(layer, "cleared"), "mutex"))
-			return layer_fail(layer, "mutex",
-			    "cannot hold for a whole pipeline, because it is released after each stage; put the "
-			    "steps that need it into one stage with 'mutex', or write 'limit: {NAME: 1}' to take it "
-			    "for each stage");
-		if (given && !get_string(layer, "file"))
-			cli_message(
-			    "warning: --mutex is released after each stage, so the stages of two jobs can alternate");
+		if (given && !get_bool(json_object_get(layer, "cleared"), "mutex"))
+			return job_options_refuse_mutex(layer);
 	}
 	return 0;
 }

@@ -233,10 +233,10 @@ def test_directives_are_refused(client, tmp_path, monkeypatch):
     for command, options in ((["./job.sh"], {}), ([tmp_path / "job.sh"], {}), (["bash", "-e", "job.sh"], {}),
                              ("./job.sh >log", {"shell": True}), (["sh"], {"input": text}),
                              (["sudo", "-u", "x", "./job.sh"], {}), ("date\ncd . && sh job.sh", {"shell": True}),
-                             (["./other"], {"files": {"other": text}})):
+                             (["./other"], {"files": {"other": text}}), (["uv", "run", "job.sh"], {"send": "job.sh"})):
         with pytest.raises(zkq.Invalid, match="has #ZKQ lines"):
             client.submit(command, **options)
-    assert client.run(["cat", "job.sh"], send="job.sh").output() == text.encode()
+    assert client.run(["cat"], input=text).output() == text.encode()
     with pytest.warns(UserWarning, match=r"\{-1\} is not replaced"):
         client.map(["echo", "{-1}"], ["a"]).wait()
     (tmp_path / "job.sh").write_text("#!/bin/sh\necho $SLURM_JOB_ID\n")

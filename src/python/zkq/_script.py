@@ -88,8 +88,7 @@ def _find_programs(words: list[str]) -> Iterator[tuple[str, bool]]:
         elif LAUNCHER.fullmatch(word) or INTERPRETER.fullmatch(word):
             expected, launches = True, launches or bool(LAUNCHER.fullmatch(word))
         elif not OPTION.fullmatch(word):
-            if expected or word.startswith("./") or (launches and "/" in word):
-                yield word, has_program
+            yield word, has_program
             expected, has_program = False, True
         is_code = word.startswith("-") and (is_code or ((expected or launches) and bool(re.fullmatch(r"-\w*c\w*", word))))
 
@@ -101,7 +100,7 @@ def check(argv: list[str], cwd: str | None, stdin: str, files: Files) -> None:
         _check_text("input", stdin)
     for program, may_be_data in programs:
         texts = [os.fsdecode(files.peek(os.path.normpath(program), PEEK_BYTES).partition(b"\0")[0])]
-        paths = os.path.join(cwd or "", program), program, shutil.which(program) or ""
+        paths = os.path.join(cwd or "", program), program, "" if may_be_data else shutil.which(program) or ""
         texts += [_peek(path, PEEK_BYTES) for path in paths if os.path.isfile(path)][:1]
         for text in texts:
             if not may_be_data or text.startswith("#!"):
