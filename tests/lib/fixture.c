@@ -254,6 +254,11 @@ claim(uint32_t run)
 
 	path_write("/zkq", &node, false, path, sizeof path);
 	ck_assert_int_eq(do_op(OP_CREATE, path, NULL, 0), RC_OK);
+	task.kind = NODE_TASK_CHILD;
+	task.text = "assigned";
+	path_write("/zkq", &task, false, path, sizeof path);
+	ck_assert_int_eq(do_op(OP_CREATE, path, NULL, 0), RC_OK);
+	ck_assert_int_eq(do_op(OP_DELETE, path, NULL, 0), RC_OK);
 }
 
 /* The path of the znode that claims so many of ids[], from this one on. */

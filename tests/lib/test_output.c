@@ -445,6 +445,21 @@ START_TEST(follow_across_attempts)
 }
 END_TEST
 
+static void
+reject_search(const struct zk_request *sent)
+{
+	ck_assert(sent->node.kind != NODE_ASSIGN && sent->node.kind != NODE_ASSIGNMENT);
+}
+
+START_TEST(waiting_task_is_not_searched_for)
+{
+	submit_one();
+	make_worker(NULL);
+	on_send = reject_search;
+	ck_assert_int_eq(invoke("task.output", "{'id':'%s','follow':true,'timeout_seconds':60}", id), ZKQ_ETIMEOUT);
+}
+END_TEST
+
 START_TEST(follow_misses_an_attempt)
 {
 	submit_one();
@@ -622,7 +637,7 @@ main(void)
 	return RUN_TESTS("output", running_task, unknown_task, short_output, whole_result_ends_the_handshake,
 	    masked_text_is_never_delivered, short_file_is_incomplete, lost_task, cancelled_while_waiting,
 	    only_the_tail_is_left, tail_completes_a_download, worker_dropped_output, follow_across_attempts,
-	    follow_misses_an_attempt, follow_one_attempt, frames_across_connections, timestamps_across_connections,
-	    pieces_end_between_characters, alternating_lines_need_few_items, raw_pieces_are_not_split,
-	    large_output_is_not_buffered);
+	    waiting_task_is_not_searched_for, follow_misses_an_attempt, follow_one_attempt, frames_across_connections,
+	    timestamps_across_connections, pieces_end_between_characters, alternating_lines_need_few_items,
+	    raw_pieces_are_not_split, large_output_is_not_buffered);
 }

@@ -25,12 +25,11 @@
 #include "cli/submit/job_progress.h"
 #include "core/util/alloc.h"
 
-#define NAMES_SHOWN 5              /* the number of received files that are listed by name */
-#define REASON_DELAY_MS 3000       /* after this time, print why the task has not started */
-#define REASON_DELAY_MAX_MS 300000 /* the delay doubles up to this, because each query reads the cluster state */
-#define MEMBERS_PER_DELAY_MS 10    /* the state of a large job is queried later, because that costs more */
-#define KILL_GRACE_MS 30000        /* the default kill grace of a task */
-#define SUBMIT_GRACE_S 2           /* how long a signal waits for the id of a task that is being submitted */
+#define NAMES_SHOWN 5           /* the number of received files that are listed by name */
+#define REASON_DELAY_MS 3000    /* after this time, print why the task has not started */
+#define MEMBERS_PER_DELAY_MS 10 /* the state of a large job is queried later, because that costs more */
+#define KILL_GRACE_MS 30000     /* the default kill grace of a task */
+#define SUBMIT_GRACE_S 2        /* how long a signal waits for the id of a task that is being submitted */
 /* The reasons for waiting that pass within moments, and are not worth a call of task.explain. */
 #define TRANSIENT_REASONS "Cancelling Inbox NotStarted Ready Submitting TakingOver"
 
@@ -290,7 +289,7 @@ on_tasks_read(void *context, int error, json_t *reply)
 	if (json_array_size(ids))
 		cli_start("task.explain", json_pack("{sO sb sb}", "ids", ids, "literal_ids", true, "brief", true), NULL,
 		    on_explained, NULL);
-	state.reason_delay_ms = MIN(2 * state.reason_delay_ms, REASON_DELAY_MAX_MS);
+	state.reason_delay_ms *= 2; /* without a bound, because each query reads the state of all workers */
 	if (again)
 		cli_set_timer(state.reason_delay_ms, read_reasons);
 }

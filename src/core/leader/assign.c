@@ -90,12 +90,14 @@ handle_refused(struct dispatcher *d, struct txn *txn, const struct zk_reply *rep
 {
 	struct worker *worker = txn->owner;
 	const bool task_caused_it = reply->refused.node == NODE_TASK;
+	const bool child_caused_it = reply->refused.node == NODE_TASK_CHILD;
 
 	assert(reply->rc != RC_OK && multi_outcome(reply) != MULTI_UNKNOWN);
 	for (int i = 0; i < txn->item_count; i++) {
 		struct claim *claim = txn->items[i];
 		struct task *task = claim->task;
 
+		task->refuses_child |= child_caused_it && i == reply->refused.item;
 		if (!task_caused_it || i != reply->refused.item) {
 			undo_claim(d, claim);
 			continue;
@@ -107,7 +109,7 @@ handle_refused(struct dispatcher *d, struct txn *txn, const struct zk_reply *rep
 			task_quarantine(d->tree, task,
 			    arena_printf(&d->plan->arena, "cannot check its znode: %s", rc_word(reply->rc)));
 	}
-	if (task_caused_it || reply->rc == RC_NOTSENT)
+	if (task_caused_it || child_caused_it || reply->rc == RC_NOTSENT)
 		return;
 	worker->not_before_ms = d->now_ms + RETRY_PAUSE_MS;
 	if (reply_refused(reply, OP_CHECK, NODE_LIVE, RC_NONODE)) {
@@ -178,6 +180,20 @@ add_claims(struct txn *txn)
 	}
 }
 
+/* Changes the pzxid of the task's znode, from which a client that follows the task learns of its claim. */
+static void
+signal_followers(struct txn *txn, const struct task *task)
+{
+	if (task->refuses_child || token_is_batch(task->token, NULL, NULL))
+		return;
+	struct node child = task_node(task);
+
+	child.kind = NODE_TASK_CHILD;
+	child.text = "assigned";
+	txn_create(txn, child, NULL);
+	txn_delete(txn, child, ANY_VERSION);
+}
+
 static void
 send_assignments(struct dispatcher *d, struct worker *worker)
 {
@@ -194,6 +210,7 @@ send_assignments(struct dispatcher *d, struct worker *worker)
 		assert(claim->phase == CLAIM_SENDING && claim->worker == worker);
 		txn_item(txn, claim);
 		txn_check(txn, task_node(claim->task), ANY_VERSION);
+		signal_followers(txn, claim->task);
 		claim->job_failed = job_failed_before_final(claim->task);
 		claim->fence =
 		    (struct fence){ .leader = d->rules.fence.number, .counter = ++d->rules.assign.fence_counter };

@@ -40,7 +40,7 @@ enum node_kind {
 	NODE_TASKS,      /* R/queues/<queue>/tasks: data = the number of the open (tail) segment */
 	NODE_SEGMENT,    /* .../tasks/<seg>: a segment, which holds about SEGMENT_SIZE tasks */
 	NODE_TASK,       /* .../tasks/<seg>/<priority>.<class>.<key>.<token>-<seq> */
-	NODE_TASK_CHILD, /* .../tasks/<seg>/<task name>/<text>: not created by zkq, whose tasks have no children */
+	NODE_TASK_CHILD, /* .../tasks/<seg>/<task name>/<text>: zkq deletes its own in the same transaction */
 	NODE_BATCH,      /* .../tasks/<seg>/b.<batch>: the payloads of several tasks */
 	NODE_CONDITION,  /* .../tasks/<seg>/c.<token>.<condition>: a start condition of the task */
 	NODE_RETRY_ALL,  /* R/queues/<queue>/retry */

@@ -59,6 +59,7 @@ struct task {
 	bool crash_loop : 1;        /* retry_is_crash_loop() when the retry record was last read */
 	bool back : 1;              /* just returned by a worker; reading the retry record then updates queue.counts */
 	bool lacks_input : 1;       /* the last attempt could not download its files */
+	bool refuses_child : 1;     /* the leader cannot create a child of its znode */
 	bool whole : 1;             /* as in struct task_name */
 	bool is_job : 1;            /* the entry task of a job */
 	bool admitted : 1;          /* counts against its job's limit of running members */

@@ -191,8 +191,11 @@ audit_change(struct step *step, const struct change *change, const struct node *
 {
 	check_author(step, change, node);
 	switch (node->kind) {
-	case NODE_KINDS:
 	case NODE_TASK_CHILD:
+		if (step->actor != ACTOR_LEADER || strcmp(node->text, "assigned") != 0)
+			check_unrecognized(step, change);
+		break;
+	case NODE_KINDS:
 		check_unrecognized(step, change);
 		break;
 	case NODE_ROOT:

@@ -24,12 +24,14 @@
 #include "lib/methods/output/files.h"
 #include "lib/reader/describe.h"
 #include "lib/reader/get.h"
+#include "lib/reader/locate.h"
 #include "lib/reader/members.h"
 #include "lib/reader/resolve.h"
 
 #define PAUSE_MIN_MS 25        /* most short tasks have ended by then, so their claim is never searched for */
 #define CONNECT_PAUSE_MS 75    /* spares other short tasks the cost of OpenSSL, if their result has all output */
-#define SEARCH_PAUSE_MS 2000   /* the longest pause between searches for the claim, which cost a listing per worker */
+#define SEARCH_PAUSE_MS 2000   /* the longest pause between checks of the claim */
+#define LISTING_PAUSE_MS 500   /* for each worker, between searches that no change of the task's znode has caused */
 #define GET_PAUSE_MS 1000      /* the longest pause between reads of the task */
 #define RECONNECT_PAUSE_MS 250 /* the longest pause between requests to a worker that answers */
 #define SILENCE_MS 3000        /* after this much silence, check whether the attempt still runs */
@@ -50,6 +52,15 @@ struct claim_place {
 	int attempt; /* 0 = no worker has the task */
 };
 
+/* A search for the claim lists the assignment znodes of all workers, so it is repeated only if necessary. */
+struct search {
+	struct location task;
+	int64_t assigned_zxid;  /* of the latest assignment before the last search; 0 = none */
+	struct node assignment; /* the parent of the claim that was found last, if any */
+	int workers;
+	int64_t pause_ms, due_ms; /* for a task whose znode does not show its assignments */
+};
+
 struct output {
 	struct zkq_call *call;
 	struct task_id id;
@@ -59,6 +70,7 @@ struct output {
 	struct fetch fetch;
 	struct output_items items;
 	struct claim_place claim;
+	struct search search;
 	json_t *task; /* owned; NULL until it has been read or has ended */
 	bool final;   /* no output is expected beyond what the worker has now */
 	int missed;   /* earlier attempts whose worker could not be reached */
@@ -120,6 +132,8 @@ on_claims(void *context, const struct zk_reply *reply)
 	struct output *output = context;
 	const struct task_id *id = &output->id;
 
+	if (reply->node.kind == NODE_ASSIGN)
+		output->search.workers = reply->child_count;
 	for (int i = 0; i < reply->child_count; i++) {
 		const struct node *child = &reply->children[i];
 
@@ -137,17 +151,68 @@ on_claims(void *context, const struct zk_reply *reply)
 				continue;
 			memcpy(output->claim.worker, claim.worker, sizeof claim.worker);
 			output->claim.attempt = (int)claim.run;
+			output->search.assignment = reply->node;
 		}
 	}
+}
+
+/* Returns the zxid of the task's latest assignment, 0 before the first, or -1 if its znode does not show that. */
+static int64_t
+read_assigned_zxid(struct output *output)
+{
+	struct location *task = &output->search.task;
+
+	if (token_is_batch(output->id.token, NULL, NULL))
+		return -1;
+	if (task->place != LOCATION_LIVE) {
+		*task = (struct location){ .id = output->id };
+		set_error(output, locate_tasks(output->call, task, 1, REC_BYTES, NULL, NULL));
+	}
+	if (task->place != LOCATION_LIVE)
+		return -1;
+	const struct arena_mark mark = arena_mark(&output->call->arena);
+	const struct zk_reply *znode = call_exists(output->call, node_task(task->id.queue, task->id.seg, &task->name));
+
+	set_error(output, call_await(output->call));
+	int64_t zxid = znode->stat.pzxid == znode->stat.czxid ? 0 : znode->stat.pzxid;
+	if (znode->rc != RC_OK) {
+		task->place = LOCATION_NONE; /* it has ended, or an update has renamed it */
+		zxid = -1;
+	}
+	arena_release(&output->call->arena, mark);
+	return zxid;
+}
+
+/* Returns whether the task may have been assigned, or have ended, since this function last returned true. */
+static bool
+may_have_moved(struct output *output)
+{
+	struct search *search = &output->search;
+	const int64_t zxid = read_assigned_zxid(output);
+
+	if (zxid == search->assigned_zxid && (zxid >= 0 || link_now_ms() < search->due_ms))
+		return false;
+	search->assigned_zxid = zxid;
+	search->pause_ms = MIN(2 * search->pause_ms + PAUSE_MIN_MS, (int64_t)search->workers * LISTING_PAUSE_MS);
+	search->due_ms = link_now_ms() + search->pause_ms;
+	return true;
 }
 
 /* Updates output->claim. Returns whether it is for another attempt than the one that is being read. */
 static bool
 find_new_claim(struct output *output)
 {
+	struct search *search = &output->search;
+	const struct node parent = may_have_moved(output) ? node_plain(NODE_ASSIGN) : search->assignment;
+	const bool had_claim = search->assignment.kind == NODE_ASSIGNMENT;
+
 	output->claim.attempt = 0;
-	plan_list(&output->call->plan, 0, 0, node_plain(NODE_ASSIGN), false);
+	search->assignment.kind = NODE_FOREIGN;
+	if (parent.kind != NODE_FOREIGN)
+		plan_list(&output->call->plan, 0, 0, parent, false);
 	set_error(output, call_read(output->call, on_claims, output));
+	if (had_claim && !output->claim.attempt)
+		search->pause_ms = search->due_ms = 0;
 	return output->claim.attempt && output->claim.attempt != output->fetch.attempt;
 }
 
@@ -463,7 +528,8 @@ static void
 follow_one_attempt(struct output *output)
 {
 	for (int64_t pause_ms = PAUSE_MIN_MS; output->error == ZKQ_OK; pause_ms = back_off(pause_ms, GET_PAUSE_MS)) {
-		read_task(output);
+		if (!output->task || last_attempt(output) == output->wanted_attempt || may_have_moved(output))
+			read_task(output);
 		const char *worker = get_string(output->task, "worker");
 
 		if (output->error != ZKQ_OK || has_ended(output) || last_attempt(output) > output->wanted_attempt)
@@ -473,6 +539,7 @@ follow_one_attempt(struct output *output)
 				return;
 			select_attempt(output, worker, output->wanted_attempt);
 			output->final = false;
+			output->search = (struct search){ 0 }; /* no claim has been searched for yet */
 			if (download(output))
 				pause_ms = PAUSE_MIN_MS;
 			/* A response can end before the attempt does; see deliver_last_attempt(). */
