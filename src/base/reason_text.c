@@ -24,6 +24,7 @@ static const struct reason_row {
 	{ "InputUnavailable", "its files cannot be downloaded", NULL },
 	{ "Unreadable", "a record is unreadable", NULL },
 	{ "QueuePaused", "the queue is paused", NULL },
+	{ "StoreDown", "the file store is down", NULL },
 	{ "JobLimit", "the job is at its limit", NULL },
 	{ "ClassUnknown", "requirements are missing", NULL },
 	{ "ClassInvalid", "requirements are invalid", NULL },

@@ -122,6 +122,7 @@ class_text_of(struct arena *arena, const struct task_spec *spec)
 	size_t len;
 
 	list_features(spec, record.class.placing.features);
+	record.class.placing.needs_store |= spec->input_count > 0;
 	if (spec->mode == MODE_EXCLUSIVE && spec->on_lost == ON_LOST_REQUEUE && !spec->restart &&
 	    placing_is_plain(&record.class.placing))
 		return class_default_text;
@@ -159,7 +160,8 @@ const struct field class_fields[] = { WORD(rec_class, "mode", mode, class_mode_w
 	FIELD(rec_class, "crash_limit", crash_limit, .least = 1, .most = CRASH_LIMIT_MAX, .absent = CRASH_LIMIT,
 	    .always = true),
 	FIELD(rec_class, "service", service), OWN(write_placing, read_placing), FIELD(rec_class, "hook", placing.hook),
-	FIELD(rec_class, "notification", placing.notification), END };
+	FIELD(rec_class, "notification", placing.notification), FIELD(rec_class, "needs_store", placing.needs_store),
+	END };
 
 /* ---- drains ---- */
 

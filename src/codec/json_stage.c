@@ -340,7 +340,7 @@ struct compiler {
 	void *context;
 	int64_t submitted_ms;
 	uint64_t fingerprint;
-	bool has_shared;
+	const json_t *shared;
 	struct number_list regular; /* the range from 0 to the last non-final member */
 	/* For a retry; see "Retries" in PROTOCOL.md. */
 	const json_t *definition;   /* the stages to store in place of the compiled ones, or NULL */
@@ -763,11 +763,12 @@ add_stages(struct compiler *c, const json_t *stages, struct job_plan *plan, int 
 		why = read_stage(c->arena, json_array_get(stages, i), &stage);
 		if (!why && c->member_count && stage.first <= c->members[c->member_count - 1].number)
 			why = "numbers: must be above those of the previous stage";
-		else if (!why && stage.spec.job_files && !c->has_shared)
+		else if (!why && stage.spec.job_files && !json_object_size(c->shared))
 			why = "job_files: requires the member \"shared\" of the job";
 		else if (!why && !stage.spec.final && has_final)
 			why = "final: only final tasks can follow a final task";
 		has_final |= stage.spec.final;
+		stage.spec.placing.needs_store = stage.spec.job_files && json_object_get(c->shared, "inputs");
 		why = why ? why : add_stage(c, &stage);
 		plan->passes_files |= !why && stage.spec.receives_stages;
 		*index = why ? (int)i : -1;
@@ -872,7 +873,7 @@ job_compile(struct arena *arena, json_t *job, int64_t submitted_ms, struct job_p
 		c.never_met = (struct condition){ CONDITION_AFTER, 0, arena_string(arena, retry_of) };
 		c.left_out.rest = json_string_value(json_object_get(json_object_get(job, "shared"), "left_out"));
 	}
-	c.has_shared = json_object_size(json_object_get(job, "shared")) > 0;
+	c.shared = json_object_get(job, "shared");
 	*plan = (struct job_plan){ 0 };
 	*index = -1;
 	const char *why = allocate_lists(&c, stages, plan);

@@ -27,7 +27,7 @@ placing_is_plain(const struct placing *placing)
 	return (placing->need.slots == UNIT || placing->need.slots == 0) && !placing->need.resources.count &&
 	    !placing->where[0] && !placing->not_on_count && !placing->spread_max && !placing->group[0] &&
 	    !placing->limit_count && placing->policy == POLICY_UNSET && !placing->near[0] && !placing->preemptible &&
-	    !placing->features[0];
+	    !placing->features[0] && !placing->needs_store;
 }
 
 /* Converts value to thousandths. Returns 0 if it is out of range or has more than three decimals. */

@@ -149,7 +149,6 @@ static const struct param params[] = {
 	{ .name = "send_each", .type = PARAM_ARRAY },
 	{ .name = "receive", .type = PARAM_STRING },
 	{ .name = "script", .type = PARAM_STRING },
-	{ .name = "attempt", .type = PARAM_INTEGER, .max = UINT32_MAX },
 	{ 0 },
 };
 

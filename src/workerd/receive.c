@@ -15,11 +15,6 @@
 #include "lib/methods/output/returned.h"
 #include "lib/reader/sources.h"
 
-/*
- * A worker that has the only copy may be restarting, but may also be gone for good. With the delays between them, this
- * many attempts take about two minutes. The task then fails.
- */
-#define WORKER_WAIT_ATTEMPTS 8
 #define PATHS_MAX 2000000 /* of all sources together; they take about 1 GB of memory */
 
 struct receiver {
@@ -179,5 +174,5 @@ receive_feed(struct feed *feed, const json_t *request)
 	manifest_merge_free(&receiver.merge);
 	free(receiver.sources.list);
 	free(script);
-	return error == ZKQ_EBUSY && get_count(request, "attempt") >= WORKER_WAIT_ATTEMPTS ? ZKQ_ENOENT : error;
+	return error;
 }

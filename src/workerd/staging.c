@@ -157,7 +157,6 @@ build_params(const struct attempt *attempt)
 	put_string(params, "queue", attempt->claim.queue);
 	put_string(params, "receive", spec->receive);
 	put_string(params, "script", spec->receive && spec->script ? spec->argv[0] : NULL);
-	put_int(params, "attempt", attempt->claim.run);
 	for (const char *const *path = spec->send_each; path && *path; path++)
 		put_bytes(add_value(ensure_array(params, "send_each"), json_object()), "path", *path, strlen(*path));
 	for (int i = 0; i < spec->input_count; i++) {

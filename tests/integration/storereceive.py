@@ -67,18 +67,25 @@ class LostWorkers(unittest.TestCase):
             self.assertEqual(result["reason_code"], "InputLost")
             self.assertIn(sources[2], result["reason"])
 
-    @stories.slow
-    def test_only_copy_is_lost(self):
+    def test_only_copy_is_awaited_until_its_worker_is_removed(self):
         with Cluster() as cluster:
+            client = Client(cluster, "desk")
             cluster.dispatcher("d1")
             worker = cluster.worker("w1")
             cluster.ready(1)
-            source, = cluster.submit("--wait", "--return", "a", "touch", "a")
-            destroy(worker)
+            source = client.submit("--wait", "--return", "a", "touch", "a")
+            worker.terminate()
             cluster.worker("w2")
-            result = cluster.result(cluster.submit("--receive", source, "true")[0], 600)
+            task = client.submit("--receive", source, "true")
+
+            def attempts():
+                return json.loads(client.zkq("show", "--json", task).stdout)["items"][0].get("attempts", [{}])
+            cluster.wait(lambda: attempts()[0].get("count"), 90, "a second wait")
+            self.assertEqual(len(attempts()), 1)
+            client.zkq("worker", "remove", "w1")
+            result = cluster.result(task, 120)
             self.assertEqual(result["reason_code"], "InputLost")
-            self.assertIn("worker w1", result["reason"])
+            self.assertIn("worker w1, which has been removed", result["reason"])
 
 
 class Receive(unittest.TestCase):

@@ -2,6 +2,7 @@
 """Tests how a worker downloads the input of tasks: its cache, and failures before the command starts."""
 import glob
 import hashlib
+import json
 import os
 import pathlib
 import random
@@ -142,20 +143,38 @@ class StoreWorker(TeamCase):
             self.expect_data(self.submit_input(self.put(b"other")), b"other")
 
     def test_store_is_down(self):
-        """The tasks wait without a slot, even those that may start only once, and the worker stays healthy."""
+        """Tasks and members with stored input are not assigned, and others pass them."""
         with Cluster() as cluster:
             self.start_daemons(cluster, slots=1)
             entry = self.put(b"input")
             tasks = self.submit_input(entry, "--hold", count=4) + self.submit_input(entry, "--hold", mode="at-most-once")
+            path = pathlib.Path(cluster.folder, "data")
+            path.write_bytes(random_bytes(MIB))
+            job, = cluster.submit("--hold", "--array=1-3", "--send", str(path), "true")
             self.store.terminate()
-            cluster.zkq("release", *tasks)
-            self.await_text("store is unavailable", "show", tasks[-1])
-            self.await_text("(InputUnavailable)", "status", "--verbose")
             self.assertEqual(cluster.result(*cluster.submit("true"))["state"], "done")
+            cluster.zkq("release", job, *tasks)
+            for task in tasks[-1], job:
+                self.await_text("StoreDown", "explain", "--json", task)
+            self.assertEqual(cluster.result(*cluster.submit("true"))["state"], "done")
+            self.assertNotIn("cannot get its files", self.worker.log())
             cluster.store("s2")
             self.expect_data(tasks, b"input")
+            self.assertEqual(cluster.result(job)["state"], "done")
+
+    def test_store_does_not_answer(self):
+        """A task waits without a slot, even one that may start only once, and the worker stays healthy."""
+        with Cluster() as cluster:
+            self.start_daemons(cluster, slots=1)
+            self.store.terminate()
+            unreachable = cluster.store("s2", extra=["--announce-address=127.0.0.1:1"], twin=False)
+            task = {"argv": ["sha256sum"], "inputs": [self.put(b"input", "stdin")], "mode": "at-most-once"}
+            cluster.client.create(QUEUE + "/inbox/t-", json.dumps(task).encode(), sequence=True)
+            self.await_text("(InputUnavailable)", "status", "--verbose")
+            unreachable.terminate()
+            cluster.store("s3")
+            self.await_text("DONE", "status", "-a")
             self.assertNotRegex(self.worker.log(), "takes no new tasks|times in a row")
-            cluster.judge(tasks, {"done"})
 
     def test_interrupted_download(self):
         with Cluster() as cluster:

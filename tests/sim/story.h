@@ -13,6 +13,11 @@
 
 struct story;
 
+/* The JSON members of a task whose input is in the store. */
+#define STORED_INPUT \
+	"\"inputs\":[{\"name\":\"data\",\"as\":\"stdin\",\"size\":1,\"sha256\":" \
+	"\"0000000000000000000000000000000000000000000000000000000000000000\"}]"
+
 /* Returns the seed with this number. ZKQ_SEED_SHIFT=N changes all seeds, and a scenario must pass with any N. */
 uint64_t story_seed(uint64_t number);
 /* conf: from story_conf(), perhaps changed. Runs until everybody has registered and a leader leads. */

@@ -26,6 +26,34 @@ pause_queue(struct story *story, const char *json)
 	return written_ms;
 }
 
+/* A task with stored input is assigned only while the store is announced, also by a new leader. Others pass it. */
+START_TEST(stored_input_waits_for_the_store)
+{
+	story_conf(&conf);
+	struct story *story = story_begin(&conf);
+	struct actor *user = story_actor(story, "s1");
+
+	user_submit_fields(user, 1, false, STORED_INPUT);
+	user_submit(user, 1, false, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
+	story_until(story, "w1: starts t2");
+	if (_i)
+		client_expire(actor_client(story_leader(story)));
+	story_run_ms(story, 60000);
+	ck_assert_int_eq(story_count(story, "w1: starts t1"), 0);
+	person_make(story_cluster(story), SIM_ROOT "/store/s1", "{}");
+	story_until(story, "w1: starts t1");
+
+	person_delete(story_cluster(story), SIM_ROOT "/store/s1");
+	story_run_ms(story, 5000);
+	user_submit_fields(user, 1, false, STORED_INPUT);
+	story_run_ms(story, 60000);
+	ck_assert_int_eq(story_count(story, "w1: starts t3"), 0);
+	person_make(story_cluster(story), SIM_ROOT "/store/s2", "{}");
+	story_drain(story);
+	story_end(story);
+}
+END_TEST
+
 /* A timed pause ends automatically, not before its time, and without any write. */
 START_TEST(pause_ends_by_itself)
 {
@@ -578,6 +606,7 @@ story_queue(void)
 	TCase *tcase = tcase_create("queue");
 
 	tcase_set_timeout(tcase, 60);
+	tcase_add_loop_test(tcase, stored_input_waits_for_the_store, 0, 2);
 	tcase_add_test(tcase, pause_ends_by_itself);
 	tcase_add_test(tcase, pause_ends_under_the_next_leader);
 	tcase_add_test(tcase, pause_ends_without_a_leader);

@@ -116,6 +116,13 @@ paused(struct story *story)
 }
 
 static void
+stored_input(struct story *story)
+{
+	user_submit_fields(user(story), 1, false, STORED_INPUT);
+	story_run_ms(story, 1000);
+}
+
+static void
 held(struct story *story)
 {
 	user_submit_held(user(story), 1, false);
@@ -743,6 +750,7 @@ static const struct situation {
 	{ "limit, and no slot", named_limit, "t2", REASON_LIMIT, 1, 1, 0 },
 	{ "pause", paused, "t1", REASON_QUEUE_PAUSED, 1, 1, 0 },
 	{ "member of a job in a paused queue", paused_job, "t3", REASON_DEPENDENCY, 1, 1, 0 },
+	{ "store down", stored_input, "t1", REASON_STORE_DOWN, 1, 1, 0 },
 	{ "hold", held, "t1", REASON_HELD, 1, 1, 0 },
 	{ "delay", delayed, "t1", REASON_DELAYED, 1, 1, 0 },
 	{ "has waited for long", reserved, "t2", REASON_NO_SLOT, 1, 2, 0 },

@@ -865,19 +865,23 @@ END_TEST
 START_TEST(unavailable_input_backs_off)
 {
 	static const struct {
-		uint32_t runs;
+		uint32_t waits;
 		int64_t delay_ms;
-	} cases[] = { { 1, 2000 }, { 3, 8000 }, { 1000, 60000 } };
+	} cases[] = { { 0, 1000 }, { 3, 8000 }, { 1000, 60000 } };
+	const struct rec_attempt last = { .number = 1000, .count = cases[_i].waits };
 	struct core_event event = { .kind = EV_RUNNER_ENDED, .attempt.n = 1 };
 
 	register_first();
-	run_asking(1, "aaaaaaaaaaaa", &(struct rec_retry){ .runs = cases[_i].runs }, ON_LOST_FAIL);
+	run_asking(1, "aaaaaaaaaaaa", &(struct rec_retry){ .runs = 1000, .attempts = &last, .attempt_count = 1 },
+	    ON_LOST_FAIL);
 	event.attempt.outcome = (struct outcome){ .state = STATE_LOST, .reason_code = END_INPUT_UNAVAILABLE };
 	step(&event);
 	struct pending back = take(REQ_MULTI, NODE_RETRY);
 	const struct rec_retry *retry = &op_of(&back.request, OP_SET, NODE_RETRY)->record->retry;
 	ck_assert(retry->failures == 0 && retry->losses == 0);
 	ck_assert_int_eq(retry->delay_ms, cases[_i].delay_ms);
+	ck_assert_int_eq(retry->attempt_count, cases[_i].waits ? 1 : 2);
+	ck_assert_uint_eq(retry->attempts[retry->attempt_count - 1].count, cases[_i].waits + 1);
 }
 END_TEST
 

@@ -128,12 +128,14 @@ print_attempts(const json_t *attempts)
 	int64_t previous = 0;
 
 	EACH_ITEM (attempt, attempts) {
-		const int64_t number = get_int(attempt, "attempt", 0);
+		const long long number = get_int(attempt, "attempt", 0), count = get_int(attempt, "count", 1);
 
-		if (attempt_index > 0 && number > previous + 1)
+		if (attempt_index > 0 && number > previous + count)
 			printf("%-*s%lld more, whose details are not kept\n", LABEL_WIDTH, "",
-			    (long long)(number - previous - 1));
+			    number - previous - count);
 		print_attempt(attempt, attempt_index ? "" : "Attempts");
+		if (count > 1)
+			printf("%-*sit has waited for its files %lld times in a row\n", LABEL_WIDTH, "", count);
 		previous = number;
 	}
 }

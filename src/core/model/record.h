@@ -215,6 +215,7 @@ const char *attempt_end_word(enum attempt_end end);
 
 struct rec_attempt {
 	uint32_t number; /* attempt number from 1, equal to the run of its claim */
+	uint32_t count;  /* the consecutive waits for input that end with this one; 0 for other attempts */
 	enum attempt_end end;
 	bool has_exit;
 	int exit_code; /* valid if has_exit */
@@ -598,6 +599,7 @@ struct placing {
 	char near[LOCATION_MAX + 1];  /* for POLICY_NEAREST */
 	bool preemptible;             /* may be stopped for tasks of a higher priority */
 	bool hook;                    /* the task runs a hook, so the queue's pause and limit do not apply to it */
+	bool needs_store;             /* only in a class: the task's input is in zkq-store */
 	bool notification;            /* only in the class of the leader's notifications, which take no slot */
 	char features[FEATURES_SIZE]; /* only in a class: required features, such as "image,secret:DB" */
 };

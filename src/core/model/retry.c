@@ -223,7 +223,8 @@ retry_add(struct arena *arena, struct rec_retry *retry, const struct rec_attempt
     const char *by, int64_t at_wall_ms)
 {
 	struct rec_attempt *attempts = arena_alloc(arena, (size_t)(retry->attempt_count + 1) * sizeof *attempts);
-	int count = retry->attempt_count, drop = count + 1 - 2 * ATTEMPTS_KEPT, to = 0;
+	const int count = retry->attempt_count - (attempt->count > 1), drop = count + 1 - 2 * ATTEMPTS_KEPT;
+	int to = 0;
 
 	retry->runs = attempt->number;
 	retry->error = error;

@@ -80,7 +80,8 @@ void result_copy(struct arena *arena, const struct rec_result *result, struct re
 void result_set_remark(struct arena *arena, struct rec_result *result, const char *by, const char *reason);
 /*
  * Appends an attempt to a retry record, and sets the record's error text, author and time. The list of attempts is
- * reallocated in arena; beyond 2 * ATTEMPTS_KEPT entries, those in the middle are dropped. Strings are not copied.
+ * reallocated in arena; beyond 2 * ATTEMPTS_KEPT entries, those in the middle are dropped. An attempt with a count
+ * above 1 replaces the last entry. Strings are not copied.
  */
 void retry_add(struct arena *arena, struct rec_retry *retry, const struct rec_attempt *attempt, const char *error,
     const char *by, int64_t at_wall_ms);

@@ -22,6 +22,7 @@ enum reason {
 	REASON_INPUT,       /* waiting for the delay after a failed download */
 	REASON_UNREADABLE,  /* a znode that the task depends on cannot be read */
 	REASON_QUEUE_PAUSED,
+	REASON_STORE_DOWN,    /* its input is in the store, of which no instance is announced */
 	REASON_JOB_LIMIT,     /* the job has reached its limit of running members */
 	REASON_CLASS_UNKNOWN, /* the znode of the task's class does not exist */
 	REASON_CLASS_INVALID, /* the class is unreadable, or does not match its hash */

@@ -152,7 +152,10 @@ round_class_set_placing(struct round_class *class, const struct placing *placing
 bool
 round_class_open(const struct round_class *class)
 {
-	return class->queue->open && (!class->queue->paused || class->place.placing.hook);
+	const struct placing *placing = &class->place.placing;
+
+	return class->queue->open && (!class->queue->paused || placing->hook) &&
+	    (class->queue->has_store || !placing->needs_store);
 }
 
 void

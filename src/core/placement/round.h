@@ -78,8 +78,9 @@ struct round_queue {
 	const char *name;
 	struct round_queue *next;
 	struct round_class *classes;
-	bool open;   /* the queue has been read and is not being deleted */
-	bool paused; /* the queue is paused: only hook tasks are assigned */
+	bool open;      /* the queue has been read and is not being deleted */
+	bool paused;    /* the queue is paused: only hook tasks are assigned */
+	bool has_store; /* an instance of zkq-store is announced */
 	enum policy policy;
 	int weight;    /* 1 to WEIGHT_MAX */
 	int64_t limit; /* maximum number of assigned tasks; 0 = no limit */

@@ -50,6 +50,15 @@ describe_error(const struct zk_reply *reply)
 }
 
 static void
+on_store_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
+{
+	tree->has_store = reply->rc == RC_OK && reply_count_children(reply, NODE_STORE_INSTANCE) > 0;
+	tree->place_due = true;
+	if (reply->rc != RC_OK)
+		read_want_at(tree, read, tree->now_ms + REREAD_DELAY_MS);
+}
+
+static void
 on_class_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
 	struct class *class = read->owner;
@@ -66,6 +75,9 @@ on_class_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 		class->service = record->service;
 		class->crash_limit = record->crash_limit ? record->crash_limit : CRASH_LIMIT;
 		class->logged = false;
+		if (record->placing.needs_store && !tree->store_list)
+			tree->store_list =
+			    read_start(tree, REQ_LIST, node_plain(NODE_STORE), REC_NONE, true, on_store_listed, NULL);
 		return;
 	}
 	class->phase = CLASS_BAD;
@@ -104,6 +116,12 @@ class_of(struct tree *tree, struct queue *queue, uint64_t hash)
 	class->round.hash = hash;
 	class->round.unread = true;
 	return class;
+}
+
+bool
+class_lacks_store(const struct tree *tree, const struct class *class)
+{
+	return class->round.place.placing.needs_store && !tree->has_store;
 }
 
 struct waitlist *

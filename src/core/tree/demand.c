@@ -78,9 +78,9 @@ add_tasks(struct demand *demand, const struct class *class, struct place_kind ki
 }
 
 static bool
-may_start(const struct class *class)
+may_start(const struct tree *tree, const struct class *class)
 {
-	return class->round.known && match_queue_open(class->queue) &&
+	return class->round.known && match_queue_open(class->queue) && !class_lacks_store(tree, class) &&
 	    (!class->queue->paused || class->round.place.placing.hook);
 }
 
@@ -99,7 +99,7 @@ add_prefetched(struct demand *demand, const struct worker *worker)
 		const struct task *task = claim->task;
 
 		free -= task->class->round.place.placing.need.slots;
-		if (free < 0 && may_start(task->class) && !condition_bound_worker(task))
+		if (free < 0 && may_start(demand->tree, task->class) && !condition_bound_worker(task))
 			add_tasks(demand, task->class, task_kind(task), 1);
 	}
 }
@@ -110,7 +110,7 @@ add_waiting(struct demand *demand, const struct round_line *line, int priority)
 	const struct class *class = (const struct class *)line->class;
 	const int64_t waiting = class_ready(line, priority)->count;
 
-	if (!waiting || !may_start(class))
+	if (!waiting || !may_start(demand->tree, class))
 		return;
 	const int64_t room = round_limit_room(&demand->round, &class->round, class->queue->demand.claims);
 	const int64_t count = waiting < room ? waiting : room;

@@ -289,6 +289,7 @@ match_run(struct tree *tree, struct rng *rng, int most)
 	for (struct queue *queue = tree->queues; queue; queue = queue->hh.next) {
 		queue->round.open = match_queue_open(queue);
 		queue->round.paused = queue->paused;
+		queue->round.has_store = tree->has_store;
 	}
 	gather_bound(tree);
 	round->now_ms = tree->now_ms;

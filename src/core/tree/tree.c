@@ -139,6 +139,9 @@ tree_notify(struct tree *tree, const struct node *node)
 		if (tree->workers_ready)
 			read_want(tree, tree->queue_list);
 		break;
+	case NODE_STORE:
+		read_want(tree, tree->store_list);
+		break;
 	case NODE_LIMITS:
 	case NODE_LIMIT:
 		limit_notify(tree, node);

@@ -375,6 +375,8 @@ waiting_reason(struct tree *tree, const struct task *task)
 		return REASON_UNREADABLE;
 	if (queue->paused && !task->class->round.place.placing.hook)
 		return REASON_QUEUE_PAUSED;
+	if (class_lacks_store(tree, task->class) && !task->is_job)
+		return REASON_STORE_DOWN;
 	if (request_queue_pending(task))
 		return REASON_READY; /* the leader applies a request for the task first */
 	switch ((enum phase)task->phase) {

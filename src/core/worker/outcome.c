@@ -52,6 +52,17 @@ reason_text(const struct outcome *outcome)
 	return outcome->reason_code == END_NONE ? NULL : end_reason_text(outcome->reason_code, outcome->reason);
 }
 
+/* Returns how many consecutive attempts, including this one, could not download their files. */
+static uint32_t
+count_input_waits(const struct claim *claim)
+{
+	const struct rec_retry *past = history_of(claim->retry_record);
+
+	if (claim->outcome.reason_code != END_INPUT_UNAVAILABLE)
+		return 0;
+	return past->attempt_count ? past->attempts[past->attempt_count - 1].count + 1 : 1;
+}
+
 static void
 return_task(struct claim *claim)
 {
@@ -61,7 +72,7 @@ return_task(struct claim *claim)
 	claim->return_reason = claim->outcome.started_wall_ms || spawn ? RETURN_STOPPED : RETURN_UNUSED;
 	claim->delay_ms = spawn ? SPAWN_PAUSE_MS : 0;
 	if (claim->outcome.reason_code == END_INPUT_UNAVAILABLE)
-		claim->delay_ms = retry_delay_ms(&input_backoff, claim->node.run);
+		claim->delay_ms = retry_delay_ms(&input_backoff, count_input_waits(claim));
 	if (!claim->outcome.started_wall_ms || spawn || !class || class->missing)
 		return;
 	/*
@@ -185,6 +196,7 @@ outcome_record(struct worker *worker, const struct claim *claim, struct rec_retr
 	retry->hold |= claim->hold;
 	retry->delay_ms = claim->delay_ms;
 	struct rec_attempt attempt = attempt_of(claim->node.run, end, worker->name, outcome);
+	attempt.count = count_input_waits(claim);
 	if (end == ATTEMPT_FAILED || end == ATTEMPT_TIMEOUT || could_not_start(outcome))
 		attempt.error_line = error_line_find(arena, outcome, worker->name);
 	retry->name = payload_of(claim)->name;

@@ -379,6 +379,8 @@ describe_attempt(const struct rec_attempt *attempt)
 	json_t *object = json_object();
 
 	put_int(object, "attempt", attempt->number);
+	if (attempt->count > 1)
+		put_int(object, "count", attempt->count);
 	put_string(object, "state", attempt_end_word(attempt->end));
 	if (attempt->has_exit)
 		put_int(object, "exit", attempt->exit_code);
@@ -404,10 +406,12 @@ describe_attempts(json_t *task, const struct rec_attempt *attempts, int count)
 	if (count == 0)
 		return;
 	json_t *list = put_value(task, "attempts", json_array());
-	for (int i = 0; i < count; i++)
+	int64_t missing = 0; /* if there are many attempts, only the first and the last ones are stored */
+	for (int i = 0; i < count; i++) {
 		add_value(list, describe_attempt(&attempts[i]));
-	/* If there are many attempts, only the first and the last ones are stored. */
-	const int64_t missing = (int64_t)attempts[count - 1].number - attempts[0].number + 1 - count;
+		if (i > 0)
+			missing += (int64_t)attempts[i].number - attempts[i - 1].number - MAX(attempts[i].count, 1);
+	}
 	if (missing > 0)
 		put_int(task, "attempts_missing", missing);
 }

@@ -396,7 +396,8 @@ static bool
 is_stuck(const struct task *task, enum reason reason)
 {
 	if (reason == REASON_NO_LEADER || reason == REASON_UNREADABLE || reason == REASON_QUEUE_PAUSED ||
-	    reason == REASON_FAILING || (reason >= REASON_CLASS_UNKNOWN && reason <= REASON_UNHEALTHY))
+	    reason == REASON_STORE_DOWN || reason == REASON_FAILING ||
+	    (reason >= REASON_CLASS_UNKNOWN && reason <= REASON_UNHEALTHY))
 		return true;
 	return reason > REASON_LIMIT && reason < REASON_RATE && condition_pins(task);
 }

@@ -387,6 +387,7 @@ export const T = {
 		InputUnavailable: 'its files cannot be downloaded',
 		Unreadable: 'a record is unreadable',
 		QueuePaused: 'the queue is paused',
+		StoreDown: 'the file store is down',
 		JobLimit: 'the job is at its limit',
 		ClassUnknown: 'requirements are missing',
 		ClassInvalid: 'requirements are invalid',

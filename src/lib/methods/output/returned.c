@@ -75,10 +75,21 @@ explain(const struct fetch *fetch, int error, const char *before, const char *af
 	const char *causes = fetch_describe_causes(store->call, fetch);
 
 	snprintf(store->why, sizeof store->why, "%sworker %s%s%s%s", before, fetch->worker, after, causes,
-	    error == ZKQ_EBUSY ? "; start the worker or check it with 'zkq doctor'" : "");
+	    error == ZKQ_EBUSY ? "; start the worker, or see 'zkq doctor' and 'zkq worker remove'" : "");
 	if (fetch->store_error == ZKQ_EDAMAGED && fetch->http.status != 503)
 		return ZKQ_EDAMAGED;
 	return fetch_store_has_failed(fetch) ? ZKQ_ESTOREDOWN : error;
+}
+
+/* Returns whether the cluster neither has nor remembers the worker. */
+static bool
+is_removed(struct zkq_call *call, const char *worker)
+{
+	const struct zk_reply *record = call_exists(call, node_of_worker(NODE_WORKER, worker));
+	const struct zk_reply *entry = call_exists(call, node_of_worker(NODE_ROSTER_WORKER, worker));
+
+	call_await(call);
+	return record->rc == RC_NONODE && entry->rc == RC_NONODE;
 }
 
 static int
@@ -92,6 +103,8 @@ explain_failure(const struct fetch *fetch)
 		return explain(fetch, ZKQ_ENOENT, "", " has no copy of its files");
 	if (fetch_store_has_failed(fetch))
 		return explain(fetch, ZKQ_ESTOREDOWN, "", " cannot be reached");
+	if (is_removed(fetch->options->store->call, fetch->worker))
+		return explain(fetch, ZKQ_ENOENT, "its files were on ", ", which has been removed");
 	return explain(fetch, ZKQ_EBUSY, "its files are on ", ", which has stopped or cannot be reached");
 }
 

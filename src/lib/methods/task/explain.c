@@ -546,6 +546,7 @@ explain_job(const struct found_task *job)
 	put_string(member.object, "job_id", get_string(job->object, "id"));
 	put_time(member.object, "submitted", get_time(job->object, "submitted"));
 	put_bool(member.object, "has_leader", tree_of(job)->leader_info.present);
+	ensure_array(member.object, "paths");
 	explain_live_task(&member);
 	if (member.reason != REASON_DELAYED && member.reason != REASON_INPUT)
 		return;
