@@ -66,7 +66,7 @@ AC_SUBST([FUZZER_LIBS])
 AC_SUBST([ZKQ_CFLAGS])
 
 ZKQ_REQUIRE([EVENT], [libevent_core >= 2.1 libevent_extra >= 2.1], [libevent-dev])
-# OpenSSL is loaded at run time (src/base/tls.c), so only its headers are used here.
+# OpenSSL is loaded at run time (src/base/sha256.c, src/base/tls.c), so only its headers are used here.
 ZKQ_REQUIRE([TLS], [openssl >= 1.1.1], [libssl-dev])
 # Only zkq-store links libcurl. Older versions cannot sign requests for S3.
 AC_ARG_WITH([s3], [AS_HELP_STRING([--without-s3], [build zkq-store without S3 support; default: use libcurl if found])])

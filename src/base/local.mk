@@ -30,6 +30,7 @@ libbase_a_SOURCES = \
 	%D%/output_path.c %D%/output_path.h \
 	%D%/reason_text.c %D%/reason_text.h \
 	%D%/return_pattern.c %D%/return_pattern.h \
+	%D%/sha256.c %D%/sha256.h \
 	%D%/size.c %D%/size.h \
 	%D%/table.c %D%/table.h \
 	%D%/terminal.c %D%/terminal.h \

@@ -6,7 +6,6 @@
 
 #include <errno.h>
 #include <limits.h>
-#include <nettle/base16.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -315,26 +314,16 @@ manifest_size(const struct manifest *manifest)
 
 /* ---- checksums ---- */
 
-void
-manifest_finish_hash(struct sha256_ctx *hash, char text[MANIFEST_SHA256_SIZE])
-{
-	uint8_t digest[SHA256_DIGEST_SIZE];
-
-	sha256_digest(hash, sizeof digest, digest);
-	base16_encode_update(text, sizeof digest, digest);
-	text[MANIFEST_SHA256_SIZE - 1] = '\0';
-}
-
 /* _manifest.py of the Python package computes the same digest. */
 static void
-add_to_digest(struct sha256_ctx *hash, const struct manifest_entry *entry, mode_t mask)
+add_to_digest(struct hasher *hash, const struct manifest_entry *entry, mode_t mask)
 {
 	char *text = xasprintf("%c %d %o %llu %s", entry->type, (entry->flags & ENTRY_MEMBER) != 0,
 	    entry->type == ENTRY_FILE ? entry->mode & mask : 0, (unsigned long long)entry->size,
 	    entry->link ? entry->link : entry->checksum);
 
-	sha256_update(hash, strlen(entry->path) + 1, (const uint8_t *)entry->path);
-	sha256_update(hash, strlen(text) + 1, (const uint8_t *)text);
+	hasher_update(hash, entry->path, strlen(entry->path) + 1);
+	hasher_update(hash, text, strlen(text) + 1);
 	free(text);
 }
 
@@ -342,10 +331,10 @@ void
 manifest_digest(const struct manifest *manifest, char digest[MANIFEST_SHA256_SIZE])
 {
 	char second[MANIFEST_SHA256_SIZE];
-	struct sha256_ctx as_in_git, complete;
+	struct hasher as_in_git, complete;
 
-	sha256_init(&as_in_git);
-	sha256_init(&complete);
+	hasher_init(&as_in_git, 0);
+	hasher_init(&complete, 0);
 	EACH_ENTRY (entry, manifest) {
 		const bool is_last = entry + 1 == manifest->entries + manifest->count;
 
@@ -355,7 +344,7 @@ manifest_digest(const struct manifest *manifest, char digest[MANIFEST_SHA256_SIZ
 		if (is_last || !path_is_within(entry[1].path, entry->path))
 			add_to_digest(&complete, entry, DIGEST_MODE_MASK);
 	}
-	manifest_finish_hash(&as_in_git, digest);
-	manifest_finish_hash(&complete, second);
+	hasher_finish(&as_in_git, digest);
+	hasher_finish(&complete, second);
 	memcpy(digest + MANIFEST_SHA256_SIZE / 2, second, MANIFEST_SHA256_SIZE / 2);
 }

@@ -15,7 +15,6 @@
  */
 #pragma once
 
-#include <nettle/sha2.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -23,6 +22,7 @@
 #include <time.h>
 
 #include "base/members.h"
+#include "base/sha256.h"
 
 #define MANIFEST_MAGIC "zkq-tree 1\n" /* the first line of the text, and of the root piece */
 #define MANIFEST_PIECE_MAX (8 << 20)  /* PIECE_MAX of codec/input.h */
@@ -236,7 +236,10 @@ bool manifest_read_local(int directory_fd, const char *path, struct manifest_ent
 
 /* Receives the next bytes of a file. Returns false to stop, after setting the error of the report. */
 typedef bool contents_fn(void *context, const char *data, size_t len);
-/* Returns the bytes of an extent, which are valid until the next call, or NULL to stop with MANIFEST_FAILED. */
+/*
+ * Returns the bytes of an extent, which are valid until the next call, or NULL to stop with MANIFEST_FAILED. They must
+ * come from piece_cache_get(), possibly in another process, because a whole piece is not verified a second time.
+ */
 typedef const char *extent_get_fn(void *context, const struct extent *extent);
 
 struct extent_source {
@@ -253,7 +256,7 @@ struct piece_cache {
 	size_t len;
 };
 
-/* An extent_get_fn that requests a piece only once for consecutive extents. */
+/* An extent_get_fn that requests a piece only once for consecutive extents, and refuses an invalid extent. */
 extent_get_fn piece_cache_get;
 
 /*
@@ -268,7 +271,8 @@ bool manifest_write_contents(struct manifest_entry *entry, const struct extent_s
     struct manifest_report *report);
 /*
  * Reads the files that are local or in memory, sets their checksums and extents, and passes their contents to put. The
- * same files give the same pieces, and most pieces stay the same when some files change.
+ * same files give the same pieces, and most pieces stay the same when some files change. While put has a piece, a
+ * thread hashes the next one.
  */
 bool manifest_pack(struct manifest *manifest, piece_put_fn *put, void *context, struct manifest_report *report);
 

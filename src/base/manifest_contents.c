@@ -7,6 +7,8 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <nettle/base16.h>
+#include <pthread.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -16,7 +18,7 @@
 #include "base/manifest_internal.h"
 #include "core/util/alloc.h"
 
-/* A file of this size shares no piece with others. For less, two more requests do not pay off. */
+/* An extent of this size is a whole piece. For less, two more requests do not pay off. */
 #define LARGE_FILE_BYTES (512 << 10)
 /* About this much is uploaded again when a small file changes, and downloaded for a member that needs only one. */
 #define SHARED_AVERAGE_BYTES (1 << 20)
@@ -34,7 +36,9 @@ piece_cache_get(void *context, const struct extent *extent)
 		memcpy(cache->sha256, extent->piece, sizeof cache->sha256);
 		cache->data = cache->get(cache->context, extent->piece, &cache->len);
 	}
-	return cache->data && extent->offset + extent->len <= cache->len ? cache->data + extent->offset : NULL;
+	if (!cache->data || extent->offset + extent->len > cache->len)
+		return NULL;
+	return extent->len < LARGE_FILE_BYTES || extent->len == cache->len ? cache->data + extent->offset : NULL;
 }
 
 static bool
@@ -99,32 +103,51 @@ read_unverified(const struct manifest_entry *entry, const struct extent_source *
 	}
 }
 
+/* Adds the checksum of a block to that of its file. */
+static void
+add_block(struct hasher *blocks, const char sha256[MANIFEST_SHA256_SIZE])
+{
+	uint8_t digest[SHA256_DIGEST_SIZE];
+	size_t len = sizeof digest;
+	struct base16_decode_ctx decoder;
+
+	base16_decode_init(&decoder);
+	base16_decode_update(&decoder, &len, digest, 2 * sizeof digest, sha256);
+	hasher_update(blocks, digest, sizeof digest);
+}
+
 struct hashing {
-	struct sha256_ctx block, blocks;
-	uint64_t size;
+	struct hasher block, blocks;
+	char checksum[MANIFEST_SHA256_SIZE]; /* of the last complete block */
+	uint64_t done, size;
+	const struct extent *extent; /* the next one, if the contents come from pieces */
 	contents_fn *on_data;
 	void *context;
 };
-
-static void
-end_block(struct hashing *hashing)
-{
-	uint8_t digest[SHA256_DIGEST_SIZE];
-
-	sha256_digest(&hashing->block, sizeof digest, digest);
-	sha256_update(&hashing->blocks, sizeof digest, digest);
-}
 
 static bool
 hash_data(void *context, const char *data, size_t len)
 {
 	struct hashing *hashing = context;
+	const struct extent *extent = hashing->extent ? hashing->extent++ : NULL;
 
-	for (size_t done = 0, part; done < len; done += part, hashing->size += part) {
-		if (hashing->size && hashing->size % MANIFEST_PIECE_MAX == 0)
-			end_block(hashing);
-		part = MIN(len - done, MANIFEST_PIECE_MAX - hashing->size % MANIFEST_PIECE_MAX);
-		sha256_update(&hashing->block, part, (const uint8_t *)data + done);
+	for (size_t at = 0, part; at < len; at += part, hashing->done += part) {
+		const size_t offset = hashing->done % MANIFEST_PIECE_MAX;
+		const size_t left = MIN(MANIFEST_PIECE_MAX - offset, hashing->size - hashing->done);
+
+		part = MIN(len - at, left);
+		/* The block is a piece, which has been verified on receipt. */
+		if (extent && offset == 0 && at == 0 && len == left && len >= LARGE_FILE_BYTES) {
+			memcpy(hashing->checksum, extent->piece, sizeof hashing->checksum);
+		} else {
+			if (offset == 0)
+				hasher_init(&hashing->block, left);
+			hasher_update(&hashing->block, data + at, part);
+			if (part == left)
+				hasher_finish(&hashing->block, hashing->checksum);
+		}
+		if (part == left)
+			add_block(&hashing->blocks, hashing->checksum);
 	}
 	return !hashing->on_data || hashing->on_data(hashing->context, data, len);
 }
@@ -146,16 +169,16 @@ bool
 manifest_read_contents(struct manifest_entry *entry, const struct extent_source *source, contents_fn *on_data,
     void *context, struct manifest_report *report)
 {
-	struct hashing hashing = { .on_data = on_data, .context = context };
-	char checksum[MANIFEST_SHA256_SIZE];
+	struct hashing hashing = { .size = entry->size,
+		.extent = entry->data || entry->source ? NULL : entry->extents,
+		.on_data = on_data,
+		.context = context };
 
-	sha256_init(&hashing.block);
-	sha256_init(&hashing.blocks);
+	hasher_init(&hashing.blocks, 0);
 	read_unverified(entry, source, hash_data, &hashing, report);
-	if (entry->size > MANIFEST_PIECE_MAX)
-		end_block(&hashing);
-	manifest_finish_hash(entry->size > MANIFEST_PIECE_MAX ? &hashing.blocks : &hashing.block, checksum);
-	set_checksum(entry, checksum, report);
+	if (entry->size == 0 || entry->size > MANIFEST_PIECE_MAX)
+		hasher_finish(&hashing.blocks, hashing.checksum);
+	set_checksum(entry, hashing.checksum, report);
 	return report->status == MANIFEST_OK;
 }
 
@@ -187,40 +210,83 @@ manifest_write_contents(struct manifest_entry *entry, const struct extent_source
 /* ---- packing ---- */
 
 static void
-flush_shared_piece(struct packer *packer)
+put_previous(struct packer *packer)
 {
-	char sha256[MANIFEST_SHA256_SIZE];
+	if (packer->previous_len && !packer->report->status &&
+	    !packer->put(packer->context, packer->previous, packer->previous_len, packer->previous_name))
+		manifest_fail(packer->report, MANIFEST_FAILED, "cannot store the files");
+}
 
-	if (packer->len &&
-	    manifest_put_piece(packer->put, packer->context, packer->piece, packer->len, sha256, packer->report)) {
-		for (size_t i = packer->first; i <= packer->current; i++) {
-			struct extent *extent = packer->manifest->entries[i].extents;
+static void *
+hash_piece(void *context)
+{
+	struct packer *packer = context;
 
-			if (extent && !extent->piece[0])
-				memcpy(extent->piece, sha256, sizeof sha256);
-		}
-	}
+	sha256_hex(packer->piece, packer->len, packer->name);
+	return NULL;
+}
+
+/* Returns whether a thread has started, which receives no signals. */
+static bool
+start_hashing(struct packer *packer, pthread_t *thread)
+{
+	sigset_t all, before;
+
+	sigfillset(&all);
+	pthread_sigmask(SIG_SETMASK, &all, &before);
+	const bool has_started = pthread_create(thread, NULL, hash_piece, packer) == 0;
+	pthread_sigmask(SIG_SETMASK, &before, NULL);
+	return has_started;
+}
+
+/* Computes packer->name while the previous piece is being stored, and begins a new piece. */
+static void
+end_piece(struct packer *packer)
+{
+	char *spare = packer->previous ? packer->previous : xmalloc(MANIFEST_PIECE_MAX);
+	pthread_t thread;
+	const bool has_thread =
+	    packer->previous_len && packer->len >= LARGE_FILE_BYTES && start_hashing(packer, &thread);
+
+	put_previous(packer);
+	if (has_thread)
+		pthread_join(thread, NULL);
+	else
+		hash_piece(packer);
+	memcpy(packer->previous_name, packer->name, sizeof packer->name);
+	packer->previous = packer->piece;
+	packer->previous_len = packer->len;
+	packer->piece = spare;
 	packer->len = 0;
 }
 
-/* Stores the next block of a large file. The names of these pieces are also the input of its checksum. */
+static void
+flush_shared_piece(struct packer *packer)
+{
+	if (packer->len == 0)
+		return;
+	end_piece(packer);
+	for (size_t i = packer->first; i <= packer->current; i++) {
+		struct extent *extent = packer->manifest->entries[i].extents;
+
+		if (extent && !extent->piece[0])
+			memcpy(extent->piece, packer->name, sizeof packer->name);
+	}
+}
+
+/* Ends the next block of a large file. The names of these pieces are also the input of its checksum. */
 static void
 flush_block(struct packer *packer, struct manifest_entry *entry)
 {
 	struct extent extent = { .len = (uint32_t)packer->len };
-	uint8_t digest[SHA256_DIGEST_SIZE];
-	size_t digest_len = sizeof digest;
-	struct base16_decode_ctx decoder;
 
-	packer->len = 0;
-	if (!extent.len ||
-	    !manifest_put_piece(packer->put, packer->context, packer->piece, extent.len, extent.piece, packer->report))
+	if (packer->len == 0)
 		return;
+	end_piece(packer);
+	memcpy(extent.piece, packer->name, sizeof packer->name);
 	entry->extents = xreallocarray(entry->extents, entry->extent_count + 1, sizeof extent);
 	entry->extents[entry->extent_count++] = extent;
-	base16_decode_init(&decoder);
-	base16_decode_update(&decoder, &digest_len, digest, 2 * sizeof digest, extent.piece);
-	sha256_update(&packer->blocks, sizeof digest, digest);
+	add_block(&packer->blocks, extent.piece);
 }
 
 void
@@ -237,7 +303,7 @@ packer_begin(struct packer *packer, struct manifest_entry *entry)
 	free(entry->extents);
 	entry->extents = NULL;
 	entry->extent_count = 0;
-	sha256_init(&packer->blocks);
+	hasher_init(&packer->blocks, 0);
 }
 
 bool
@@ -268,11 +334,11 @@ packer_end(struct packer *packer)
 	if (entry->size < LARGE_FILE_BYTES) {
 		const struct extent extent = { "", (uint32_t)(packer->len - entry->size), (uint32_t)entry->size };
 
-		sha256_update(&packer->blocks, extent.len, (const uint8_t *)packer->piece + extent.offset);
+		hasher_update(&packer->blocks, packer->piece + extent.offset, extent.len);
 		entry->extents = extent.len ? xmemdup(&extent, sizeof extent) : NULL;
 		entry->extent_count = extent.len ? 1 : 0;
 	}
-	manifest_finish_hash(&packer->blocks, checksum);
+	hasher_finish(&packer->blocks, checksum);
 	const bool is_one_block = entry->size >= LARGE_FILE_BYTES && entry->size <= MANIFEST_PIECE_MAX;
 	set_checksum(entry, is_one_block ? entry->extents[0].piece : checksum, packer->report);
 }
@@ -280,7 +346,10 @@ packer_end(struct packer *packer)
 bool
 packer_finish(struct packer *packer)
 {
-	flush_shared_piece(packer);
+	if (!packer->report->status)
+		flush_shared_piece(packer);
+	put_previous(packer);
+	free(packer->previous);
 	free(packer->piece);
 	return packer->report->status == MANIFEST_OK;
 }

@@ -16,11 +16,6 @@
 /* Writes the letters of flags, or "-". */
 void manifest_format_flags(unsigned flags, char text[sizeof FLAG_LETTERS]);
 unsigned manifest_parse_flags(const char *text);
-/* Resets hash. */
-void manifest_finish_hash(struct sha256_ctx *hash, char text[MANIFEST_SHA256_SIZE]);
-/* Computes the name of a piece, and passes both to put. */
-bool manifest_put_piece(piece_put_fn *put, void *context, const char *data, size_t len,
-    char sha256[MANIFEST_SHA256_SIZE], struct manifest_report *report);
 /*
  * Returns whether a piece should begin at an entry that adds weight bytes to it. The entry alone decides, so that a
  * change does not shift all later pieces.
@@ -34,10 +29,11 @@ struct packer {
 	void *context;
 	struct manifest_report *report;
 
-	char *piece;
-	size_t len;
-	size_t first, current;    /* the positions of the entries that may have an extent in the piece */
-	struct sha256_ctx blocks; /* of the current file, if it is large */
+	char *piece, *previous; /* the previous piece has its name, but has not been passed to put yet */
+	size_t len, previous_len;
+	char name[MANIFEST_SHA256_SIZE], previous_name[MANIFEST_SHA256_SIZE];
+	size_t first, current; /* the positions of the entries that may have an extent in the piece */
+	struct hasher blocks;  /* of the current file, if it is large */
 };
 
 /* Begins a file, which must be behind the previous one in the manifest. Exactly entry->size bytes must follow. */

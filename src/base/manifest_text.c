@@ -43,17 +43,14 @@ manifest_parse_flags(const char *text)
 	return flags;
 }
 
-bool
-manifest_put_piece(piece_put_fn *put, void *context, const char *data, size_t len, char sha256[MANIFEST_SHA256_SIZE],
+/* Computes the name of a piece, and passes both to put. */
+static bool
+put_piece(piece_put_fn *put, void *context, const char *data, size_t len, char sha256[MANIFEST_SHA256_SIZE],
     struct manifest_report *report)
 {
-	struct sha256_ctx hash;
-
 	if (report->status)
 		return false;
-	sha256_init(&hash);
-	sha256_update(&hash, len, (const uint8_t *)data);
-	manifest_finish_hash(&hash, sha256);
+	sha256_hex(data, len, sha256);
 	return put(context, data, len, sha256) || manifest_fail(report, MANIFEST_FAILED, "cannot store the files");
 }
 
@@ -124,8 +121,7 @@ flush_part(struct storing *storing, char kind)
 	char sha256[MANIFEST_SHA256_SIZE];
 
 	if (storing->part_len &&
-	    manifest_put_piece(storing->put, storing->context, storing->part, storing->part_len, sha256,
-		storing->report)) {
+	    put_piece(storing->put, storing->context, storing->part, storing->part_len, sha256, storing->report)) {
 		fprintf(storing->root, "%c %s", kind, sha256);
 		write_escaped(storing->root, storing->first_path);
 		fputc('\n', storing->root);
@@ -181,7 +177,7 @@ manifest_store(const struct manifest *manifest, piece_put_fn *put, void *context
 	if (len > MANIFEST_PIECE_MAX)
 		manifest_fail(report, MANIFEST_TOO_LARGE, "%zu files are too many; put some in an archive",
 		    manifest->count);
-	manifest_put_piece(put, context, text, len, root, report);
+	put_piece(put, context, text, len, root, report);
 	free(text);
 	return report->status == MANIFEST_OK;
 }

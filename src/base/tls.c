@@ -16,13 +16,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/sha256.h"
 #include "base/words.h"
 #include "core/util/alloc.h"
 
-#ifdef OPENSSL_SHLIB_VERSION
-#define LIBRARY "libssl.so." OPENSSL_MSTR(OPENSSL_SHLIB_VERSION)
-#else
-#define LIBRARY "libssl.so." SHLIB_VERSION_NUMBER
+#define LIBRARY "libssl.so." OPENSSL_SUFFIX
+#ifndef SSL_OP_IGNORE_UNEXPECTED_EOF
 #define SSL_OP_IGNORE_UNEXPECTED_EOF 0
 #endif
 

@@ -6,8 +6,6 @@
 
 #include "codec/input.h"
 
-#include <nettle/base16.h>
-#include <nettle/sha2.h>
 #include <string.h>
 
 #define DIGITS (SHA256_HEX_SIZE - 1)
@@ -25,26 +23,6 @@ bool
 sha256_ok(const char *text)
 {
 	return strspn(text, "0123456789abcdef") == DIGITS && !text[DIGITS];
-}
-
-void
-sha256_hex(const void *data, size_t len, char text[SHA256_HEX_SIZE])
-{
-	struct sha256_ctx hash;
-
-	sha256_init(&hash);
-	sha256_update(&hash, len, data);
-	sha256_finish(&hash, text);
-}
-
-void
-sha256_finish(struct sha256_ctx *hash, char text[SHA256_HEX_SIZE])
-{
-	uint8_t digest[SHA256_DIGEST_SIZE];
-
-	sha256_digest(hash, sizeof digest, digest);
-	base16_encode_update(text, sizeof digest, digest);
-	text[DIGITS] = '\0';
 }
 
 /* Returns the start of the next line, or NULL if this one is invalid. */

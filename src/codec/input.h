@@ -8,7 +8,6 @@
  */
 #pragma once
 
-#include <nettle/sha2.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -43,9 +42,6 @@ struct piece {
 const char *input_kind_name(unsigned kind);
 /* Returns whether text consists of 64 lowercase hexadecimal digits. */
 bool sha256_ok(const char *text);
-void sha256_hex(const void *data, size_t len, char text[SHA256_HEX_SIZE]);
-/* Like sha256_hex(), for the data that has been passed to sha256_update(). Resets hash. */
-void sha256_finish(struct sha256_ctx *hash, char text[SHA256_HEX_SIZE]);
 /*
  * Parses a piece list into an array in arena. Returns the number of pieces, or -1 if the list is invalid or if their
  * sizes do not add up to total_size.

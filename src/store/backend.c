@@ -14,6 +14,7 @@
 #include "core/util/alloc.h"
 
 struct backend backend;
+_Thread_local bool backend_throttled;
 
 static _Thread_local char error_text[BACKEND_ERROR_SIZE];
 
@@ -28,6 +29,7 @@ backend_fail(enum backend_status status, const char *format, ...)
 {
 	va_list list;
 
+	backend_throttled = false;
 	va_start(list, format);
 	vsnprintf(error_text, sizeof error_text, format, list);
 	va_end(list);

@@ -34,7 +34,8 @@ typedef void object_visit_fn(void *context, const char *name, const struct objec
 struct backend {
 	const char *location; /* the directory or URL, for messages */
 	bool shared;          /* the objects outlive this machine */
-	size_t read_size;     /* the number of bytes at which a read is efficient */
+	int touch_slack_s; /* a request does not touch a piece that is younger, so its time can be this much too old */
+	size_t read_size;  /* the number of bytes at which a read is efficient */
 
 	/* Creates an object atomically and durably, or returns BACKEND_EXISTS. */
 	enum backend_status (*put)(const char *name, const void *data, size_t len);
@@ -55,6 +56,8 @@ struct backend {
 };
 
 extern struct backend backend;
+/* Whether the last failure of this thread was a request to slow down. backend_fail() clears it. */
+extern _Thread_local bool backend_throttled;
 
 /* Each of these sets up the backend before any thread uses it, or returns false; see backend_error(). */
 bool backend_open_directory(const char *path);

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/conf.h"
+#include "base/sha256.h"
 #include "base/words.h"
 #include "codec/input.h"
 #include "core/util/alloc.h"
@@ -22,6 +23,8 @@
 #define STALL_S 10          /* shorter than the patience of the store's clients, so that they learn the reason */
 #define TRIES 3             /* S3 expects its clients to repeat requests that fail with status 5xx */
 #define RETRY_PAUSE_US 200000
+#define TOUCH_SLACK_S 600        /* a touch costs a copy and two more requests */
+#define REASON_MAX 150           /* bytes of the message in an error document */
 #define PAGE_BYTES_MAX (2 << 20) /* a page of a listing has 1,000 keys of at most 1 kB */
 #define ELEMENT_SIZE 2048        /* holds a key, a continuation token or the start of an error document */
 
@@ -123,7 +126,11 @@ build_headers(const struct request *request)
 	struct curl_slist *headers = NULL;
 	char digest[SHA256_HEX_SIZE];
 
-	sha256_hex(request->body ? request->body : "", request->body_len, digest);
+	/* A piece has been verified against its name. */
+	if (request->body_len && strstr(request->object, "/in/") && sha256_ok(strrchr(request->object, '/') + 1))
+		strcpy(digest, strrchr(request->object, '/') + 1);
+	else
+		sha256_hex(request->body ? request->body : "", request->body_len, digest);
 	add_header(&headers, "x-amz-content-sha256: ", digest);
 	if (bucket.session_token)
 		add_header(&headers, "x-amz-security-token: ", bucket.session_token);
@@ -177,11 +184,26 @@ send_once(struct request *request)
 	return result;
 }
 
+/* Copies the printable start of the message in an error document, up to any word that may name an object. */
+static void
+read_reason(const struct request *request, char text[ELEMENT_SIZE])
+{
+	size_t len = 0;
+
+	read_element(request->document, "<Message>", text);
+	while (len < REASON_MAX && text[len] >= ' ' && text[len] <= '~' && text[len] != '/')
+		len++;
+	if (text[len] == '/')
+		while (len > 0 && text[--len] != ' ')
+			continue;
+	text[len] = '\0';
+}
+
 static enum backend_status
 evaluate_response(const struct request *request)
 {
 	const char *advice = "check its URL and AWS_REGION";
-	char error[ELEMENT_SIZE];
+	char error[ELEMENT_SIZE], reason[ELEMENT_SIZE];
 
 	/* A copy can report an error with status 200. */
 	if (!read_element(request->document, "<Code>", error) && request->code / 100 == 2)
@@ -192,12 +214,19 @@ evaluate_response(const struct request *request)
 		return BACKEND_EXISTS;
 	if (request->code == 507 || has_word("QuotaExceeded XMinioAdminBucketQuotaExceeded", error))
 		return backend_fail(BACKEND_FULL, "the bucket %s is full; raise its quota", backend.location);
-	if (request->code == 403)
+	const bool is_throttled = request->code == 429 || has_prefix(error, "SlowDown") ||
+	    has_word("RequestLimitExceeded ServerBusy ServiceUnavailable Throttling TooManyRequests", error);
+	if (is_throttled)
+		advice = "submit fewer files at once, or raise its limit on requests";
+	else if (request->code == 403 || strstr(error, "Token"))
 		advice = "check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, the bucket's policy and the clock";
 	else if (request->code >= 500)
 		advice = "check the S3 server";
-	return backend_fail(BACKEND_FAILED, "the bucket %s answers with status %ld%s%.64s; %s", backend.location,
-	    request->code, *error ? " " : "", error, advice);
+	read_reason(request, reason);
+	backend_fail(BACKEND_FAILED, "the bucket %s answers with status %ld%s%.64s%s%s; %s", backend.location,
+	    request->code, *error ? " " : "", error, *reason ? ": " : "", reason, advice);
+	backend_throttled = is_throttled;
+	return BACKEND_FAILED;
 }
 
 static enum backend_status
@@ -246,8 +275,8 @@ stat_object(const char *name, struct object_info *info)
 	struct request first_byte = { .method = "GET", .object = name, .headers = { "Range: bytes=0-0" } };
 	enum backend_status status = send_request(&request);
 
-	/* HEAD has no error document, which alone distinguishes a missing object from a missing bucket. */
-	if (request.code / 100 == 4) {
+	/* HEAD has no error document, which gives the reason, such as a missing object or a missing bucket. */
+	if (request.code >= 300) {
 		status = send_request(&first_byte);
 		if (status == BACKEND_OK || first_byte.code == 416) /* it has just been created; 416 = it is empty */
 			status = send_request(&request);
@@ -263,9 +292,11 @@ put_object(const char *name, const void *data, size_t len)
 {
 	/* Some servers ignore If-None-Match. */
 	struct request head = { .method = "HEAD", .object = name };
-	const enum backend_status status = send_request(&head);
+	enum backend_status status = send_request(&head);
 
-	if (head.code != 404)
+	if (head.code >= 300)
+		status = head.code == 404 ? BACKEND_MISSING : stat_object(name, &head.info);
+	if (status != BACKEND_MISSING)
 		return status == BACKEND_OK ? BACKEND_EXISTS : status;
 	return send_request(&(struct request){
 	    .method = "PUT", .object = name, .headers = { "If-None-Match: *" }, .body = data, .body_len = len });
@@ -422,6 +453,7 @@ backend_open_bucket(const char *url)
 	}
 	backend = (struct backend){ .location = url,
 		.shared = true,
+		.touch_slack_s = TOUCH_SLACK_S,
 		.read_size = READ_SIZE,
 		.put = put_object,
 		.read = read_object,

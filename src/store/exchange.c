@@ -16,6 +16,7 @@
 
 #include "codec/input.h"
 #include "core/util/alloc.h"
+#include "core/util/utf8.h"
 #include "io/clock.h"
 #include "io/share.h"
 #include "io/thread_call.h"
@@ -46,6 +47,7 @@ struct transfer {
 	const char *type;               /* of exchange_send() */
 	uint64_t size, sent;            /* of exchange_send() */
 	char error[BACKEND_ERROR_SIZE]; /* of the work */
+	int error_code;                 /* the HTTP status for that */
 	bool charged;                   /* the body counts against the queue's limit */
 	struct transfer *prev, *next;
 };
@@ -110,6 +112,8 @@ exchange_reply(struct exchange *exchange, int code, const char *format, ...)
 	va_start(list, format);
 	char *message = xvasprintf(format, list), *line = xasprintf("%s\n", message);
 	va_end(list);
+	if (http_is_head(exchange->request) && utf8_printable(message))
+		http_header(exchange->request, "Zkq-Reason", message);
 	http_reply(exchange->request, code, line);
 	free(message);
 	free(line);
@@ -139,6 +143,7 @@ run_work(void *context)
 
 	transfer->exchange.status = transfer->work(&transfer->exchange);
 	snprintf(transfer->error, sizeof transfer->error, "%s", backend_error());
+	transfer->error_code = transfer->exchange.status == BACKEND_FULL ? 507 : backend_throttled ? 429 : 502;
 }
 
 static void
@@ -156,7 +161,7 @@ on_work_done(void *context)
 	if (!exchange->request)
 		free_transfer(transfer);
 	else if (failed)
-		exchange_reply(exchange, exchange->status == BACKEND_FULL ? 507 : 502, "%s", transfer->error);
+		exchange_reply(exchange, transfer->error_code, "%s", transfer->error);
 	else
 		transfer->next_step(exchange);
 	assign_threads();

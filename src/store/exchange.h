@@ -28,7 +28,7 @@ struct exchange {
 };
 
 typedef void exchange_step_fn(struct exchange *exchange);
-/* Runs on a thread, and must not log. BACKEND_FULL and BACKEND_FAILED end the exchange with status 507 and 502. */
+/* Runs on a thread, and must not log. BACKEND_FULL and BACKEND_FAILED end the exchange with 507, 502 or 429. */
 typedef enum backend_status exchange_work_fn(struct exchange *exchange);
 
 /* Starts the threads. Returns false with errno on failure. */

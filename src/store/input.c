@@ -8,12 +8,13 @@
  */
 #include "config.h"
 
-#include <nettle/sha2.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <time.h>
 
+#include "base/sha256.h"
 #include "codec/input.h"
 #include "core/util/alloc.h"
 #include "store/health.h"
@@ -23,7 +24,7 @@
 struct download {
 	struct object_info info;
 	uint64_t offset;
-	struct sha256_ctx hash;
+	struct hasher hash;
 };
 
 /* Sets exchange->name, or replies with an error and returns false. */
@@ -47,11 +48,11 @@ parse_path(struct exchange *exchange, const char *path)
 }
 
 static bool
-matches_name(struct sha256_ctx *hash, const char *name)
+matches_name(struct hasher *hash, const char *name)
 {
 	char text[SHA256_HEX_SIZE];
 
-	sha256_finish(hash, text);
+	hasher_finish(hash, text);
 	return strcmp(text, strrchr(name, '/') + 1) == 0;
 }
 
@@ -80,9 +81,11 @@ find_piece(struct exchange *exchange)
 static enum backend_status
 find_and_keep_piece(struct exchange *exchange)
 {
+	const struct download *download = exchange->state;
 	const enum backend_status status = find_piece(exchange);
+	const bool is_young = backend.touch_slack_s && time(NULL) - download->info.modified_s < backend.touch_slack_s;
 
-	return status == BACKEND_OK ? sweep_keep_piece(exchange->name) : status;
+	return status == BACKEND_OK && !is_young ? sweep_keep_piece(exchange->name) : status;
 }
 
 /* A piece of returned files has no other copy, so one bad read must not remove it. */
@@ -90,14 +93,14 @@ static void
 remove_if_damaged(const char *name, uint64_t size)
 {
 	char *block = xmalloc(backend.read_size);
-	struct sha256_ctx hash;
+	struct hasher hash;
 	bool readable = true;
 
-	sha256_init(&hash);
+	hasher_init(&hash, size);
 	for (uint64_t offset = 0, len; readable && offset < size; offset += len) {
 		len = MIN(size - offset, backend.read_size);
 		readable = backend.read(name, offset, block, len) == BACKEND_OK;
-		sha256_update(&hash, len, (const uint8_t *)block);
+		hasher_update(&hash, block, len);
 	}
 	if (readable && !matches_name(&hash, name))
 		remove_damaged(name);
@@ -114,7 +117,7 @@ read_piece(struct exchange *exchange)
 
 	if (status != BACKEND_OK)
 		return status;
-	sha256_update(&download->hash, exchange->len, (const uint8_t *)exchange->data);
+	hasher_update(&download->hash, exchange->data, exchange->len);
 	download->offset += exchange->len;
 	if (download->offset == download->info.size && !matches_name(&download->hash, exchange->name))
 		remove_if_damaged(exchange->name, download->info.size);
@@ -140,7 +143,7 @@ input_get(struct exchange *exchange, const char *path)
 	if (!parse_path(exchange, path))
 		return;
 	struct download *download = exchange->state = xcalloc(1, sizeof *download);
-	sha256_init(&download->hash);
+	hasher_init(&download->hash, 0);
 	exchange_run(exchange, keeps ? find_and_keep_piece : find_piece, on_found);
 }
 
@@ -150,10 +153,10 @@ input_get(struct exchange *exchange, const char *path)
 static enum backend_status
 write_piece(struct exchange *exchange)
 {
-	struct sha256_ctx hash;
+	struct hasher hash;
 
-	sha256_init(&hash);
-	sha256_update(&hash, exchange->len, (const uint8_t *)exchange->data);
+	hasher_init(&hash, exchange->len);
+	hasher_update(&hash, exchange->data, exchange->len);
 	if (!matches_name(&hash, exchange->name))
 		return BACKEND_MISSING;
 	enum backend_status status = sweep_keep_piece(exchange->name);

@@ -14,6 +14,7 @@
 #include <sys/param.h>
 
 #include "base/members.h"
+#include "base/sha256.h"
 #include "codec/input.h"
 #include "core/util/alloc.h"
 #include "daemon/log_response.h"

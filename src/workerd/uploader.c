@@ -16,6 +16,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/sha256.h"
 #include "codec/input.h"
 #include "codec/path.h"
 #include "core/util/alloc.h"

@@ -127,6 +127,7 @@ EXTRA_DIST += \
 	%D%/signin.py \
 	%D%/status.py \
 	%D%/storeaccess.py \
+	%D%/storebucket.py \
 	%D%/storecleanup.py \
 	%D%/storeinput.py \
 	%D%/storeoutput.py \

@@ -205,13 +205,13 @@ class Input(unittest.TestCase):
         zkq("cron", "run", "--wait", "partial")
 
     def test_file_that_changes_is_refused(self):
-        self.create("data", 9 * MIB)
+        self.create("data", 17 * MIB)       # two pieces are read before the first is sent
         self.store.suspend()
         try:
             process = subprocess.Popen(self.cluster.program("zkq") + ["submit", "--send=data", "true"], stdin=subprocess.DEVNULL,
                                        stderr=subprocess.PIPE, text=True, cwd=self.client.directory, env=self.cluster.environment)
             self.cluster.wait(lambda: is_uploading(process.pid), 60, "the upload begins")
-            self.create("data", 9 * MIB)
+            self.create("data", 17 * MIB)
         finally:
             self.store.signal(signal.SIGCONT)
         self.assertIn("data changed while it was being read", process.communicate(timeout=120)[1])

@@ -137,7 +137,8 @@ class Server(unittest.TestCase):
             path, objects = client.path(b"data"), cluster.objects
             client.put(b"data")
             name, = objects.names()
-            for request in ("HEAD", path), ("PUT", path, b"data"):
+            # In a bucket, HEAD leaves a young piece alone; see storebucket.py.
+            for request in [("PUT", path, b"data")] + ([] if backends.BUCKET else [("HEAD", path)]):
                 before = objects.modified(name)
                 cluster.wait(lambda: client.request(*request)[0] == 200 and objects.modified(name) != before, 60, "a new time")
             for damaged in b"date", b"da", b"":

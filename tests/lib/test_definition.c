@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/sha256.h"
 #include "core/util/alloc.h"
 #include "lib/definition/definition.h"
 #include "tests/lib/fixture.h"

@@ -238,6 +238,46 @@ START_TEST(forged_manifests_are_refused)
 }
 END_TEST
 
+/* Whole pieces are not hashed again, which must not let a file pass with a checksum that is not its own. */
+START_TEST(the_checksum_of_a_large_file_cannot_be_forged)
+{
+	struct manifest manifest = { 0 };
+	const struct extent_source source = { piece_cache_get, &(struct piece_cache){ .get = get_piece } };
+
+	run(_i ? "mkdir in && head -c 17M /dev/urandom >in/a" : "mkdir in && head -c 1M /dev/urandom >in/a");
+	scan_in(&manifest);
+	ck_assert(manifest_pack(&manifest, put_piece, NULL, &report));
+	struct manifest_entry *entry = manifest.entries;
+	free(entry->source);
+	entry->source = NULL;
+	ck_assert(manifest_read_contents(entry, &source, NULL, NULL, &report));
+	entry->checksum[0] ^= 1;
+	ck_assert(!manifest_read_contents(entry, &source, NULL, NULL, &(struct manifest_report){ 0 }));
+	entry->checksum[0] ^= 1;
+	entry->extents[entry->extent_count - 1].len--;
+	entry->size--;
+	ck_assert(!manifest_read_contents(entry, &source, NULL, NULL, &(struct manifest_report){ 0 }));
+	manifest_free(&manifest);
+}
+END_TEST
+
+START_TEST(both_libraries_give_the_same_checksum)
+{
+	char *data = memset(xmalloc(1000000), 'a', 1000000), text[SHA256_TEXT_SIZE];
+	struct hasher hasher;
+
+	for (int uses_libcrypto = 0; uses_libcrypto <= 1; uses_libcrypto++) {
+		hasher_init(&hasher, 0);
+		ck_assert_int_eq(hasher.uses_libcrypto, uses_libcrypto);
+		hasher_update(&hasher, data, 1000000);
+		hasher_finish(&hasher, text);
+		ck_assert_str_eq(text,
+		    "cdc76e5c9914fb9281a1c7e284d73e67f1809a48a497200e046d39ccc7112cd0"); /* FIPS 180 */
+	}
+	free(data);
+}
+END_TEST
+
 START_TEST(unpacking_replaces_and_never_follows_a_link)
 {
 	struct manifest old = { 0 }, newer = { 0 };
@@ -300,6 +340,8 @@ main(void)
 	tcase_add_test(tcase, a_tree_arrives_as_it_is_through_tar);
 	tcase_add_test(tcase, a_member_or_a_change_costs_little);
 	tcase_add_test(tcase, forged_manifests_are_refused);
+	tcase_add_loop_test(tcase, the_checksum_of_a_large_file_cannot_be_forged, 0, 2);
+	tcase_add_test(tcase, both_libraries_give_the_same_checksum);
 	tcase_add_test(tcase, unpacking_replaces_and_never_follows_a_link);
 	tcase_add_test(tcase, only_named_links_are_followed);
 	suite_add_tcase(suite, tcase);

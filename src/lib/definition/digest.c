@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/sha256.h"
 #include "base/words.h"
 #include "core/util/alloc.h"
 #include "lib/definition/definition.h"

@@ -93,6 +93,10 @@ struct zkq {
 
 	struct idle_connection *pool; /* pool.c; the oldest first */
 
+	/* methods/store: */
+	struct store_client *last_store; /* a copy of the client that has last found the store, or NULL */
+	struct json_t *uploads;          /* for each recent input, when its upload began; or NULL */
+
 	/* reader/results.c: */
 	struct summary_set *summaries;              /* a hash: what cached calls have learned about results */
 	void (*free_summaries)(struct zkq *handle); /* NULL until there are any */

@@ -72,6 +72,8 @@ handle_free(struct zkq *handle)
 	requests_free(handle);
 	cache_free(handle);
 	pool_expire(handle, NEVER);
+	free(handle->last_store);
+	json_decref(handle->uploads);
 	json_decref(handle->findings);
 	if (handle->free_summaries)
 		handle->free_summaries(handle);

@@ -7,11 +7,11 @@
 #include "lib/methods/store/client.h"
 
 #include <assert.h>
-#include <nettle/base16.h>
-#include <nettle/sha2.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/util/alloc.h"
 #include "lib/handle/error.h"
 #include "lib/methods/store/records.h"
 
@@ -19,6 +19,8 @@
 #define STALL_MS 20000    /* allows the store to pass one piece to a slow backend */
 #define FIRST_DELAY_MS 20 /* between two rounds over all instances; tokens are usually replaced this fast */
 #define LAST_DELAY_MS 1000
+#define BUSY_PATIENCE_MS 600000 /* for a store that is overloaded, or whose bucket throttles it */
+#define REUSE_MS 1000 /* a series of calls shares a discovery, and hardly ever tries an instance that has gone */
 #define PATH_SIZE (sizeof "/in//" + QUEUE_NAME_MAX + STORE_DIGEST_SIZE)
 
 #define FAIL(client, error, ...) (snprintf((client)->why, sizeof(client)->why, __VA_ARGS__), (error))
@@ -76,7 +78,26 @@ read_endpoints(struct store_client *client)
 		if (tokens[i]->rc == RC_NOAUTH)
 			error = ZKQ_ENOAUTH;
 	}
-	return client->count ? ZKQ_OK : error;
+	if (client->count == 0)
+		return error;
+	client->discovered_ms = link_now_ms();
+	free(call->handle->last_store);
+	call->handle->last_store = xmemdup(client, sizeof *client);
+	return ZKQ_OK;
+}
+
+static void
+reuse_endpoints(struct store_client *client)
+{
+	const struct store_client *last = client->call->handle->last_store;
+
+	if (client->count || !last || last->right != client->right || strcmp(last->queue, client->queue) != 0 ||
+	    link_now_ms() > last->discovered_ms + REUSE_MS)
+		return;
+	memcpy(client->space, last->space, sizeof client->space);
+	memcpy(client->endpoints, last->endpoints, sizeof client->endpoints);
+	client->count = last->count;
+	client->current = 0;
 }
 
 int
@@ -107,6 +128,8 @@ on_body(void *context, const void *data, size_t size)
 
 	if (request->buffer && request->received + size <= request->capacity)
 		memcpy((char *)request->buffer + request->received, data, size);
+	if (request->hasher)
+		hasher_update(request->hasher, data, size);
 	request->received += size;
 }
 
@@ -171,6 +194,8 @@ try_instance(struct store_client *client, struct store_request *request, struct 
 	};
 
 	request->received = 0;
+	if (request->hasher)
+		hasher_init(request->hasher, request->capacity);
 	http_start(http, client->call->handle, &endpoint, &message);
 	int error = transfer(client, request, http, give);
 	if (error != ZKQ_OK) {
@@ -224,9 +249,11 @@ static int
 run_request(struct store_client *client, struct store_request *request, struct http *http, http_data_fn *give)
 {
 	const int64_t timeout_ms = client->call->timeout_ms;
+	const int64_t busy_until_ms = link_now_ms() + BUSY_PATIENCE_MS;
 	int64_t give_up_ms = NEVER;
 
 	call_set_timeout(client->call, -1);
+	reuse_endpoints(client);
 	/* A failure of remembered instances does not count, because their pins and tokens may be outdated. */
 	int error = try_instances(client, request, http, give);
 	for (int delay_ms = 0; error == ZKQ_EBUSY || (error == ZKQ_ESTOREDOWN && link_now_ms() < give_up_ms);) {
@@ -235,6 +262,10 @@ run_request(struct store_client *client, struct store_request *request, struct h
 			error = store_discover(client);
 		if (error == ZKQ_OK)
 			error = try_instances(client, request, http, give);
+		if (error == ZKQ_EBUSY && link_now_ms() > busy_until_ms) {
+			error = ZKQ_ESTOREDOWN;
+			break;
+		}
 		give_up_ms = error == ZKQ_EBUSY ? NEVER : MIN(give_up_ms, link_now_ms() + client->patience_ms);
 		delay_ms = MIN(2 * delay_ms + FIRST_DELAY_MS, LAST_DELAY_MS);
 	}
@@ -291,20 +322,18 @@ store_put_piece(struct store_client *client, const char *sha256, const void *dat
 int
 store_get_piece(struct store_client *client, const char *sha256, void *buffer, size_t capacity, size_t *size)
 {
-	char path[PATH_SIZE], actual[STORE_DIGEST_SIZE] = "";
-	struct store_request request = {
-		.method = "GET", .path = format_piece_path(client, sha256, path), .buffer = buffer, .capacity = capacity
-	};
-	uint8_t digest[SHA256_DIGEST_SIZE];
-	struct sha256_ctx hash;
+	char path[PATH_SIZE], actual[STORE_DIGEST_SIZE];
+	struct hasher hasher;
+	struct store_request request = { .method = "GET",
+		.path = format_piece_path(client, sha256, path),
+		.buffer = buffer,
+		.capacity = capacity,
+		.hasher = &hasher };
 	const int error = store_send(client, &request);
 
 	if (error != ZKQ_OK)
 		return error;
 	*size = request.received;
-	sha256_init(&hash);
-	sha256_update(&hash, *size, buffer);
-	sha256_digest(&hash, sizeof digest, digest);
-	base16_encode_update(actual, sizeof digest, digest);
+	hasher_finish(&hasher, actual);
 	return strcmp(actual, sha256) == 0 ? ZKQ_OK : fail_plainly(client, ZKQ_EDAMAGED);
 }

@@ -7,7 +7,7 @@
  * restarts afterwards. They return ZKQ_OK, an error of call_wait(), or one of these:
  *
  *     ZKQ_ENOSTORE     no store has been set up
- *     ZKQ_ESTOREDOWN   no instance has served the request for patience_ms
+ *     ZKQ_ESTOREDOWN   no instance has served the request for patience_ms, or for ten minutes of throttling
  *     ZKQ_ESTOREFULL   the backend is full, or the queue has reached its limit (status 507)
  *     ZKQ_ENOENT       the object does not exist (404, 410)
  *     ZKQ_EEXIST       the object exists with other contents (409)
@@ -20,6 +20,7 @@
  */
 #pragma once
 
+#include "base/sha256.h"
 #include "codec/store.h"
 #include "lib/handle/requests.h"
 #include "lib/methods/store/http.h"
@@ -27,7 +28,10 @@
 #define STORE_PATIENCE_MS 5000 /* outlasts the restart of an instance, or the replacement of its tokens */
 #define STORE_ENDPOINTS_MAX 16 /* of more addresses, a client uses a random selection */
 
-/* A client owns no resources. It can be copied, and reused in a later call, which saves the reads from ZooKeeper. */
+/*
+ * A client owns no resources. It can be copied, and reused in a later call, which saves the reads from ZooKeeper. A new
+ * client begins with the instances that the handle has found within the last second.
+ */
 struct store_client {
 	/* The caller may change these between requests: */
 	struct zkq_call *call;
@@ -42,6 +46,7 @@ struct store_client {
 	char why[640];
 	struct http_endpoint endpoints[STORE_ENDPOINTS_MAX];
 	int count, current;
+	int64_t discovered_ms;
 };
 
 struct store_request {
@@ -49,9 +54,10 @@ struct store_request {
 	const char *path;   /* with the query */
 	const void *body;
 	size_t body_size;
-	void *buffer;    /* receives the body of the response; NULL = discard it */
-	size_t capacity; /* of buffer; a longer response gives ZKQ_EDAMAGED */
-	size_t received; /* set by store_send() */
+	void *buffer;          /* receives the body of the response; NULL = discard it */
+	size_t capacity;       /* of buffer; a longer response gives ZKQ_EDAMAGED */
+	size_t received;       /* set by store_send() */
+	struct hasher *hasher; /* unless NULL, store_send() initializes it, and passes it the response */
 };
 
 /* Initializes a client with STORE_PATIENCE_MS. Does not block. */

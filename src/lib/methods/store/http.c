@@ -241,7 +241,7 @@ find_header(const char *head, const char *name)
 static void
 read_head(struct http *http)
 {
-	const char *encoding, *length, *from, *other, *prefix;
+	const char *encoding, *length, *from, *other, *prefix, *reason;
 
 	if (strncmp(http->head, "HTTP/1.", 7) || sscanf(http->head, "HTTP/1.%*1d %3d", &http->status) != 1) {
 		finish_request(http, HTTP_BROKEN);
@@ -258,6 +258,8 @@ read_head(struct http *http)
 	http->frames = find_header(http->head, "Zkq-Frames") != NULL;
 	prefix = find_header(http->head, "Zkq-Prefix");
 	http->prefix = prefix ? (unsigned)strtoul(prefix, NULL, 10) : 0;
+	if ((reason = find_header(http->head, "Zkq-Reason"))) /* a response to HEAD has no body */
+		snprintf(http->reason, sizeof http->reason, "%.*s", (int)strcspn(reason, "\r\n"), reason);
 	http->chunked = encoding && !strncasecmp(encoding, "chunked", 7);
 	http->left = length && !http->chunked && !http->is_head ? strtoull(length, NULL, 10) : 0;
 	/* The servers send the header Connection only before they close it. */

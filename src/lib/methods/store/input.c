@@ -21,6 +21,9 @@
 #include "lib/handle/method.h"
 
 #define LINE_SIZE (SHA256_HEX_SIZE + sizeof "8388608\n")
+#define IDENTITY_SIZE (QUEUE_NAME_MAX + SHA256_HEX_SIZE + sizeof "/ -9223372036854775808 1")
+#define CONFIRMED_MS 2000 /* the store keeps a piece for longer than this after a request for it */
+#define UPLOADS_MAX 256   /* that a handle remembers */
 
 /* ---- the fields of a task ---- */
 
@@ -108,6 +111,7 @@ upload_begin(struct upload *upload, const char *name, int64_t expected_size)
 	upload->size = 0;
 	upload->list_len = 0;
 	upload->expected_size = expected_size;
+	upload->began_ms = link_now_ms();
 }
 
 static int
@@ -180,13 +184,33 @@ upload_bytes(struct upload *upload, const char *data, size_t len)
 	return upload->error;
 }
 
+/* Returns a text that is equal for two inputs if checking one also checks the other. */
+static const char *
+format_identity(const char *queue, const json_t *input, char identity[IDENTITY_SIZE])
+{
+	snprintf(identity, IDENTITY_SIZE, "%s/%s %lld %d", queue, get_string(input, "sha256"), get_count(input, "size"),
+	    input_is(input, INPUT_ARCHIVE));
+	return identity;
+}
+
+/* Adds a complete input to the task, and records that the store has it. */
 static void
 add_input(const struct upload *upload, enum input_kind kind, int64_t size, const char *sha256, json_t *task)
 {
+	struct zkq *handle = upload->client.call->handle;
 	json_auto_t *inputs = json_pack("[{ss ss sI ss}]", "name", upload->name, "as", input_kind_name(kind), "size",
 	    (json_int_t)size, "sha256", sha256);
+	char identity[IDENTITY_SIZE];
 
 	inputs_append(task, inputs);
+	if (upload->dry_run)
+		return;
+	if (!handle->uploads || json_object_size(handle->uploads) == UPLOADS_MAX) {
+		json_decref(handle->uploads);
+		handle->uploads = json_object();
+	}
+	put_int(handle->uploads, format_identity(upload->client.queue, json_array_get(inputs, 0), identity),
+	    upload->began_ms);
 }
 
 int
@@ -197,8 +221,9 @@ upload_end(struct upload *upload, enum input_kind kind, json_t *task)
 	if (upload->error != ZKQ_OK)
 		return upload->error;
 	sha256_hex(upload->list, upload->list_len, sha256);
-	add_input(upload, kind, upload->size, sha256, task);
-	return upload->error = ensure_piece(upload, upload->list, upload->list_len, sha256);
+	if ((upload->error = ensure_piece(upload, upload->list, upload->list_len, sha256)) == ZKQ_OK)
+		add_input(upload, kind, upload->size, sha256, task);
+	return upload->error;
 }
 
 static bool
@@ -280,16 +305,14 @@ sent_load(struct zkq_call *call, const char *queue, const json_t *task, struct m
 static void
 find_in_value(json_t *value, json_t *found)
 {
-	char identity[SHA256_HEX_SIZE + sizeof "-9223372036854775808 1"];
+	char identity[IDENTITY_SIZE];
 	const char *key;
 	json_t *member;
 
 	EACH_ITEM (input, json_object_get(value, "inputs")) {
 		if (!sha256_ok(get_string_or(input, "sha256", "")))
 			continue;
-		snprintf(identity, sizeof identity, "%s %lld %d", get_string(input, "sha256"), get_count(input, "size"),
-		    input_is(input, INPUT_ARCHIVE));
-		json_object_set(found, identity, input);
+		json_object_set(found, format_identity("", input, identity), input);
 	}
 	EACH_ITEM (element, value)
 		find_in_value(element, found);
@@ -359,6 +382,11 @@ static int
 check_input(struct store_client *client, const json_t *input)
 {
 	const char *name = get_string_or(input, "name", "");
+	char identity[IDENTITY_SIZE];
+
+	format_identity(client->queue, input, identity);
+	if (link_now_ms() < get_int(client->call->handle->uploads, identity, -CONFIRMED_MS) + CONFIRMED_MS)
+		return ZKQ_OK;
 	const int error = input_is(input, INPUT_ARCHIVE) ? check_tree(client, input) : check_list(client, input);
 
 	if (error == ZKQ_ENOENT || error == ZKQ_EDAMAGED)

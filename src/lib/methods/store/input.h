@@ -22,7 +22,7 @@ struct upload {
 
 	/* The current input: */
 	char name[INPUT_NAME_SIZE];
-	int64_t size, expected_size;
+	int64_t size, expected_size, began_ms;
 	char *list;
 	size_t list_len, list_room;
 };
@@ -58,7 +58,10 @@ void inputs_append(json_t *task, const json_t *inputs);
 
 /* Adds the inputs that the valid JSON of a task, job or schedule names to the object found. text may be NULL. */
 void inputs_find(const char *text, json_t *found);
-/* Checks that the store has every piece of those inputs, which postpones their deletion. If not, gives ZKQ_EINVAL. */
+/*
+ * Checks that the store has every piece of those inputs, which postpones their deletion. If not, gives ZKQ_EINVAL. An
+ * upload of this handle that began less than two seconds ago counts as the check.
+ */
 int inputs_check(struct zkq_call *call, const char *queue, json_t *found);
 /* Combines the two for one text. */
 int inputs_check_text(struct zkq_call *call, const char *queue, const char *text);
