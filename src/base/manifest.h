@@ -29,6 +29,7 @@
 #define MANIFEST_TEXT_MAX (256 << 20) /* over a million files; bounds the memory that a forged manifest takes */
 #define MANIFEST_SHA256_SIZE 65       /* a SHA-256 in hexadecimal, with its NUL */
 #define MANIFEST_MESSAGE_SIZE 512
+#define MANIFEST_PARSED_MAX 16 /* members start in order, so few pieces of text are in use at once */
 
 enum manifest_status {
 	MANIFEST_OK,
@@ -187,12 +188,28 @@ typedef const char *piece_get_fn(void *context, const char *sha256, size_t *len)
 /* Stores the text in pieces, most of which stay the same when some entries change. The last one is root. */
 bool manifest_store(const struct manifest *manifest, piece_put_fn *put, void *context, char root[MANIFEST_SHA256_SIZE],
     struct manifest_report *report);
+/* The latest pieces of text that have been parsed, which the members of a job share. Initialize it with zeros. */
+struct parsed_parts {
+	struct {
+		char sha256[MANIFEST_SHA256_SIZE];
+		struct manifest entries;
+	} list[MANIFEST_PARSED_MAX];
+	unsigned count;
+};
+
+/* The arguments of manifest_select(). */
+struct manifest_selection {
+	const char *const *paths;
+	bool only_own;
+	struct parsed_parts *parsed; /* may be NULL */
+};
+
 /*
- * Reads what manifest_store() has stored, like manifest_parse(). Unless paths is NULL, the result is that of
- * manifest_select(), and the pieces that have only the entries of other members are not read.
+ * Reads what manifest_store() has stored, like manifest_parse(). Unless selection is NULL, the result is that of
+ * manifest_select(), and the pieces that have only other entries are not read.
  */
-bool manifest_load(struct manifest *manifest, const char *root, const char *const *paths, piece_get_fn *get,
-    void *context, struct manifest_report *report);
+bool manifest_load(struct manifest *manifest, const char *root, const struct manifest_selection *selection,
+    piece_get_fn *get, void *context, struct manifest_report *report);
 /* Calls visit for each further piece of text that a root piece names. For other data, it does nothing. */
 void manifest_list_parts(const char *data, size_t len, void (*visit)(void *context, const char *sha256), void *context);
 

@@ -365,11 +365,13 @@ manifest_list_parts(const char *data, size_t len, void (*visit)(void *context, c
 }
 
 static bool
-is_needed(const struct part *part, const struct part *next, const char *const *paths)
+is_needed(const struct part *part, const struct part *next, const struct manifest_selection *selection)
 {
-	bool needed = !paths || part->kind != PART_OF_MEMBERS;
+	bool needed = false;
 
-	for (; !needed && *paths; paths++) {
+	if (!selection || part->kind != PART_OF_MEMBERS)
+		return !selection || !selection->only_own;
+	for (const char *const *paths = selection->paths; !needed && paths && *paths; paths++) {
 		char *top = path_normalize(*paths);
 
 		needed = path_is_within(part->first_path, top) ||
@@ -380,34 +382,72 @@ is_needed(const struct part *part, const struct part *next, const char *const *p
 	return needed;
 }
 
+static const struct manifest *
+find_parsed(const struct parsed_parts *parsed, const char *sha256)
+{
+	for (int i = 0; parsed && i < MANIFEST_PARSED_MAX; i++)
+		if (strcmp(parsed->list[i].sha256, sha256) == 0)
+			return &parsed->list[i].entries;
+	return NULL;
+}
+
+/* Adds the selected entries of a piece of text, which is parsed only if that has not been done recently. */
 static void
-load_parts(struct manifest *manifest, char *rest, const char *const *paths, piece_get_fn *get, void *context,
-    struct manifest_report *report)
+select_lines(struct manifest *manifest, const struct manifest_selection *selection, const char *sha256,
+    const char *text, size_t len, struct manifest_report *report)
+{
+	struct parsed_parts *parsed = selection->parsed;
+	const struct manifest *known = find_parsed(parsed, sha256);
+	struct manifest entries = { 0 }, selected = { 0 };
+
+	if (!known)
+		parse_lines(&entries, text, len, report);
+	if (manifest_sort(&entries, report))
+		manifest_select(known ? known : &entries, selection->paths, selection->only_own, &selected);
+	EACH_ENTRY (entry, &selected)
+		manifest_add(manifest, entry);
+	manifest_free(&selected);
+	if (parsed && !known && !report->status) {
+		const unsigned i = parsed->count++ % MANIFEST_PARSED_MAX;
+
+		manifest_free(&parsed->list[i].entries);
+		parsed->list[i].entries = entries;
+		memcpy(parsed->list[i].sha256, sha256, MANIFEST_SHA256_SIZE);
+	} else {
+		manifest_free(&entries);
+	}
+	if (manifest->count > ENTRIES_MAX)
+		manifest_fail(report, MANIFEST_TOO_LARGE, "the list of files is too long");
+}
+
+static void
+load_parts(struct manifest *manifest, char *rest, const struct manifest_selection *selection, piece_get_fn *get,
+    void *context, struct manifest_report *report)
 {
 	size_t total = 0, len;
 
 	for (struct part part = take_part(&rest), next; part.kind && !report->status; part = next) {
 		next = take_part(&rest);
-		if (!is_needed(&part, &next, paths))
+		if (!is_needed(&part, &next, selection))
 			continue;
 		const char *text = get(context, part.sha256, &len);
 		if (!text)
 			manifest_fail(report, MANIFEST_FAILED, "cannot read the list of files");
 		else if (len == 0 || (total += len) > MANIFEST_TEXT_MAX)
 			manifest_fail(report, MANIFEST_TOO_LARGE, "the list of files is too long");
+		else if (selection)
+			select_lines(manifest, selection, part.sha256, text, len, report);
 		else
 			parse_lines(manifest, text, len, report);
 	}
 	if (!rest)
 		manifest_fail(report, MANIFEST_INVALID, "the list of files has an invalid line");
-	manifest_sort(manifest, report);
 }
 
 bool
-manifest_load(struct manifest *manifest, const char *root, const char *const *paths, piece_get_fn *get, void *context,
-    struct manifest_report *report)
+manifest_load(struct manifest *manifest, const char *root, const struct manifest_selection *selection,
+    piece_get_fn *get, void *context, struct manifest_report *report)
 {
-	struct manifest all = { 0 };
 	size_t len;
 	const char *text = report->status ? NULL : get(context, root, &len);
 
@@ -415,12 +455,12 @@ manifest_load(struct manifest *manifest, const char *root, const char *const *pa
 		return manifest_fail(report, MANIFEST_FAILED, "cannot read the list of files");
 	char *lines = copy_part_lines(text, len);
 	if (lines)
-		load_parts(paths ? &all : manifest, lines, paths, get, context, report);
+		load_parts(manifest, lines, selection, get, context, report);
+	else if (selection && has_magic(text, len))
+		select_lines(manifest, selection, root, text + strlen(MANIFEST_MAGIC), len - strlen(MANIFEST_MAGIC),
+		    report);
 	else
-		manifest_parse(paths ? &all : manifest, text, len, report);
-	if (paths && !report->status)
-		manifest_select(&all, paths, false, manifest);
-	manifest_free(&all);
+		return manifest_parse(manifest, text, len, report);
 	free(lines);
-	return report->status == MANIFEST_OK;
+	return manifest_sort(manifest, report);
 }

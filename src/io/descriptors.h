@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-#define DESCRIPTORS_MAX 3 /* in one message; no caller needs more */
+#define DESCRIPTORS_MAX 5 /* in one message; no caller needs more */
 
 /* Sends a zero byte with copies of count descriptors, at least one. Returns false with errno. */
 bool descriptors_send(int socket, const int *fds, int count);

@@ -191,7 +191,7 @@ check_runner(int fd, char why[WHY_SIZE])
 
 /* Receives the runner's executable and sockets. Returns false with the runner's refusal or an error message in why. */
 static bool
-receive_program(int fd, int fds[PASSED_FDS], char why[WHY_SIZE])
+receive_program(int fd, int fds[DESCRIPTORS_MAX], char why[WHY_SIZE])
 {
 	struct timeval limit = { .tv_sec = REPLY_TIMEOUT_S };
 
@@ -245,7 +245,7 @@ attach_exec(const char *path, const char *argument, char **argv)
 		return EXIT_USAGE;
 	}
 	do {
-		int fd = connect_to_runner(&address), fds[PASSED_FDS] = { -1, -1, -1 };
+		int fd = connect_to_runner(&address), fds[DESCRIPTORS_MAX] = { -1, -1, -1 };
 
 		if (fd < 0)
 			strcpy(why, strerror(errno));

@@ -26,6 +26,7 @@
 #include "io/timer.h"
 #include "workerd/attempt_outcome.h"
 #include "workerd/attempt_start.h"
+#include "workerd/scratch.h"
 #include "workerd/stager_client.h"
 #include "workerd/terminate.h"
 #include "workerd/uploads.h"
@@ -384,7 +385,7 @@ on_io_ready(struct attempt *attempt)
 	if (error) {
 		attempt_outcome_refuse_errno(attempt, SPAWN_SETUP, error);
 		end_attempt(attempt);
-	} else if (!attempt->spec.files && !staging_is_needed(&attempt->spec)) {
+	} else if (!staging_has_work(attempt)) {
 		start_process(attempt);
 	} else if (attempt_start_unpacking(attempt, on_staging_event)) {
 		attempt_state_enter(&attempt->state, ATTEMPT_UNPACKING);
@@ -518,6 +519,8 @@ on_packed(void *context, const struct transfer_report *report)
 	struct attempt *attempt = context;
 
 	attempt->transfer = NULL;
+	if (attempt->directory)
+		attempt->directory->is_restored = report->reusable && attempt_start_may_pass_on(attempt);
 	if (!attempt_outcome_blames_machine(attempt, report) || !attempt_state_postpone_packing(&attempt->state)) {
 		attempt_outcome_add_files(attempt, report);
 		finish_output(attempt);
@@ -594,8 +597,7 @@ can_reuse_group(const struct attempt *attempt)
 {
 	const struct confinement *confinement = &attempt->confinement;
 
-	if (!confinement->group_number || !confinement_is_default(confinement) ||
-	    attempt_start_needs_transfers(&attempt->spec))
+	if (!confinement->group_number || !confinement_is_default(confinement))
 		return false;
 	return attempt->main.status == 0 && attempt->state.stop == STOP_NONE &&
 	    attempt->outcome.run_seconds < REUSE_GROUP_SECONDS &&
@@ -604,13 +606,12 @@ can_reuse_group(const struct attempt *attempt)
 
 /*
  * Returns whether the attempt must wait until the watchdog has forgotten it. The report of a kill can arrive after the
- * processes have died, and the watchdog must not freeze or kill a transfer that runs in the attempt's cgroup.
+ * processes have died.
  */
 static bool
 needs_confirmation(const struct attempt *attempt)
 {
-	return attempt_status_is_sigkill(attempt->main.status) || attempt->orphan_count > 0 ||
-	    (attempt->confinement.group_number && attempt_start_needs_transfers(&attempt->spec));
+	return attempt_status_is_sigkill(attempt->main.status) || attempt->orphan_count > 0;
 }
 
 bool

@@ -31,6 +31,7 @@
 struct attempt;
 struct cgroup;
 struct event_base;
+struct scratch_directory;
 struct staging;
 struct task_io;
 struct termination;
@@ -126,16 +127,18 @@ struct attempt {
 	struct termination *termination; /* the thread that sends SIGTERM; NULL if none was needed or could start */
 	int orphans;                     /* while CLEARING: the number of processes found by the last check */
 	int contained_orphans;           /* while CLEARING: the runner's children in the cgroup, including zombies */
+	bool may_have_strays;            /* an unidentified process that may descend from it was left running */
 	int orphan_count;                /* processes that outlived the main one and had to be killed */
 
 	/* Files */
-	struct task_io *io;          /* NULL from UPLOADING on */
-	struct staging *staging;     /* NULL unless UNPACKING */
-	struct transfer *transfer;   /* NULL unless PACKING */
-	struct upload *upload;       /* NULL unless UPLOADING */
-	const char *output_files[2]; /* absolute paths of --stdout and --stderr, in spec_arena; may be NULL */
-	char *message;               /* the last progress message; NULL = none */
-	char *tail;                  /* the last bytes of output, which outcome.tail points to; NULL = none */
+	struct task_io *io;                  /* NULL from UPLOADING on */
+	struct scratch_directory *directory; /* belongs to io, and may be used until FINISHING; NULL = none */
+	struct staging *staging;             /* NULL unless UNPACKING */
+	struct transfer *transfer;           /* NULL unless PACKING */
+	struct upload *upload;               /* NULL unless UPLOADING */
+	const char *output_files[2];         /* absolute paths of --stdout and --stderr, in spec_arena; may be NULL */
+	char *message;                       /* the last progress message; NULL = none */
+	char *tail;                          /* the last bytes of output, which outcome.tail points to; NULL = none */
 	enum {
 		OUTPUT_NONE, /* the attempt has ended without being prepared */
 		OUTPUT_KEPT,

@@ -267,8 +267,8 @@ copy_masked(struct attempt *attempt, const char *text)
 bool
 attempt_outcome_blames_machine(const struct attempt *attempt, const struct transfer_report *report)
 {
-	return attempt->outcome.state == STATE_DONE && report->files.status == MANIFEST_FAILED &&
-	    !report->out_of_memory;
+	return attempt->spec.returns && attempt->outcome.state == STATE_DONE &&
+	    report->files.status == MANIFEST_FAILED && !report->out_of_memory;
 }
 
 bool

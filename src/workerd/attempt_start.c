@@ -9,6 +9,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -24,6 +25,7 @@
 #include "workerd/container.h"
 #include "workerd/environment.h"
 #include "workerd/gpus.h"
+#include "workerd/scratch.h"
 #include "workerd/secrets.h"
 #include "workerd/stager_client.h"
 #include "workerd/users.h"
@@ -58,12 +60,6 @@ find_user(struct attempt *attempt, const struct user **user)
 
 /* ---- files ---- */
 
-bool
-attempt_start_needs_transfers(const struct task_spec *spec)
-{
-	return spec->files || staging_is_needed(spec) || spec->returns || spec->stdout_path || spec->stderr_path;
-}
-
 static void
 set_confinement(struct attempt *attempt, const struct user *user)
 {
@@ -77,11 +73,51 @@ set_confinement(struct attempt *attempt, const struct user *user)
 
 	if (user)
 		confinement.identity = user->identity;
-	/* A transfer may outlive the attempt, so its cgroup must not be one that other tasks reuse. */
-	if (attempt_start_needs_transfers(&attempt->spec))
-		confinement_choose_group(&confinement, false);
 	/* Copy the user's groups, because a reload frees them. */
 	attempt->confinement = confinement_copy(&attempt->spec_arena, &confinement);
+}
+
+static bool
+compares_files(const struct task_spec *spec)
+{
+	return spec->returns && !spec->cwd && (task_has_files(spec) || spec->receive);
+}
+
+/* Computes scratch_directory.key. */
+static void
+compute_key(const struct task_spec *spec, char key[SHA256_TEXT_SIZE])
+{
+	int trees = (spec->files != NULL) + (spec->receive != NULL);
+	bool has_single_file = false; /* it is in no manifest, and therefore not in the record */
+
+	key[0] = '\0';
+	/* A container runtime may keep using the directory outside the task's processes. */
+	if (!spec->job_id || spec->job_size < 2 || spec->image)
+		return;
+	char *text;
+	size_t len;
+	FILE *out = xcheck(open_memstream(&text, &len));
+
+	fprintf(out, "%s %o %d %d %s\n", spec->job_id, umask_of(spec), compares_files(spec), spec->send_each != NULL,
+	    spec->receive ? spec->receive : "");
+	for (const struct task_input *input = spec->inputs; input && input < spec->inputs + spec->input_count;
+	     input++) {
+		trees += input->as == INPUT_ARCHIVE;
+		has_single_file |= input->as == INPUT_FILE;
+		if (input->as == INPUT_ARCHIVE)
+			fprintf(out, "%s\n", input->sha256);
+	}
+	if (spec->files)
+		fwrite(spec->files, spec->files_len, 1, out);
+	if (ferror(out) || fclose(out) != 0)
+		out_of_memory();
+	/*
+	 * The files of a member are added last to a reused directory, which is right only if no other tree can replace
+	 * them.
+	 */
+	if (!has_single_file && (trees == 1 || (trees > 1 && !spec->send_each)))
+		sha256_hex(text, len, key);
+	free(text);
 }
 
 bool
@@ -94,11 +130,10 @@ attempt_start_io(struct attempt *attempt, void (*on_event)(void *context, enum t
 		.scratch_fd = host->scratch_fd,
 		.scratch_path = host->scratch_path,
 		.confinement = &attempt->confinement,
-		.needs_directory = task_has_files(spec) || spec->receive || (spec->returns && !spec->cwd),
 		.needs_cache = staging_is_needed(spec),
 		.needs_stdin = staging_has_stdin(spec),
 		.returns_files = spec->returns != NULL,
-		.compares_files = spec->returns && !spec->cwd && (task_has_files(spec) || spec->receive),
+		.compares_files = compares_files(spec),
 		.id = attempt->id,
 		.run = attempt->claim.run,
 		.service = spec->restart != NULL,
@@ -118,6 +153,13 @@ attempt_start_io(struct attempt *attempt, void (*on_event)(void *context, enum t
 		    "one of its secrets is not configured for its queue on this worker");
 		return false;
 	}
+	if (task_has_files(spec) || spec->receive || (spec->returns && !spec->cwd)) {
+		char key[SHA256_TEXT_SIZE];
+
+		compute_key(spec, key);
+		conf.directory = scratch_take_directory(key, attempt->claim.queue, &attempt->confinement);
+	}
+	attempt->directory = conf.directory;
 	attempt->io = task_io_open(host->base, &conf);
 	if (!attempt->io)
 		attempt_outcome_refuse_errno(attempt, SPAWN_SETUP, errno);
@@ -157,6 +199,14 @@ connect_stager(const struct attempt *attempt)
 	return ends[0];
 }
 
+bool
+attempt_start_may_pass_on(const struct attempt *attempt)
+{
+	/* Any process that has outlived the main one has raised the stop level. */
+	return attempt->directory && attempt->directory->is_recorded && attempt->outcome.state == STATE_DONE &&
+	    attempt->state.stop == STOP_NONE && !attempt->may_have_strays;
+}
+
 void
 attempt_start_packing(struct attempt *attempt, transfer_callback *on_done)
 {
@@ -165,23 +215,30 @@ attempt_start_packing(struct attempt *attempt, transfer_callback *on_done)
 	const bool reads_output = attempt->outcome.state != STATE_DONE && process->error->stage == SPAWN_EXEC &&
 	    (attempt->output_files[0] || attempt->output_files[1]);
 
+	const struct scratch_directory *directory = attempt->directory;
+	const bool restores = attempt_start_may_pass_on(attempt);
+
 	assert(!attempt->transfer);
-	if (process->error->error || interrupted || !(attempt->spec.returns || reads_output))
+	if (process->error->error || interrupted || !(attempt->spec.returns || reads_output || restores))
 		return;
 	const int stager_fd = attempt->spec.returns ? connect_stager(attempt) : 0;
 	attempt->transfer = transfer_start(attempt->host->base,
 	    &(struct transfer_conf){
 		.kind = TRANSFER_COLLECT,
-		.directory = working_directory(attempt),
-		.id = attempt->id,
-		.patterns = attempt->spec.returns,
-		.output_files = reads_output ? attempt->output_files : NULL,
-		.archive_fd = task_io_setup(attempt->io)->archive_fd,
-		.feed_fd = stager_fd,
-		.given_fd = task_io_setup(attempt->io)->given_fd,
+		.queue = attempt->claim.queue,
 		.confinement = &attempt->confinement,
+		.directory = attempt->spec.returns ? working_directory(attempt) : "/",
+		.scratch_directory = task_io_setup(attempt->io)->directory,
+		.fds = { [TRANSFER_FEED] = stager_fd,
+		    [TRANSFER_FILE] = task_io_setup(attempt->io)->archive_fd,
+		    [TRANSFER_GIVEN] = directory ? directory->given_fd : 0,
+		    [TRANSFER_RECORD] = restores ? directory->record_fd : 0 },
 		.on_done = on_done,
 		.context = attempt,
+		.id = attempt->id,
+		.patterns = attempt->spec.returns,
+		.output_files = { reads_output ? attempt->output_files[0] : NULL,
+		    reads_output ? attempt->output_files[1] : NULL },
 	    });
 	if (stager_fd)
 		close(stager_fd);
@@ -296,8 +353,7 @@ confine_process(struct attempt *attempt, struct spawn *request)
 {
 	struct confinement *confinement = &attempt->confinement;
 
-	if (!confinement->group_number)
-		confinement_choose_group(confinement, confinement_is_default(confinement));
+	confinement_choose_group(confinement, confinement_is_default(confinement));
 	if (!confinement_apply(confinement, request)) {
 		attempt_outcome_refuse_errno(attempt, SPAWN_SETUP, errno);
 		return false;

@@ -12,16 +12,16 @@
 #include "workerd/task_io.h"
 #include "workerd/transfer.h"
 
-/* Returns whether a transfer may run for the task, to unpack, pack or remove files or to read its output files. */
-bool attempt_start_needs_transfers(const struct task_spec *spec);
-/* Sets attempt->confinement and attempt->io. The context of on_event is the attempt. */
+/* Sets attempt->confinement, directory and io. The context of on_event is the attempt. */
 bool attempt_start_io(struct attempt *attempt, void (*on_event)(void *context, enum task_io_event event));
 /* Sets attempt->staging. */
 bool attempt_start_unpacking(struct attempt *attempt, staging_callback *on_event);
 /* Registers the attempt with the watchdog, starts its main process, and sets attempt->main. */
 bool attempt_start_process(struct attempt *attempt);
+/* Once the outcome has been evaluated: returns whether the scratch directory may be restored for another task. */
+bool attempt_start_may_pass_on(const struct attempt *attempt);
 /*
- * Once the outcome has been evaluated: sets attempt->transfer to a transfer that packs the returned files and, after a
- * failure, reads the end of the output files. Leaves it NULL if neither is needed.
+ * Likewise: sets attempt->transfer to a transfer that packs the returned files, and then restores the directory or,
+ * after a failure, reads the end of the output files. Leaves it NULL if none of this is needed.
  */
 void attempt_start_packing(struct attempt *attempt, transfer_callback *on_done);

@@ -197,6 +197,8 @@ check_unknown_orphan(struct attempts *attempts, const struct process_facts *orph
 	struct attempt *attempt;
 	bool in_grace = false, spared = false, fenced = false;
 
+	DL_FOREACH (attempts->clearing, attempt)
+		attempt->may_have_strays |= may_own(attempt, orphan);
 	/* As pid 1 of a container, the runner also inherits processes that belong to no task. */
 	if (!ours && getpid() == 1)
 		return;

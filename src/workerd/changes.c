@@ -25,12 +25,14 @@
 
 /* Adds the directories that were created only because of what is in them. given is sorted, and stays so. */
 static void
-add_parents(struct manifest *given, struct manifest_report *report)
+add_parents(struct manifest *given)
 {
 	const size_t count = given->count;
 	const char *previous = "";
 
 	for (size_t i = 0; i < count; i++) {
+		if (given->entries[i].type == ENTRY_DELETED)
+			continue;
 		char *path = xstrdup(given->entries[i].path);
 
 		for (char *slash; (slash = strrchr(path, '/'));) {
@@ -42,32 +44,34 @@ add_parents(struct manifest *given, struct manifest_report *report)
 		previous = given->entries[i].path;
 		free(path);
 	}
-	manifest_sort(given, report);
+	manifest_sort(given, &(struct manifest_report){ 0 });
 }
 
-bool
-changes_save_given(struct manifest *placed, const struct manifest *received, int fd, struct manifest_report *report)
+void
+changes_describe(struct manifest *placed)
 {
 	struct stat file;
-	size_t len;
 
-	add_parents(placed, report);
+	add_parents(placed);
 	/* The file system may have rounded a time, and some entries have none. */
 	EACH_ENTRY (entry, placed) {
-		if (lstat(entry->path, &file) != 0)
+		if (entry->type == ENTRY_DELETED || lstat(entry->path, &file) != 0)
 			continue;
 		entry->mtime = file.st_mtim;
 		if (entry->type != ENTRY_LINK)
 			entry->mode = file.st_mode & ACCESSPERMS;
 	}
-	EACH_ENTRY (entry, received)
-		if (entry->type == ENTRY_DELETED)
-			manifest_add(placed, entry);
-	if (!manifest_sort(placed, report))
-		return false;
+}
+
+bool
+changes_save_given(struct manifest *placed, int fd, struct manifest_report *report)
+{
+	size_t len;
+
+	changes_describe(placed);
 	char *text = manifest_format(placed, &len);
 	errno = ENOSPC; /* the cause of a short write */
-	if (pwrite(fd, text, len, 0) != (ssize_t)len)
+	if (pwrite(fd, text, len, 0) != (ssize_t)len || ftruncate(fd, (off_t)len) != 0)
 		manifest_fail(report, MANIFEST_FAILED, "cannot write the list of its files: %s", strerror(errno));
 	free(text);
 	return report->status == MANIFEST_OK;
@@ -76,7 +80,7 @@ changes_save_given(struct manifest *placed, const struct manifest *received, int
 bool
 changes_load_given(struct manifest *given, int fd, struct manifest_report *report)
 {
-	const off_t size = lseek(fd, 0, SEEK_END);
+	const off_t size = fd >= 0 ? lseek(fd, 0, SEEK_END) : 0;
 
 	if (size <= 0)
 		return true;

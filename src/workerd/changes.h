@@ -16,13 +16,11 @@ struct changes {
 	const char *unmatched, *untouched;
 };
 
-/*
- * Writes the entries that have been placed in the directory, and the deletions that have been received, to the empty
- * file fd. placed is changed. Call this last, because the modes and times are taken from the files themselves.
- */
-bool changes_save_given(struct manifest *placed, const struct manifest *received, int fd,
-    struct manifest_report *report);
-/* Reads that file into an empty manifest, which the caller frees. An empty file means that the task was given none. */
+/* Adds the missing directories to the entries that have been placed, and takes all modes and times from the files. */
+void changes_describe(struct manifest *placed);
+/* Does that, and writes the entries, which include the deletions that have been received, to the file fd. */
+bool changes_save_given(struct manifest *placed, int fd, struct manifest_report *report);
+/* Reads that file into an empty manifest, which the caller frees. fd is -1 if the task was given no files. */
 bool changes_load_given(struct manifest *given, int fd, struct manifest_report *report);
 /*
  * Fills in the other members, which must be zero, for the task with this id and these NULL-terminated patterns. A file

@@ -28,6 +28,16 @@ confinement_copy(struct arena *arena, const struct confinement *confinement)
 }
 
 bool
+confinement_equal(const struct confinement *one, const struct confinement *other)
+{
+	const struct identity *a = &one->identity, *b = &other->identity;
+
+	return one->memory_bytes == other->memory_bytes && one->slots == other->slots && one->nice == other->nice &&
+	    a->uid == b->uid && a->gid == b->gid && a->group_count == b->group_count &&
+	    (!a->group_count || memcmp(a->groups, b->groups, (size_t)a->group_count * sizeof *a->groups) == 0);
+}
+
+bool
 confinement_is_default(const struct confinement *confinement)
 {
 	return !confinement->memory_bytes && confinement->slots == UNIT && confinement->nice == 0;

@@ -3,8 +3,7 @@
  * confinement.h: the user, cgroup and limits of an attempt. They apply to its command, and equally to the transfers
  * that handle its files, because a task controls their input and can take them over with ptrace(2).
  *
- * The cgroup is created anew for each of these processes, under the same name. So a transfer does not inherit a
- * freeze, a kill or charged memory from the command. All functions run in the runner's loop.
+ * The helper of a transfer has a cgroup of its own. All functions run in the runner's loop.
  */
 #pragma once
 
@@ -36,6 +35,8 @@ struct confinement {
 
 /* Returns a copy whose list of groups is allocated in arena. */
 struct confinement confinement_copy(struct arena *arena, const struct confinement *confinement);
+/* Returns whether two have the same user, groups and limits. */
+bool confinement_equal(const struct confinement *one, const struct confinement *other);
 /* Returns whether the cgroup needs no settings of its own, so that other tasks may use it before and afterwards. */
 bool confinement_is_default(const struct confinement *confinement);
 /* Chooses the name of the cgroup, if cgroups are available. See cgroup_next_number() for may_reuse. */

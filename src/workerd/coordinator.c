@@ -72,11 +72,12 @@
 #define TAG_STORE UINT32_MAX /* differs from the tags of the state machine's requests */
 #define TAG_RETENTION (TAG_STORE - 1)
 /*
- * The descriptors that the runner needs. A task has up to 18 for its I/O thread, pipes and files, and a few more while
- * it starts or stops. The runner itself has about 30, and more while it checks directories or restarts a helper.
+ * The descriptors that the runner needs. A task has up to 21 for its I/O thread, pipes, files and transfer, and a few
+ * more while it starts or stops. The runner itself has about 30, as many for spare directories and helpers, and more
+ * while it checks directories or restarts a helper.
  */
-#define DESCRIPTORS_PER_TASK 20
-#define DESCRIPTORS_RESERVED 64
+#define DESCRIPTORS_PER_TASK 23
+#define DESCRIPTORS_RESERVED 96
 
 struct coordinator {
 	struct driver driver;           /* feeds events to the state machine and executes its plans */

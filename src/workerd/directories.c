@@ -73,7 +73,7 @@ struct directories {
 	struct directory_space space;
 	char problem[DIRECTORY_PROBLEM_SIZE];
 	/* Owned by the cleaner thread while a cleanup runs. */
-	struct scratch_removal *stale;
+	struct scratch_directory *stale;
 	struct log_cleanup old;
 	struct arena names;
 	const char **list;

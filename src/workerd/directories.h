@@ -13,7 +13,7 @@
 struct event_base;
 struct directories;
 struct owner;
-struct scratch_removal;
+struct scratch_directory;
 
 struct directories_conf {
 	const char *state_dir, *work_dir; /* borrowed; work_dir is "" if there is no work directory */
@@ -32,7 +32,7 @@ struct directories_conf {
 	void (*renewed)(void *context); /* the state directory was recreated, and its contents are lost */
 	void (*removed)(void *context, uint64_t tasks, uint64_t bytes); /* old output has been removed */
 	void (*stale)(void *context,
-	    struct scratch_removal *removal); /* receives the result of scratch_remove_stale() */
+	    struct scratch_directory *removal); /* receives the result of scratch_remove_stale() */
 	/* Called before old output is removed. It must call directories_keep() for the output of each running task. */
 	void (*running)(void *context);
 };

@@ -26,6 +26,12 @@ static struct {
 	int64_t retry_at_ms;
 } outage;
 
+/* A job never outlives its queue, so its members have the same space, and need no request to ZooKeeper for it. */
+static struct {
+	char id[ID_MAX + 1];
+	char space[STORE_SPACE_SIZE];
+} last_job;
+
 /* Downloads a piece into buffer. If that is NULL, only checks that the piece exists. */
 static int
 request_piece(struct feed *feed, const char *sha256, char *buffer, size_t *size)
@@ -87,12 +93,11 @@ send_pieces(struct feed *feed, enum object_kind kind, const char *name, const ch
 	return error;
 }
 
-/* paths selects the files of the member. */
 static int
-send_tree(struct feed *feed, const char *name, const char *root, const char *const *paths)
+send_tree(struct feed *feed, const char *name, const char *root, const struct manifest_selection *selection)
 {
 	struct manifest manifest = { 0 };
-	int error = feed_load_tree(feed, name, root, paths, &manifest);
+	int error = feed_load_tree(feed, name, root, selection, &manifest);
 
 	if (error == ZKQ_OK)
 		error = feed_expect(feed, manifest_size(&manifest));
@@ -103,7 +108,7 @@ send_tree(struct feed *feed, const char *name, const char *root, const char *con
 }
 
 static int
-send_input(struct feed *feed, const json_t *input, const char *const *paths)
+send_input(struct feed *feed, const json_t *input, const struct manifest_selection *selection)
 {
 	const char *name = get_string_or(input, "name", ""), *sha256 = get_string(input, "sha256");
 	const enum object_kind kind = (enum object_kind)get_count(input, "kind");
@@ -117,7 +122,7 @@ send_input(struct feed *feed, const json_t *input, const char *const *paths)
 	if (error != ZKQ_OK)
 		return error;
 	if (kind == OBJECT_ARCHIVE)
-		return send_tree(feed, name, sha256, paths);
+		return send_tree(feed, name, sha256, selection);
 	return send_pieces(feed, kind, name, sha256, get_count(input, "size"));
 }
 
@@ -127,8 +132,13 @@ run_download(struct zkq_call *call, const json_t *request)
 	const json_t *inputs = json_object_get(request, "inputs");
 	struct feed feed;
 	const char *paths[SEND_EACH_MAX + 1] = { NULL };
+	static struct parsed_parts parsed;
+	const struct manifest_selection selection = { paths, get_bool(request, "only_own"), &parsed };
 	int error = feed_open(&feed, call, get_string(request, "queue"));
 
+	feed.is_member = get_element(request, "send_each", 0) != NULL;
+	if (has_string(request, "job", last_job.id))
+		memcpy(feed.store.space, last_job.space, sizeof last_job.space);
 	for (size_t i = 0; i < SEND_EACH_MAX && get_element(request, "send_each", i); i++) {
 		char *path = get_bytes(get_element(request, "send_each", i), "path", &(size_t){ 0 });
 
@@ -136,9 +146,13 @@ run_download(struct zkq_call *call, const json_t *request)
 		free(path);
 	}
 	for (size_t i = 0; i < json_array_size(inputs) && error == ZKQ_OK; i++)
-		error = send_input(&feed, json_array_get(inputs, i), paths);
+		error = send_input(&feed, json_array_get(inputs, i), &selection);
 	if (error == ZKQ_OK && get_string(request, "receive"))
 		error = receive_feed(&feed, request);
+	if (error == ZKQ_OK && get_string(request, "job")) {
+		snprintf(last_job.id, sizeof last_job.id, "%s", get_string(request, "job"));
+		memcpy(last_job.space, feed.store.space, sizeof last_job.space);
+	}
 	feed_close(&feed);
 	return error;
 }
@@ -146,6 +160,8 @@ run_download(struct zkq_call *call, const json_t *request)
 static const struct param params[] = {
 	{ .name = "queue", .type = PARAM_STRING, .required = true },
 	{ .name = "inputs", .type = PARAM_ARRAY },
+	{ .name = "job", .type = PARAM_STRING },
+	{ .name = "only_own", .type = PARAM_BOOLEAN },
 	{ .name = "send_each", .type = PARAM_ARRAY },
 	{ .name = "receive", .type = PARAM_STRING },
 	{ .name = "script", .type = PARAM_STRING },

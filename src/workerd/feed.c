@@ -27,7 +27,18 @@
 #define REPORT_MS 1000               /* the runner uses the progress this often */
 #define TRIM_EVERY_BYTES (256 << 20) /* of downloads; a scan of the cache takes far less time than they do */
 #define TRIM_EVERY_FILES 1000
+#define HOT_MAX 12              /* the root, and a few pieces of text and contents for each of a few jobs */
+#define HOT_BYTES_MAX (2 << 20) /* small files share pieces of at most this size */
 
+/* A verified piece in memory. */
+struct hot_piece {
+	int references;
+	char name[NAME_MAX + 1];
+	size_t len;
+	char data[];
+};
+
+static struct hot_piece *hot_pieces[HOT_MAX];
 static struct turn *turns; /* in the order of their arrival */
 static uint64_t untrimmed_bytes;
 
@@ -60,9 +71,20 @@ feed_open(struct feed *feed, struct zkq_call *call, const char *queue)
 	return feed->cache_fd < 0 ? fail_cache(feed) : ZKQ_OK;
 }
 
+static void
+replace_hot(struct hot_piece **reference, struct hot_piece *piece)
+{
+	if (piece)
+		piece->references++;
+	if (*reference && --(*reference)->references == 0)
+		free(*reference);
+	*reference = piece;
+}
+
 void
 feed_close(struct feed *feed)
 {
+	replace_hot(&feed->hot, NULL);
 	if (feed->cache_fd >= 0)
 		close(feed->cache_fd);
 	free(feed->piece);
@@ -214,6 +236,32 @@ download_to_cache(struct feed *feed, struct cached_piece *piece)
 	return error == ZKQ_OK ? write_cached(feed, piece) : error;
 }
 
+static bool
+find_hot(struct feed *feed, const char *name, const char **data, size_t *len)
+{
+	for (int i = 0; feed->is_member && i < HOT_MAX && hot_pieces[i]; i++) {
+		if (strcmp(hot_pieces[i]->name, name) == 0) {
+			replace_hot(&feed->hot, hot_pieces[i]);
+			*data = feed->hot->data;
+			*len = feed->hot->len;
+			return true;
+		}
+	}
+	return false;
+}
+
+static void
+add_hot(const struct cached_piece *piece)
+{
+	static unsigned count;
+	struct hot_piece *hot = xmalloc(sizeof *hot + piece->len);
+
+	*hot = (struct hot_piece){ .len = piece->len };
+	snprintf(hot->name, sizeof hot->name, "%s", piece->name);
+	memcpy(hot->data, piece->data, piece->len);
+	replace_hot(&hot_pieces[count++ % HOT_MAX], hot);
+}
+
 int
 feed_get_piece(struct feed *feed, const char *sha256, const char **data, size_t *len)
 {
@@ -223,15 +271,23 @@ feed_get_piece(struct feed *feed, const char *sha256, const char **data, size_t 
 	if (!sha256_ok(sha256))
 		return call_fail(feed->call, ZKQ_EDAMAGED, "%s: invalid checksum", feed->object.name);
 	snprintf(name, sizeof name, "%s.%s", feed->origin.space, sha256);
+	if (find_hot(feed, name, data, len))
+		return ZKQ_OK;
 	if (!feed->piece)
 		feed->piece = xmalloc(PIECE_MAX);
 	struct cached_piece piece = { .cache_fd = feed->cache_fd, .name = name, .sha256 = sha256, .data = feed->piece };
 	make_room(feed);
 	int error = feed_await_turn(feed, &turn, name, 1);
+	if (error == ZKQ_OK && find_hot(feed, name, data, len)) {
+		feed_end_turn(&turn);
+		return ZKQ_OK;
+	}
 	if (error == ZKQ_OK)
 		call_blocking(feed->call, read_cached, &piece);
 	if (error == ZKQ_OK && !piece.intact)
 		error = download_to_cache(feed, &piece);
+	if (error == ZKQ_OK && feed->is_member && piece.len <= HOT_BYTES_MAX)
+		add_hot(&piece);
 	feed_end_turn(&turn);
 	report_progress(feed);
 	*data = piece.data;
@@ -306,13 +362,13 @@ fail_tree(struct feed *feed, const char *why)
 }
 
 int
-feed_load_tree(struct feed *feed, const char *name, const char *root, const char *const *paths,
+feed_load_tree(struct feed *feed, const char *name, const char *root, const struct manifest_selection *selection,
     struct manifest *manifest)
 {
 	struct manifest_report report = { 0 };
 
 	snprintf(feed->object.name, sizeof feed->object.name, "%s", name);
-	if (manifest_load(manifest, root, paths, on_piece_needed, feed, &report))
+	if (manifest_load(manifest, root, selection, on_piece_needed, feed, &report))
 		return ZKQ_OK;
 	return fail_tree(feed, report.message);
 }

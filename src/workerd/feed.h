@@ -16,6 +16,7 @@
 #include "workerd/transfer.h"
 
 struct feed;
+struct hot_piece;
 
 /* Where the pieces that the cache lacks come from. */
 struct piece_origin {
@@ -31,6 +32,7 @@ struct feed {
 	uint64_t total_bytes;          /* of all objects, as far as they are known; see feed_expect() */
 	struct piece_origin origin;    /* for the next objects */
 	struct transfer_object object; /* the current one; its size is what remains to be sent */
+	bool is_member; /* the next members need the same pieces, so small ones are also kept in memory */
 
 	/* Private: */
 	const struct stager_files *files;
@@ -38,6 +40,7 @@ struct feed {
 	uint64_t sent_bytes;
 	int64_t reported_ms;
 	char *piece;
+	struct hot_piece *hot; /* the current piece, if it is in memory */
 	int piece_error;
 };
 
@@ -60,7 +63,7 @@ int feed_get_piece(struct feed *feed, const char *sha256, const char **data, siz
 /* Sends the next bytes of the object. */
 int feed_write(struct feed *feed, const char *data, size_t len);
 /* Like manifest_load(). name is for messages. */
-int feed_load_tree(struct feed *feed, const char *name, const char *root, const char *const *paths,
+int feed_load_tree(struct feed *feed, const char *name, const char *root, const struct manifest_selection *selection,
     struct manifest *manifest);
 /* Sends a tree as an object: the text of the manifest, and then the contents of its files. */
 int feed_send_tree(struct feed *feed, enum object_kind kind, const char *name, const struct manifest *manifest);

@@ -103,7 +103,7 @@ on_removed(void *context, uint64_t tasks, uint64_t bytes)
 }
 
 static void
-on_stale(void *context, struct scratch_removal *removal)
+on_stale(void *context, struct scratch_directory *removal)
 {
 	(void)context;
 	runner_remove_stale(runner, removal);

@@ -22,6 +22,7 @@ librunner_a_SOURCES = \
 	%D%/piece_file.c %D%/piece_file.h \
 	%D%/progress.c %D%/progress.h \
 	%D%/receive.c %D%/receive.h \
+	%D%/reuse.c %D%/reuse.h \
 	%D%/runner.c %D%/runner.h \
 	%D%/scratch.c %D%/scratch.h \
 	%D%/secrets.c %D%/secrets.h \

@@ -46,7 +46,7 @@ start_worker(int argc, char **argv)
 		return users_print(argc - 2, argv + 2);
 	if (strcmp(role, HELPER_TRANSFER) == 0) {
 		self_set_name("zkq-transfer");
-		transfer_run(argv + 2);
+		transfer_run();
 	}
 	if (helper || attached) {
 		argv[1] = argv[0];

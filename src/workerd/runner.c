@@ -98,11 +98,11 @@ runner_each_log(struct runner *runner, void (*each)(void *context, const struct 
 }
 
 void
-runner_remove_stale(struct runner *runner, struct scratch_removal *removal)
+runner_remove_stale(struct runner *runner, struct scratch_directory *removal)
 {
 	const struct attempt_host *host = &runner->attempts.host;
 
-	scratch_start_removal(removal, host->base, host->scratch_path,
+	scratch_release(removal, host->base, host->scratch_path,
 	    &(struct confinement){
 		.inc = host->inc, .parent = host->cgroup, .memory_bytes = STALE_REMOVAL_BYTES, .slots = UNIT });
 }

@@ -15,7 +15,7 @@
 
 struct event_base;
 struct runner;
-struct scratch_removal;
+struct scratch_directory;
 struct users;
 
 struct runner_conf {
@@ -88,6 +88,6 @@ void runner_send_queues(struct runner *runner);
 /* Kills all attempts immediately, and calls finished() with exit_code when they have ended. */
 void runner_abandon(struct runner *runner, int exit_code);
 /* Starts a removal from scratch_remove_stale(), which may be NULL, and takes ownership of it. */
-void runner_remove_stale(struct runner *runner, struct scratch_removal *removal);
+void runner_remove_stale(struct runner *runner, struct scratch_directory *removal);
 /* Calls each with a MSG_LOG_BEGIN message for every attempt whose output is not complete. */
 void runner_each_log(struct runner *runner, void (*each)(void *context, const struct message *message), void *context);

@@ -17,17 +17,21 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include <utlist.h>
 
 #include "base/log.h"
 #include "core/util/alloc.h"
 #include "core/util/arena.h"
 #include "io/directory.h"
 #include "io/thread_call.h"
-#include "workerd/confinement.h"
+#include "io/timer.h"
 #include "workerd/transfer.h"
 
 #define UNREMOVED "unremoved-" /* prefix for the name of a directory whose removal has failed */
 #define REMOVALS_MAX 256 /* bounds the processes that pile up if removals are slower than tasks; others are postponed */
+#define SPARE_MS 1000
+#define SPARES_MAX 4 /* when a new directory is created; these let a few jobs take turns in a slot */
+#define SPARE_BYTES_MAX (64 << 20)
 #define THREAD_STACK (256 * 1024)
 
 const char *
@@ -77,31 +81,50 @@ scratch_take_file(int scratch_fd, const char *name, char *buffer, size_t size)
 	return len;
 }
 
-/* ---- directories ---- */
-
 bool
-scratch_create_directory(int scratch_fd, const char *name, uid_t uid, gid_t gid)
+scratch_create_unnamed(int scratch_fd, const char *name, uid_t uid, gid_t gid, int *fd)
 {
-	return mkdirat(scratch_fd, name, 0700) == 0 && fchownat(scratch_fd, name, uid, gid, AT_SYMLINK_NOFOLLOW) == 0;
+	*fd = openat(scratch_fd, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+	return *fd >= 0 && unlinkat(scratch_fd, name, 0) == 0 && fchown(*fd, uid, gid) == 0;
 }
 
-/* A directory that is not empty. */
-struct scratch_removal {
-	int scratch_fd;
-	char name[NAME_MAX + 1];
-	/* The directory is stale. Such directories form a list, and are removed one at a time, as their owners. */
-	bool stale;
-	struct identity owner;
-	struct scratch_removal *next;
-	/* The arguments of scratch_start_removal(), for the next directory. */
-	struct event_base *base;
-	const char *scratch_path;
-	struct confinement confinement;
-};
+/* ---- directories ---- */
 
-static int running_count;        /* transfers that have not ended; used only in the loop */
-static atomic_int pending_count; /* removals that have started and not ended */
-static atomic_int stale_count;   /* removals of stale directories that have not ended */
+static struct scratch_directory *spares; /* with the newest first; used only in the loop */
+static int running_count;                /* transfers that have not ended; used only in the loop */
+static atomic_int pending_count;         /* removals that have started and not ended */
+static atomic_int stale_count;           /* removals of stale directories that have not ended */
+
+static struct scratch_directory *
+new_directory(void)
+{
+	struct scratch_directory *directory = xcalloc(1, sizeof *directory);
+
+	directory->given_fd = directory->record_fd = -1;
+	return directory;
+}
+
+static void
+free_directory(struct scratch_directory *directory)
+{
+	stale_count -= directory->is_stale;
+	arena_free(&directory->arena);
+	free(directory);
+}
+
+bool
+scratch_open_directory(struct scratch_directory *directory, int scratch_fd, const char *name, uid_t uid, gid_t gid,
+    bool with_given)
+{
+	directory->scratch_fd = scratch_fd;
+	if (directory->is_reused && renameat(scratch_fd, directory->name, scratch_fd, name) != 0)
+		return false;
+	snprintf(directory->name, sizeof directory->name, "%s", name);
+	return directory->is_reused ||
+	    ((!with_given || scratch_create_unnamed(scratch_fd, name, uid, gid, &directory->given_fd)) &&
+		(!directory->key[0] || scratch_create_unnamed(scratch_fd, name, uid, gid, &directory->record_fd)) &&
+		mkdirat(scratch_fd, name, 0700) == 0 && fchownat(scratch_fd, name, uid, gid, AT_SYMLINK_NOFOLLOW) == 0);
+}
 
 /* Renames a directory that cannot be removed, so that scratch_remove_stale() tries again. */
 static void
@@ -117,19 +140,23 @@ postpone_removal(int scratch_fd, const char *name)
 	    renameat(scratch_fd, name, scratch_fd, later) == 0 ? later : name);
 }
 
-struct scratch_removal *
-scratch_remove_directory(int scratch_fd, const char *name)
+void
+scratch_close_directory(struct scratch_directory *directory)
 {
-	if (unlinkat(scratch_fd, name, AT_REMOVEDIR) == 0 || errno == ENOENT)
-		return NULL;
-	if (errno != ENOTEMPTY && errno != EEXIST) {
-		postpone_removal(scratch_fd, name);
-		return NULL;
+	if (directory->is_restored)
+		return;
+	if (directory->given_fd >= 0)
+		close(directory->given_fd);
+	if (directory->record_fd >= 0)
+		close(directory->record_fd);
+	directory->given_fd = directory->record_fd = -1;
+	if (directory->name[0] && unlinkat(directory->scratch_fd, directory->name, AT_REMOVEDIR) != 0) {
+		if (errno == ENOTEMPTY || errno == EEXIST)
+			return;
+		if (errno != ENOENT)
+			postpone_removal(directory->scratch_fd, directory->name);
 	}
-	struct scratch_removal *removal = xcalloc(1, sizeof *removal);
-	removal->scratch_fd = scratch_fd;
-	snprintf(removal->name, sizeof removal->name, "%s", name);
-	return removal;
+	directory->name[0] = '\0';
 }
 
 /* Names that do not have the form "<incarnation>-...", such as lost+found, are not ours. */
@@ -149,105 +176,166 @@ parse_owner(const char *name, struct identity *owner)
 	return geteuid() != 0 || (ids && sscanf(ids, "_%u_%u", &owner->uid, &owner->gid) == 2);
 }
 
-struct scratch_removal *
+struct scratch_directory *
 scratch_remove_stale(int scratch_fd, const char *inc)
 {
-	DIR *directory = stale_count == 0 ? directory_list(scratch_fd, ".") : NULL;
-	struct scratch_removal *list = NULL;
+	DIR *entries = stale_count == 0 ? directory_list(scratch_fd, ".") : NULL;
+	struct scratch_directory *list = NULL;
 
-	if (!directory)
+	if (!entries)
 		return NULL;
-	for (const struct dirent *entry; (entry = readdir(directory));) {
+	for (const struct dirent *entry; (entry = readdir(entries));) {
 		if (!is_stale(entry->d_name, inc) || unlinkat(scratch_fd, entry->d_name, 0) == 0)
 			continue;
-		struct scratch_removal *removal = scratch_remove_directory(scratch_fd, entry->d_name);
-		if (!removal || !parse_owner(removal->name, &removal->owner) ||
-		    (removal->owner.uid != 0 && !spawn_guards_memory())) {
-			free(removal);
+		struct scratch_directory *directory = new_directory();
+		struct identity *owner = &directory->confinement.identity;
+
+		directory->scratch_fd = scratch_fd;
+		snprintf(directory->name, sizeof directory->name, "%s", entry->d_name);
+		scratch_close_directory(directory);
+		if (!directory->name[0] || !parse_owner(directory->name, owner) ||
+		    (owner->uid != 0 && !spawn_guards_memory())) {
+			free_directory(directory);
 			continue;
 		}
-		removal->stale = true;
-		removal->next = list;
-		list = removal;
+		directory->is_stale = true;
+		LL_PREPEND(list, directory);
 		stale_count++;
 	}
-	closedir(directory);
+	closedir(entries);
 	return list;
-}
-
-static void
-free_removal(struct scratch_removal *removal)
-{
-	pending_count--;
-	stale_count -= removal->stale;
-	free(removal);
 }
 
 /* Runs in a thread. Only the runner may remove the directory itself. */
 static void *
 remove_emptied(void *context)
 {
-	struct scratch_removal *removal = context;
+	struct scratch_directory *directory = context;
 
-	if (unlinkat(removal->scratch_fd, removal->name, AT_REMOVEDIR) != 0 && errno != ENOENT)
-		postpone_removal(removal->scratch_fd, removal->name);
-	free_removal(removal);
+	scratch_close_directory(directory);
+	if (directory->name[0])
+		postpone_removal(directory->scratch_fd, directory->name);
+	free_directory(directory);
+	pending_count--;
 	return NULL;
 }
 
 static void
-finish_removal(struct scratch_removal *removal)
+finish_removal(struct scratch_directory *directory)
 {
-	if (thread_start(remove_emptied, removal, THREAD_STACK))
+	if (thread_start(remove_emptied, directory, THREAD_STACK))
 		return;
-	log_warning("runner: cannot remove scratch/%s before the next start: %s", removal->name, strerror(errno));
-	free_removal(removal);
+	log_warning("runner: cannot remove scratch/%s before the next start: %s", directory->name, strerror(errno));
+	free_directory(directory);
+	pending_count--;
 }
 
 static void
 on_emptied(void *context, const struct transfer_report *report)
 {
-	struct scratch_removal *removal = context;
+	struct scratch_directory *directory = context;
 
 	(void)report;
 	running_count--;
-	scratch_start_removal(removal->next, removal->base, removal->scratch_path, &removal->confinement);
-	finish_removal(removal);
+	if (directory->is_stale)
+		scratch_release(directory->next, directory->base, directory->scratch_path, &directory->confinement);
+	finish_removal(directory);
 }
 
-void
-scratch_start_removal(struct scratch_removal *removal, struct event_base *base, const char *scratch_path,
-    const struct confinement *confinement)
+static void
+start_removal(struct scratch_directory *directory)
 {
-	if (!removal)
-		return;
-	assert(removal->stale || !removal->next);
 	pending_count++;
-	if (running_count >= REMOVALS_MAX && !removal->stale) {
-		finish_removal(removal);
+	if (running_count >= REMOVALS_MAX && !directory->is_stale) {
+		finish_removal(directory);
 		return;
 	}
 	running_count++;
-	removal->base = base;
-	removal->scratch_path = scratch_path;
-	removal->confinement = *confinement;
-	if (removal->stale)
-		removal->confinement.identity = removal->owner;
-	char *path = xasprintf("%s/%s", scratch_path, removal->name);
-	transfer_start(base,
+	transfer_start(directory->base,
 	    &(struct transfer_conf){
 		.kind = TRANSFER_REMOVE,
-		.directory = path,
-		.archive_fd = -1,
-		.confinement = &removal->confinement,
+		.queue = directory->queue,
+		.confinement = &directory->confinement,
+		.directory = arena_printf(&directory->arena, "%s/%s", directory->scratch_path, directory->name),
 		.on_done = on_emptied,
-		.context = removal,
+		.context = directory,
 	    });
-	free(path);
+}
+
+static void
+take_spare(struct scratch_directory *spare)
+{
+	LL_DELETE(spares, spare);
+	timer_free(spare->expiry);
+	spare->is_restored = false;
+}
+
+static void
+evict_spare(void *spare)
+{
+	take_spare(spare);
+	start_removal(spare);
+}
+
+struct scratch_directory *
+scratch_take_directory(const char *key, const char *queue, const struct confinement *confinement)
+{
+	struct scratch_directory *directory, *next;
+	uint64_t room_bytes = SPARE_BYTES_MAX;
+	int room = SPARES_MAX;
+
+	LL_FOREACH(spares, directory)
+	{
+		if (key[0] && strcmp(directory->key, key) == 0 && strcmp(directory->queue, queue) == 0 &&
+		    confinement_equal(&directory->confinement, confinement)) {
+			take_spare(directory);
+			directory->is_reused = true;
+			return directory;
+		}
+	}
+	LL_FOREACH_SAFE(spares, directory, next)
+	{
+		if (directory->bytes > room_bytes || room-- <= 0)
+			evict_spare(directory);
+		else
+			room_bytes -= directory->bytes;
+	}
+	directory = new_directory();
+	snprintf(directory->key, sizeof directory->key, "%s", key);
+	snprintf(directory->queue, sizeof directory->queue, "%s", queue);
+	directory->confinement = confinement_copy(&directory->arena, confinement);
+	return directory;
+}
+
+void
+scratch_release(struct scratch_directory *directory, struct event_base *base, const char *scratch_path,
+    const struct confinement *limits)
+{
+	if (!directory)
+		return;
+	directory->base = base;
+	directory->scratch_path = scratch_path;
+	if (limits) {
+		const struct identity owner = directory->confinement.identity;
+
+		directory->confinement = *limits;
+		directory->confinement.identity = owner;
+	}
+	if (directory->is_restored) {
+		directory->expiry = timer_new(base, evict_spare, directory);
+		timer_set(directory->expiry, SPARE_MS);
+		LL_PREPEND(spares, directory);
+	} else if (directory->name[0]) {
+		start_removal(directory);
+	} else {
+		free_directory(directory);
+	}
 }
 
 bool
-scratch_is_removing(void)
+scratch_wind_down(void)
 {
-	return pending_count > 0;
+	while (spares)
+		evict_spare(spares);
+	return transfer_end_idle() || pending_count > 0;
 }

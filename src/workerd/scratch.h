@@ -6,18 +6,48 @@
  *
  * A task can move files into its scratch directory that its user may not delete. So the runner removes only the entries
  * of "scratch" itself, and leaves the contents of a directory to a transfer that runs as the task's user.
+ *
+ * A directory that a transfer has restored (reuse.h) is a spare for one second, during which a task with the same key
+ * can take it. A task that needs a new directory first evicts all spares but a few small ones, so there is about one
+ * copy of the files for each running task.
  */
 #pragma once
 
+#include <limits.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>
 
-struct arena;
-struct confinement;
+#include "base/sha256.h"
+#include "codec/path.h"
+#include "core/util/arena.h"
+#include "workerd/confinement.h"
+
 struct event_base;
-struct scratch_removal;
+struct timer;
+
+/* The scratch directory of a task. It belongs to the runner's loop, except while a function below blocks on it. */
+struct scratch_directory {
+	char key[SHA256_TEXT_SIZE]; /* identifies the job and the files that all its members get; "" = never reused */
+	bool is_reused;            /* an earlier task has left those files in it */
+	bool is_recorded;          /* record_fd describes them */
+	bool is_restored;          /* it has only those files again, so it can be a spare */
+	uint64_t bytes;            /* of its files, as a transfer has reported them */
+	int given_fd, record_fd;   /* files without names, for changes.h and reuse.h; -1 = none */
+
+	/* Private: */
+	int scratch_fd;
+	char name[NAME_MAX + 1]; /* "" = it does not exist */
+	char queue[QUEUE_NAME_MAX + 1];
+	struct confinement confinement; /* in arena */
+	struct arena arena;
+	struct event_base *base;
+	const char *scratch_path;
+	struct timer *expiry;
+	bool is_stale; /* such directories form a list, and are removed one at a time, as their owners */
+	struct scratch_directory *next;
+};
 
 /*
  * Returns a name for an entry, allocated in arena. It contains the owner's ids, so that different users never get the
@@ -39,25 +69,33 @@ bool scratch_prepare_file(int scratch_fd, const char *name, uid_t uid);
  */
 ssize_t scratch_take_file(int scratch_fd, const char *name, char *buffer, size_t size);
 
-/* Creates a private directory for a task, owned by uid and gid (-1 = the runner's). Returns false with errno. */
-bool scratch_create_directory(int scratch_fd, const char *name, uid_t uid, gid_t gid);
+/* Creates a file without a name, which only the owner can open through /dev/fd. Returns false with errno. */
+bool scratch_create_unnamed(int scratch_fd, const char *name, uid_t uid, gid_t gid, int *fd);
+
 /*
- * Removes the directory name if it is empty, and returns NULL. Otherwise returns a removal for scratch_start_removal().
+ * Creates a directory for uid and gid (-1 = the runner's), or renames a reused one, so that no two tasks have the same
+ * path. with_given requests given_fd. Returns false with errno.
  */
-struct scratch_removal *scratch_remove_directory(int scratch_fd, const char *name);
+bool scratch_open_directory(struct scratch_directory *directory, int scratch_fd, const char *name, uid_t uid, gid_t gid,
+    bool with_given);
+/* Unless the directory has been restored, closes its files, and removes it if it is empty. */
+void scratch_close_directory(struct scratch_directory *directory);
 /*
  * Removes the files and empty directories that earlier runners and failed removals have left. inc is the incarnation of
- * the current runner. Returns a removal of the other directories for scratch_start_removal(), or NULL.
+ * the current runner. Returns a list of the other directories for scratch_release(), or NULL.
  */
-struct scratch_removal *scratch_remove_stale(int scratch_fd, const char *inc);
+struct scratch_directory *scratch_remove_stale(int scratch_fd, const char *inc);
 
 /* ---- the runner's loop ---- */
 
-/*
- * Executes a removal in the background, and frees it. removal may be NULL. scratch_path must stay valid. confinement is
- * copied; for stale directories, its identity is replaced by the owner of each.
- */
-void scratch_start_removal(struct scratch_removal *removal, struct event_base *base, const char *scratch_path,
+/* Returns a spare with this key, queue and confinement, or else a directory that does not exist yet. */
+struct scratch_directory *scratch_take_directory(const char *key, const char *queue,
     const struct confinement *confinement);
-/* Returns whether a removal is in progress. It would stop if the runner exited. */
-bool scratch_is_removing(void);
+/*
+ * Takes ownership of a closed directory, which may be NULL. It becomes a spare, or is removed in the background.
+ * scratch_path must stay valid. limits is NULL, except for stale directories, which get them with their own users.
+ */
+void scratch_release(struct scratch_directory *directory, struct event_base *base, const char *scratch_path,
+    const struct confinement *limits);
+/* Removes the spares, and ends the idle helpers. Returns whether the runner should wait for that before it exits. */
+bool scratch_wind_down(void);

@@ -300,7 +300,7 @@ on_reload_signal(void *context)
 static void
 await_removals(void)
 {
-	for (int polls = 0; scratch_is_removing(); polls++) {
+	for (int polls = 0; scratch_wind_down(); polls++) {
 		if (polls == REMOVAL_POLLS || signals > 1 || stopping > 1) {
 			log_warning("worker %s: leaving files of tasks in %s/scratch until the next start",
 			    worker_options.name, worker_options.state_dir);

@@ -16,6 +16,7 @@
 #include "codec/input.h"
 #include "core/util/alloc.h"
 #include "workerd/attempt_outcome.h"
+#include "workerd/scratch.h"
 #include "workerd/stager_client.h"
 #include "workerd/task_io.h"
 #include "workerd/transfer.h"
@@ -46,6 +47,20 @@ staging_has_stdin(const struct task_spec *spec)
 		if (spec->inputs[i].as == INPUT_STDIN)
 			return true;
 	return false;
+}
+
+static bool
+is_reused(const struct attempt *attempt)
+{
+	return attempt->directory && attempt->directory->is_reused;
+}
+
+bool
+staging_has_work(const struct attempt *attempt)
+{
+	const struct task_spec *spec = &attempt->spec;
+
+	return is_reused(attempt) ? spec->send_each || staging_has_stdin(spec) : spec->files || staging_is_needed(spec);
 }
 
 void
@@ -98,9 +113,14 @@ static void
 on_unpacked(void *context, const struct transfer_report *report)
 {
 	struct staging *staging = context;
+	struct scratch_directory *directory = staging->attempt->directory;
 
 	staging->transfer = NULL;
 	staging->report = *report;
+	if (directory) {
+		directory->is_recorded = report->reusable;
+		directory->bytes = report->unpacked_bytes;
+	}
 	finish_if_ended(staging);
 }
 
@@ -155,7 +175,9 @@ build_params(const struct attempt *attempt)
 	json_t *params = json_object();
 
 	put_string(params, "queue", attempt->claim.queue);
-	put_string(params, "receive", spec->receive);
+	put_string(params, "job", spec->job_id);
+	put_bool(params, "only_own", is_reused(attempt));
+	put_string(params, "receive", is_reused(attempt) ? NULL : spec->receive);
 	put_string(params, "script", spec->receive && spec->script ? spec->argv[0] : NULL);
 	for (const char *const *path = spec->send_each; path && *path; path++)
 		put_bytes(add_value(ensure_array(params, "send_each"), json_object()), "path", *path, strlen(*path));
@@ -195,31 +217,34 @@ bool
 staging_start(struct attempt *attempt, mode_t umask, staging_callback *on_event)
 {
 	const struct task_io_setup *setup = task_io_setup(attempt->io);
+	const struct scratch_directory *directory = attempt->directory;
 	struct staging *staging = xcalloc(1, sizeof *staging);
 	struct transfer_conf conf = {
 		.kind = TRANSFER_UNPACK,
-		.directory = setup->directory ? setup->directory : "/",
-		.archive_fd = spawn_input(attempt->spec.files, attempt->spec.files_len),
-		.given_fd = setup->given_fd,
-		.stdin_fd = setup->stdin_fd,
-		.send_each = attempt->spec.send_each,
+		.queue = attempt->claim.queue,
 		.confinement = &attempt->confinement,
-		.umask = umask,
+		.directory = setup->directory ? setup->directory : "/",
+		.fds = { [TRANSFER_FILE] = setup->stdin_fd,
+		    [TRANSFER_GIVEN] = directory ? directory->given_fd : 0,
+		    [TRANSFER_RECORD] = directory ? directory->record_fd : 0 },
 		.on_done = on_unpacked,
 		.context = staging,
+		.archive = attempt->spec.files,
+		.archive_len = attempt->spec.files_len,
+		.send_each = attempt->spec.send_each,
+		.is_reused = is_reused(attempt),
+		.umask = umask,
 	};
 
 	assert(!attempt->staging && !attempt->message);
 	attempt->staging = staging;
 	staging->attempt = attempt;
 	staging->on_event = on_event;
-	if (conf.archive_fd >= 0 && (!staging_is_needed(&attempt->spec) || start_download(staging, &conf.feed_fd)))
+	if (!staging_is_needed(&attempt->spec) || start_download(staging, &conf.fds[TRANSFER_FEED]))
 		staging->transfer = transfer_start(attempt->host->base, &conf);
 	else
 		attempt_outcome_refuse_errno(attempt, SPAWN_SETUP, errno);
-	if (conf.archive_fd >= 0)
-		close(conf.archive_fd);
-	if (conf.feed_fd)
-		close(conf.feed_fd);
+	if (conf.fds[TRANSFER_FEED])
+		close(conf.fds[TRANSFER_FEED]);
 	return staging->transfer != NULL;
 }

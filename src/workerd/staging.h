@@ -22,6 +22,8 @@ typedef void staging_callback(struct attempt *attempt, enum staging_event event)
 
 /* Returns whether the task needs the stager. */
 bool staging_is_needed(const struct task_spec *spec);
+/* Returns whether the attempt lacks any files, which is not the case if its reused directory has them all. */
+bool staging_has_work(const struct attempt *attempt);
 /* Returns whether the task's standard input comes from the store. */
 bool staging_has_stdin(const struct task_spec *spec);
 /* Sets attempt->staging, or returns false after setting the outcome. umask applies to the files. */

@@ -88,15 +88,14 @@ struct task_io {
 	char result_file[RESULT_FILE_BYTES + 1];
 	ssize_t result_file_len;
 	bool result_withheld;
-	struct scratch_removal *removal; /* of a scratch directory that is not empty */
-	char *_Atomic new_message;       /* ownership passes to the loop; "" = the message was removed */
+	char *_Atomic new_message; /* ownership passes to the loop; "" = the message was removed */
 	/* Owned by the thread. */
 	struct event_base *base;
 	struct timer *poll;
 	struct arena arena; /* reset by the loop before REQUEST_OPEN */
 	struct capture *capture;
 	struct progress progress;
-	const char *result_name, *directory_name; /* in the directory scratch_fd; NULL = none */
+	const char *result_name; /* in the directory scratch_fd; NULL = none */
 };
 
 static struct task_io *idle;
@@ -189,21 +188,12 @@ open_scratch(struct task_io *io)
 		io->number = io->task_number;
 		prepare_small_files(io);
 	}
-	if (!io->conf.needs_directory)
+	if (!io->conf.directory)
 		return true;
-	io->directory_name = scratch_name(&io->arena, &io->confinement, io->task_number, "");
-	io->setup.directory = path_of(io, io->directory_name);
-	return scratch_create_directory(io->conf.scratch_fd, io->directory_name, io->uid, io->gid);
-}
-
-/* Creates a file without a name, which only the task's user can open through /dev/fd. Returns false with errno. */
-static bool
-create_unnamed(struct task_io *io, int *fd)
-{
-	const char *name = scratch_name(&io->arena, &io->confinement, io->task_number, ".unnamed");
-
-	*fd = openat(io->conf.scratch_fd, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-	return *fd >= 0 && unlinkat(io->conf.scratch_fd, name, 0) == 0 && fchown(*fd, io->uid, io->gid) == 0;
+	const char *name = scratch_name(&io->arena, &io->confinement, io->task_number, "");
+	io->setup.directory = path_of(io, name);
+	return scratch_open_directory(io->conf.directory, io->conf.scratch_fd, name, io->uid, io->gid,
+	    io->conf.compares_files);
 }
 
 /* Creates what the input needs. Returns false with errno. */
@@ -212,9 +202,10 @@ prepare_input(struct task_io *io)
 {
 	if (io->conf.needs_cache && !cache_create(io->conf.scratch_fd, io->owner ? io->owner->uid : (uid_t)-1))
 		return false;
-	if (io->conf.needs_stdin && !create_unnamed(io, &io->setup.stdin_fd))
-		return false;
-	return !io->conf.compares_files || create_unnamed(io, &io->setup.given_fd);
+	return !io->conf.needs_stdin ||
+	    scratch_create_unnamed(io->conf.scratch_fd,
+		scratch_name(&io->arena, &io->confinement, io->task_number, ".unnamed"), io->uid, io->gid,
+		&io->setup.stdin_fd);
 }
 
 /* Stores result data that contains part of a secret next to the output, because it must not reach ZooKeeper. */
@@ -242,8 +233,9 @@ close_scratch(struct task_io *io)
 	io->result_file_len =
 	    io->result_name ? scratch_take_file(fd, io->result_name, io->result_file, sizeof io->result_file) : 0;
 	withhold_secret_result(io);
-	io->removal = io->directory_name ? scratch_remove_directory(fd, io->directory_name) : NULL;
-	io->result_name = io->directory_name = NULL;
+	if (io->conf.directory)
+		scratch_close_directory(io->conf.directory);
+	io->result_name = NULL;
 }
 
 /* Creates the pipes and files of the attempt. Returns false with errno. */
@@ -252,7 +244,7 @@ open_files(struct task_io *io)
 {
 	char prefix[16];
 
-	assert(!io->capture && !io->directory_name);
+	assert(!io->capture);
 	if (io->conf.service && io->conf.run > RESTART_LOGS_KEPT)
 		log_cleanup_attempts(io->conf.logs_fd, io->id, io->conf.run - RESTART_LOGS_KEPT);
 	snprintf(prefix, sizeof prefix, "%u", io->conf.run);
@@ -357,8 +349,6 @@ close_files(struct task_io *io)
 		close(io->setup.archive_fd);
 	if (io->setup.stdin_fd >= 0)
 		close(io->setup.stdin_fd);
-	if (io->setup.given_fd >= 0)
-		close(io->setup.given_fd);
 	progress_end(&io->progress, io->conf.scratch_fd);
 	if (had_message || io->progress.text)
 		publish_message(io);
@@ -373,7 +363,7 @@ on_request(void *context, int fd)
 
 	(void)fd;
 	if (requests & 1u << REQUEST_OPEN) {
-		io->setup = (struct task_io_setup){ .archive_fd = -1, .stdin_fd = -1, .given_fd = -1 };
+		io->setup = (struct task_io_setup){ .archive_fd = -1, .stdin_fd = -1 };
 		read_secrets(io);
 		if (!open_files(io))
 			io->setup.error = errno ? errno : ENOMEM;
@@ -415,7 +405,7 @@ on_events(void *context, int fd)
 	}
 	if (!(events & 1u << TASK_IO_FINISHED))
 		return;
-	scratch_start_removal(io->removal, io->runner_base, io->conf.scratch_path, &io->confinement);
+	scratch_release(io->conf.directory, io->runner_base, io->conf.scratch_path, NULL);
 	free(io->message);
 	io->message = NULL;
 	io->next_idle = idle;
@@ -456,6 +446,7 @@ task_io_open(struct event_base *base, const struct task_io_conf *conf)
 
 	if (!io) {
 		secrets_free(conf->secrets);
+		scratch_release(conf->directory, base, conf->scratch_path, NULL);
 		return NULL;
 	}
 	idle = io->next_idle;

@@ -18,6 +18,7 @@
 struct confinement;
 struct event_base;
 struct outcome;
+struct scratch_directory;
 struct secrets;
 struct task_io;
 struct upload_marker;
@@ -38,14 +39,15 @@ struct task_io_conf {
 	int scratch_fd;
 	const char *scratch_path;              /* path of the scratch directory; never freed by the caller */
 	const struct confinement *confinement; /* the task's; copied */
-	bool needs_directory;                  /* create a scratch directory, and remove it at the end */
-	bool needs_cache;                      /* create the stager's cache (cache.h) */
-	bool needs_stdin;                      /* create a file for standard input */
-	bool returns_files;                    /* create the file for a copy of the files that the task returns */
-	bool compares_files;                   /* create a file for the list of the files that it is given */
-	const char *id;                        /* the task's id; copied */
-	uint32_t run;                          /* the attempt number */
-	bool service; /* the task is a service: keep only the output of its last RESTART_LOGS_KEPT attempts */
+	/* The scratch directory to open, or NULL. task_io_open() takes ownership, even if it fails. */
+	struct scratch_directory *directory;
+	bool needs_cache;    /* create the stager's cache (cache.h) */
+	bool needs_stdin;    /* create a file for standard input */
+	bool returns_files;  /* create the file for a copy of the files that the task returns */
+	bool compares_files; /* create a file for the list of the files that it is given */
+	const char *id;      /* the task's id; copied */
+	uint32_t run;        /* the attempt number */
+	bool service;        /* the task is a service: keep only the output of its last RESTART_LOGS_KEPT attempts */
 	const struct user *user; /* the owner of the files and pipes; copied. NULL = the runner's user */
 	/* The secrets to read and mask, or NULL. task_io_open() takes ownership, even if it fails. */
 	struct secrets *secrets;
@@ -62,7 +64,6 @@ struct task_io_setup {
 	const char *directory;                  /* the path of the scratch directory, or NULL */
 	int archive_fd; /* for a copy of the files that the task returns, or -1; open until TASK_IO_FINISHED */
 	int stdin_fd;   /* likewise, an empty file without a name for standard input */
-	int given_fd;   /* likewise, for the list of the files that it is given */
 };
 
 /*

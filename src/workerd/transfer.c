@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * transfer.c: the child process that unpacks, packs or removes a task's files, and its control; see transfer.h.
+ * transfer.c: the helpers that unpack, pack or remove the files of tasks, and their control; see transfer.h.
+ *
+ * The runner passes each request as a file in memory, to which the helper appends its reply. The helper then writes to
+ * an eventfd. A task can take over a helper, so the runner only watches that for edges, and receives nothing from the
+ * socket: reading from either could block it.
  */
 #include "config.h"
 
@@ -8,13 +12,14 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <event2/event.h>
 #include <fcntl.h>
 #include <locale.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
+#include <sys/eventfd.h>
 #include <sys/param.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -26,6 +31,7 @@
 #include "base/manifest_tar.h"
 #include "core/limits.h"
 #include "core/util/alloc.h"
+#include "io/descriptors.h"
 #include "io/directory.h"
 #include "io/process_mark.h"
 #include "io/self.h"
@@ -34,14 +40,13 @@
 #include "workerd/changes.h"
 #include "workerd/confinement.h"
 #include "workerd/pack.h"
+#include "workerd/reuse.h"
 
-#define REPORT_FD 3
-#define ARCHIVE_FD 4
-#define GIVEN_FD 5
-#define STDIN_FILE_FD 6
-#define FEED_FD STDIN_FILENO
-#define EXIT_OUT_OF_MEMORY 2 /* exit code of the child */
-#define ARGUMENTS_MAX (MAX(RETURN_PATTERNS_MAX, SEND_EACH_MAX) + 7)
+#define SOCKET_FD STDIN_FILENO
+#define DONE_FD 3
+#define EXIT_OUT_OF_MEMORY 2 /* exit code of the helper */
+#define IDLE_MS 2000
+#define SPARE_MAX 4 /* idle helpers when another is started, and likewise removals that keep their helpers */
 
 /* Timeouts are counted in polls, so that time during which the runner itself was stalled does not count. */
 #define POLL_MS 1000
@@ -50,7 +55,45 @@
 #define REMOVE_POLLS 600 /* a later removal continues where this one stops */
 #define TAIL_POLLS 10    /* the end of the output files is not worth delaying the result for */
 
-/* ---- child process ---- */
+/* The beginning of a request. The archive follows, and then the strings of enum request_string, each with a NUL. */
+struct request {
+	enum transfer_kind kind;
+	bool has_fd[TRANSFER_FDS], is_reused;
+	mode_t umask;
+	size_t archive_len, string_count;
+};
+
+enum request_string {
+	STRING_DIRECTORY,
+	STRING_SCRATCH,
+	STRING_ID,
+	STRING_STDOUT,
+	STRING_STDERR,
+	STRING_LIST, /* the patterns, or the paths of send_each */
+};
+
+struct reply {
+	uint64_t progress; /* changes while packing advances */
+	enum {
+		REPLY_NONE,
+		REPLY_PACKED, /* the report stays valid even if the helper dies while it restores the directory */
+		REPLY_FINAL
+	} state;
+	struct transfer_report report;
+};
+
+/* ---- helper process ---- */
+
+/* The request that is being served. */
+static struct {
+	int fd;
+	off_t size; /* of the request, and therefore the offset of the reply */
+	struct request *request;
+	char **strings;
+	int fds[TRANSFER_FDS]; /* -1 = none */
+	char *buffer;          /* of receive_bytes() */
+	struct reply reply;
+} current;
 
 /* Copies an object to fd, and rewinds and closes that. Without a valid fd, fails with the current errno. */
 static void
@@ -62,26 +105,26 @@ copy_object(const struct transfer_object *object, int fd, struct manifest_report
 
 	while (file && left > 0) {
 		errno = EPIPE; /* if the stream ends early */
-		const ssize_t len = recv(FEED_FD, buffer, MIN(sizeof buffer, left), MSG_WAITALL);
+		const ssize_t len = recv(current.fds[TRANSFER_FEED], buffer, MIN(sizeof buffer, left), MSG_WAITALL);
 		if (len <= 0 || fwrite(buffer, (size_t)len, 1, file) != 1)
 			break;
 		left -= (uint64_t)len;
 	}
-	if (file && left == 0 && fflush(file) == 0 && lseek(fd, 0, SEEK_SET) == 0 && fclose(file) == 0)
-		return;
-	manifest_fail(report, errno == EEXIST ? MANIFEST_INVALID : MANIFEST_FAILED, "%s: %m", object->name);
+	if (!file || left > 0 || fflush(file) != 0 || lseek(fd, 0, SEEK_SET) != 0)
+		manifest_fail(report, errno == EEXIST ? MANIFEST_INVALID : MANIFEST_FAILED, "%s: %m", object->name);
+	if (file && fclose(file) != 0)
+		manifest_fail(report, MANIFEST_FAILED, "%s: %m", object->name);
 }
 
 /* Returns the next len bytes of the stream, which are valid until the next call, or NULL if it ends early. */
 static const char *
 receive_bytes(size_t len)
 {
-	static char *buffer;
+	char *buffer = current.buffer = xrealloc(current.buffer, len);
 	ssize_t part = 1;
 
-	buffer = xrealloc(buffer, len);
 	for (size_t done = 0; done < len && part > 0; done += (size_t)part)
-		part = recv(FEED_FD, buffer + done, len - done, MSG_WAITALL);
+		part = recv(current.fds[TRANSFER_FEED], buffer + done, len - done, MSG_WAITALL);
 	return part > 0 ? buffer : NULL;
 }
 
@@ -125,7 +168,7 @@ unpack_object(const struct transfer_object *object, int directory_fd, struct man
 	struct manifest manifest = { 0 };
 
 	if (object->kind == OBJECT_STDIN) {
-		copy_object(object, STDIN_FILE_FD, report);
+		copy_object(object, dup(current.fds[TRANSFER_FILE]), report);
 	} else if (object->kind == OBJECT_FILE) {
 		unlink(object->name);
 		copy_object(object, open(object->name, O_WRONLY | O_CREAT | O_EXCL, 0666), report);
@@ -137,16 +180,15 @@ unpack_object(const struct transfer_object *object, int directory_fd, struct man
 
 /* Unpacks the files that are part of the task, if it has any. */
 static void
-unpack_inline(const char *const *send_each, int directory_fd, struct manifest *placed, struct manifest_report *report)
+unpack_inline(int directory_fd, struct manifest *placed, struct manifest_report *report)
 {
-	static char archive[TAR_INLINE_MAX];
-	const ssize_t len = pread(ARCHIVE_FD, archive, sizeof archive, 0);
+	const struct request *request = current.request;
 	struct manifest all = { 0 }, selected = { 0 };
 
-	if (len < 0)
-		manifest_fail(report, MANIFEST_FAILED, "cannot read the archive: %m");
-	if (len > 0 && tar_read(&all, archive, (size_t)len, NULL, NULL, report))
-		manifest_select(&all, send_each, false, &selected);
+	if (request->archive_len &&
+	    tar_read(&all, (const char *)(request + 1), request->archive_len, NULL, NULL, report))
+		manifest_select(&all, (const char *const *)current.strings + STRING_LIST, request->is_reused,
+		    &selected);
 	manifest_free(&all);
 	place_tree(&selected, directory_fd, placed, report);
 }
@@ -168,40 +210,60 @@ unpack_received(const struct transfer_object *object, int directory_fd, struct m
 static bool
 next_object(struct transfer_object *object)
 {
-	return recv(FEED_FD, object, sizeof *object, MSG_WAITALL) == sizeof *object;
+	return recv(current.fds[TRANSFER_FEED], object, sizeof *object, MSG_WAITALL) == sizeof *object;
 }
 
 /* The files within the task replace those from the store, and received files replace both. */
 static void
-unpack(const char *const *send_each, struct manifest_report *report)
+unpack(struct transfer_report *result)
 {
-	const int directory_fd = open(".", O_PATH | O_DIRECTORY);
+	const int directory_fd = open(".", O_PATH | O_DIRECTORY), *fds = current.fds;
+	struct manifest_report *report = &result->files;
 	struct manifest placed = { 0 }, received = { 0 };
 	struct transfer_object object;
-	struct stat given;
 	bool more = false;
 
+	if (current.request->is_reused && !reuse_load(&placed, fds[TRANSFER_RECORD]))
+		manifest_fail(report, MANIFEST_FAILED, "cannot read the list of the files that it is given");
 	while (!report->status && (more = next_object(&object)) && object.kind != OBJECT_RECEIVED)
 		unpack_object(&object, directory_fd, &placed, report);
-	unpack_inline(send_each, directory_fd, &placed, report);
+	unpack_inline(directory_fd, &placed, report);
 	for (; more && !report->status; more = !report->status && next_object(&object))
 		unpack_received(&object, directory_fd, &received, report);
 	if (received.count > 0 && manifest_sort(&received, report))
 		manifest_overlay(&placed, &received);
 	manifest_finish_directories(&placed, directory_fd);
-	if (!report->status && fstat(GIVEN_FD, &given) == 0 && S_ISREG(given.st_mode))
-		changes_save_given(&placed, &received, GIVEN_FD, report);
+	EACH_ENTRY (entry, &received)
+		if (entry->type == ENTRY_DELETED)
+			manifest_add(&placed, entry);
+	if (manifest_sort(&placed, report) && fds[TRANSFER_RECORD] >= 0)
+		result->reusable = current.request->is_reused || reuse_save(&placed, fds[TRANSFER_RECORD]);
+	if (!report->status && fds[TRANSFER_GIVEN] >= 0)
+		changes_save_given(&placed, fds[TRANSFER_GIVEN], report);
+	result->unpacked_bytes = manifest_size(&placed);
+	manifest_free(&placed);
+	manifest_free(&received);
+	close(directory_fd);
 }
 
-/* Counts its calls in the report's file, behind the report, where the runner looks for a change. */
+/* The state comes last, because the runner may read the reply at any time. */
+static void
+write_reply(unsigned state)
+{
+	const size_t start = offsetof(struct reply, report), len = sizeof current.reply.report;
+
+	current.reply.state = state;
+	if (pwrite(current.fd, &current.reply.report, len, current.size + (off_t)start) != (ssize_t)len ||
+	    pwrite(current.fd, &current.reply, start, current.size) != (ssize_t)start)
+		_exit(EXIT_OUT_OF_MEMORY);
+}
+
 static bool
 note_progress(void *context, const char *data, size_t len)
 {
-	static uint64_t count;
-
 	(void)context, (void)data, (void)len;
-	count++;
-	(void)!pwrite(REPORT_FD, &count, sizeof count, sizeof(struct transfer_report));
+	current.reply.progress++;
+	(void)!pwrite(current.fd, &current.reply.progress, sizeof current.reply.progress, current.size);
 	return true;
 }
 
@@ -225,20 +287,26 @@ prepend_file_end(struct transfer_report *report, const char *path)
 }
 
 static void
-collect(char **arguments, struct transfer_report *report)
+collect(struct transfer_report *report)
 {
-	prepend_file_end(report, arguments[1]);
-	if (strcmp(arguments[0], arguments[1]) != 0)
-		prepend_file_end(report, arguments[0]);
-	if (!arguments[3])
+	char **strings = current.strings;
+
+	prepend_file_end(report, strings[STRING_STDERR]);
+	if (strcmp(strings[STRING_STDOUT], strings[STRING_STDERR]) != 0)
+		prepend_file_end(report, strings[STRING_STDOUT]);
+	if (strings[STRING_LIST])
+		pack_files(&(struct pack_conf){ .id = strings[STRING_ID],
+			       .patterns = strings + STRING_LIST,
+			       .given_fd = current.fds[TRANSFER_GIVEN],
+			       .stager_fd = current.fds[TRANSFER_FEED],
+			       .file_fd = current.fds[TRANSFER_FILE],
+			       .on_data = note_progress },
+		    report);
+	if (current.fds[TRANSFER_RECORD] < 0 || report->files.message[0])
 		return;
-	pack_files(&(struct pack_conf){ .id = arguments[2],
-		       .patterns = arguments + 3,
-		       .given_fd = GIVEN_FD,
-		       .stager_fd = FEED_FD,
-		       .file_fd = ARCHIVE_FD,
-		       .on_data = note_progress },
-	    report);
+	/* Restoring removes the output, so the runner must not repeat the packing after this point. */
+	write_reply(REPLY_PACKED);
+	report->reusable = chdir(strings[STRING_SCRATCH]) == 0 && reuse_restore(current.fds[TRANSFER_RECORD]);
 }
 
 static void
@@ -257,45 +325,101 @@ on_out_of_memory(void)
 	_exit(EXIT_OUT_OF_MEMORY);
 }
 
-void
-transfer_run(char **arguments)
+/* Sets current. Returns false when the runner has closed the socket. */
+static bool
+receive_request(void)
 {
-	const char *kind = arguments[0] ? arguments[0] : "";
-	struct transfer_report report = { 0 };
+	int fds[DESCRIPTORS_MAX] = { -1 }, *next_fd = fds + 1;
 
+	memset(&current, 0, sizeof current);
+	if (descriptors_receive(SOCKET_FD, &(char){ 0 }, 1, fds) <= 0 ||
+	    (current.size = lseek(fds[0], 0, SEEK_END)) <= 0)
+		return false;
+	current.fd = fds[0];
+	struct request *request = current.request = xmalloc((size_t)current.size);
+	if (pread(current.fd, request, (size_t)current.size, 0) != current.size)
+		return false;
+	for (int i = 0; i < TRANSFER_FDS; i++)
+		current.fds[i] = request->has_fd[i] ? *next_fd++ : -1;
+	char *string = (char *)(request + 1) + request->archive_len;
+	current.strings = xcalloc(request->string_count + 1, sizeof *current.strings);
+	for (size_t i = 0; i < request->string_count; i++, string += strlen(string) + 1)
+		current.strings[i] = string;
+	return true;
+}
+
+static void
+serve_request(void)
+{
+	struct transfer_report *report = &current.reply.report;
+	const char *directory = current.strings[STRING_DIRECTORY];
+
+	umask(current.request->umask);
+	if (current.request->kind == TRANSFER_REMOVE)
+		remove_files(directory);
+	else if (chdir(directory) != 0)
+		manifest_fail(&report->files, MANIFEST_FAILED, "cannot enter directory %.300s: %m", directory);
+	else if (current.request->kind == TRANSFER_UNPACK)
+		unpack(report);
+	else
+		collect(report);
+	(void)!chdir("/");
+	for (int i = 0; i < TRANSFER_FDS; i++)
+		if (current.fds[i] >= 0)
+			close(current.fds[i]);
+	write_reply(REPLY_FINAL);
+	eventfd_write(DONE_FD, 1);
+	close(current.fd);
+	free(current.request);
+	free(current.strings);
+	free(current.buffer);
+}
+
+void
+transfer_run(void)
+{
 	self_set_undumpable();
 	out_of_memory_set_handler(on_out_of_memory);
 	signal(SIGXFSZ, SIG_IGN);
 	signal(SIGPIPE, SIG_IGN);
 	setlocale(LC_CTYPE, "C.UTF-8"); /* the client checks the names against the patterns in this locale */
-	if (strcmp(kind, "unpack") == 0)
-		unpack((const char *const *)arguments + 1, &report.files);
-	else if (strcmp(kind, "collect") == 0 && arguments[1] && arguments[2] && arguments[3])
-		collect(arguments + 1, &report);
-	else if (strcmp(kind, "remove") == 0 && arguments[1])
-		remove_files(arguments[1]);
-	else
-		_exit(EXIT_USAGE);
-	_exit(pwrite(REPORT_FD, &report, sizeof report, 0) == sizeof report ? 0 : 1);
+	while (receive_request())
+		serve_request();
+	_exit(EXIT_OK);
 }
 
 /* ---- runner ---- */
 
+/* A helper, and the transfer that it is performing. */
 struct transfer {
-	pid_t pid; /* 0 = the child has been reaped, or could not be started; report is then valid */
-	struct confinement confinement;
+	enum {
+		HELPER_BUSY,
+		HELPER_IDLE,
+		HELPER_ENDING, /* it was idle, and has been killed */
+		HELPER_ABORTED /* it was busy, and has been killed; it may be blocked in the kernel */
+	} state;
+	pid_t pid; /* 0 = it has been reaped, or could not be started; if it is busy, report is then valid */
+	char queue[QUEUE_NAME_MAX + 1];
+	struct confinement confinement; /* in arena */
+	struct arena arena;
 	struct spawn_error *error;
-	int report_fd;
-	struct transfer_report report;
+	int socket_fd, done_fd;
+	struct event *done_event; /* NULL = the descriptors are closed */
 	struct timer *poll;
-	int polls_left;
-	uint64_t progress;          /* the last count of note_progress() */
-	transfer_callback *on_done; /* NULL = aborted, or already called */
-	void *context;
+	uint64_t unpacked_bytes;
 	struct transfer *next;
+
+	enum transfer_kind kind;
+	int request_fd; /* -1 = none */
+	off_t request_size;
+	struct transfer_report report;
+	int polls_left;
+	uint64_t progress; /* the last one of the reply */
+	transfer_callback *on_done;
+	void *context;
 };
 
-static struct transfer *transfers; /* list of the transfers that may have a process */
+static struct transfer *transfers; /* the helpers that may have a process, with the newest first */
 
 static void
 set_failure(struct transfer *transfer, enum manifest_status status, const char *message)
@@ -304,6 +428,26 @@ set_failure(struct transfer *transfer, enum manifest_status status, const char *
 
 	*report = (struct transfer_report){ .files.status = status };
 	snprintf(report->files.message, sizeof report->files.message, "%.500s", message);
+}
+
+static void
+close_fd(int *fd)
+{
+	if (*fd >= 0)
+		close(*fd);
+	*fd = -1;
+}
+
+/* The helper exits after the request that it has. */
+static void
+disconnect(struct transfer *transfer)
+{
+	if (transfer->done_event)
+		event_free(transfer->done_event);
+	transfer->done_event = NULL;
+	close_fd(&transfer->socket_fd);
+	close_fd(&transfer->done_fd);
+	close_fd(&transfer->request_fd);
 }
 
 void
@@ -317,18 +461,40 @@ transfer_abort(struct transfer *transfer)
 {
 	if (!transfer)
 		return;
-	assert(transfer->on_done);
-	transfer->on_done = NULL;
+	assert(transfer->state <= HELPER_IDLE);
+	transfer->state = transfer->state == HELPER_IDLE ? HELPER_ENDING : HELPER_ABORTED;
+	disconnect(transfer);
 	if (transfer->pid > 0)
 		kill(transfer->pid, SIGKILL);
 	confinement_kill(&transfer->confinement);
 }
 
-/* Reports and frees a transfer if its cgroup is empty. A child that a task has taken over can leave processes there. */
+/* Ends the idle helpers, except for the newest ones. */
 static void
-finish_if_empty(struct transfer *transfer)
+end_idle(int spared)
+{
+	for (struct transfer *transfer = transfers; transfer; transfer = transfer->next)
+		if (transfer->state == HELPER_IDLE && spared-- <= 0)
+			transfer_abort(transfer);
+}
+
+bool
+transfer_end_idle(void)
+{
+	const struct transfer *transfer = transfers;
+
+	end_idle(0);
+	while (transfer && transfer->state == HELPER_ABORTED)
+		transfer = transfer->next;
+	return transfer != NULL;
+}
+
+/* Frees a helper if its cgroup is empty. One that a task has taken over can leave processes there. */
+static void
+free_if_empty(struct transfer *transfer)
 {
 	assert(transfer->pid == 0);
+	disconnect(transfer);
 	if (!confinement_remove_group(&transfer->confinement)) {
 		confinement_kill(&transfer->confinement);
 		return;
@@ -336,82 +502,105 @@ finish_if_empty(struct transfer *transfer)
 	LL_DELETE(transfers, transfer);
 	timer_free(transfer->poll);
 	spawn_release(transfer->error);
-	if (transfer->report_fd >= 0)
-		close(transfer->report_fd);
-	if (transfer->on_done)
+	if (transfer->state == HELPER_BUSY)
 		transfer->on_done(transfer->context, &transfer->report);
+	arena_free(&transfer->arena);
 	free(transfer);
+}
+
+/*
+ * Sets the report and returns true if the reply has reached this state, and is valid. Other processes of the task's
+ * user could have tampered with the helper.
+ */
+static bool
+read_reply(struct transfer *transfer, unsigned state)
+{
+	struct transfer_report *report = &transfer->report;
+	const int fd = transfer->request_fd;
+	struct reply reply = { 0 };
+
+	if (pread(fd, &reply, offsetof(struct reply, report), transfer->request_size) > 0 &&
+	    reply.progress != transfer->progress) {
+		transfer->progress = reply.progress;
+		transfer->polls_left = PACK_POLLS;
+	}
+	if (reply.state < state ||
+	    pread(fd, report, sizeof *report, transfer->request_size + (off_t)offsetof(struct reply, report)) !=
+		sizeof *report)
+		return false;
+	report->files.message[sizeof report->files.message - 1] = '\0';
+	report->warning[sizeof report->warning - 1] = report->sha256[sizeof report->sha256 - 1] = '\0';
+	report->out_of_memory = false;
+	return report->tail_len <= sizeof report->tail && report->files.status <= MANIFEST_FAILED &&
+	    report->bytes <= INT64_MAX && (!report->bytes || sha256_ok(report->sha256));
+}
+
+static void
+on_reply(evutil_socket_t fd, short what, void *context)
+{
+	struct transfer *transfer = context;
+	const uint64_t memory_bytes = transfer->confinement.memory_bytes;
+
+	(void)fd, (void)what;
+	if (transfer->state != HELPER_BUSY || !read_reply(transfer, REPLY_FINAL))
+		return;
+	const struct transfer_report report = transfer->report;
+	transfer->state = HELPER_IDLE;
+	close_fd(&transfer->request_fd);
+	timer_set(transfer->poll, IDLE_MS);
+	/* On tmpfs, the files that the helper has written count toward its memory limit for as long as they exist. */
+	transfer->unpacked_bytes += report.unpacked_bytes;
+	if (report.files.status != MANIFEST_OK || (memory_bytes && transfer->unpacked_bytes > memory_bytes / 8))
+		transfer_abort(transfer);
+	transfer->on_done(transfer->context, &report);
 }
 
 static void
 on_poll(void *context)
 {
 	struct transfer *transfer = context;
-	transfer_callback *on_done = transfer->on_done;
-	const uint64_t before = transfer->progress;
 
 	timer_set(transfer->poll, POLL_MS);
-	if (pread(transfer->report_fd, &transfer->progress, sizeof before, sizeof transfer->report) > 0 &&
-	    transfer->progress != before)
-		transfer->polls_left = PACK_POLLS;
-	if (on_done && --transfer->polls_left == 0) {
+	if (transfer->pid == 0) {
+		free_if_empty(transfer);
+	} else if (transfer->state == HELPER_IDLE) {
 		transfer_abort(transfer);
-		set_failure(transfer, MANIFEST_FAILED, "the operation has timed out");
-		on_done(transfer->context, &transfer->report);
-	} else if (transfer->pid == 0) {
-		finish_if_empty(transfer);
+	} else if (transfer->state == HELPER_BUSY) {
+		const bool has_report = read_reply(transfer, REPLY_PACKED);
+
+		if (--transfer->polls_left > 0)
+			return;
+		transfer_abort(transfer);
+		if (!has_report)
+			set_failure(transfer, MANIFEST_FAILED, "the operation has timed out");
+		transfer->on_done(transfer->context, &transfer->report);
 	}
 }
 
-/* Fills in the arguments of transfer_run(), and returns the timeout in polls. */
-static int
-build_arguments(const struct transfer_conf *conf, const char **arguments)
-{
-	if (conf->kind == TRANSFER_UNPACK) {
-		*arguments++ = "unpack";
-		for (int i = 0; conf->send_each && conf->send_each[i] && i < SEND_EACH_MAX; i++)
-			*arguments++ = conf->send_each[i];
-		return UNPACK_POLLS;
-	}
-	if (conf->kind == TRANSFER_REMOVE) {
-		*arguments++ = "remove";
-		*arguments = conf->directory;
-		return REMOVE_POLLS;
-	}
-	*arguments++ = "collect";
-	for (int i = 0; i < 2; i++)
-		*arguments++ = conf->output_files && conf->output_files[i] ? conf->output_files[i] : "";
-	*arguments++ = conf->id;
-	for (int i = 0; conf->patterns && conf->patterns[i] && i < RETURN_PATTERNS_MAX; i++)
-		*arguments++ = conf->patterns[i];
-	return conf->patterns ? PACK_POLLS : TAIL_POLLS;
-}
-
-/* Returns the pid of the child, or -1 with errno. */
+/* Returns the pid of the helper, or -1 with errno. */
 static pid_t
-spawn_child(struct transfer *transfer, const struct transfer_conf *conf, const char *const *argv)
+spawn_helper(struct transfer *transfer, int socket_fd)
 {
 	/* Pass on only LD_LIBRARY_PATH, because the rest of the runner's environment may contain a credential. */
 	const char *libraries = getenv("LD_LIBRARY_PATH");
 	char *variable = libraries ? xasprintf("LD_LIBRARY_PATH=%s", libraries) : NULL;
-	const int null_fd = open("/dev/null", O_RDWR | O_CLOEXEC);
+	int null_fd = open("/dev/null", O_RDWR | O_CLOEXEC);
 	struct spawn request = {
 		.program = self_program(),
-		.argv = argv,
+		.argv = (const char *[]){ "zkq-worker", HELPER_TRANSFER, NULL },
 		.environ = (const char *[]){ variable, NULL },
-		/* A task may have made its scratch directory inaccessible. */
-		.cwd = conf->kind == TRANSFER_REMOVE ? "/" : conf->directory,
-		.in = conf->feed_fd ? conf->feed_fd : -1,
-		.out = transfer->report_fd, /* the task's user must not write to the runner's log */
-		.err = transfer->report_fd,
-		.pass = { transfer->report_fd, conf->archive_fd, conf->given_fd > 0 ? conf->given_fd : null_fd,
-		    conf->stdin_fd },
-		/* Not the attempt's mark, because the keeper may still be killing the processes that have it. */
+		.cwd = "/",
+		.in = socket_fd,
+		.out = null_fd, /* the task's user must not write to the runner's log */
+		.err = null_fd,
+		.pass = { transfer->done_fd },
+		.cgroup_fd = -1,
+		/* Not the mark of an attempt, whose processes may be killed. */
 		.mark = process_mark(transfer->confinement.inc, 0),
-		.umask = conf->umask,
 	};
 
-	const bool confined = confinement_apply(&transfer->confinement, &request);
+	confinement_choose_group(&transfer->confinement, false);
+	const bool confined = null_fd >= 0 && confinement_apply(&transfer->confinement, &request);
 	/* If the user may not raise its priority, the start of the command reports that. */
 	request.nice = MAX(request.nice, 0);
 #ifdef __SANITIZE_ADDRESS__
@@ -419,44 +608,144 @@ spawn_child(struct transfer *transfer, const struct transfer_conf *conf, const c
 #endif
 	const pid_t pid = confined ? spawn(&request, &transfer->error) : -1;
 	const int error = errno;
-	if (request.cgroup_fd >= 0)
-		close(request.cgroup_fd);
-	if (null_fd >= 0)
-		close(null_fd);
+	close_fd(&request.cgroup_fd);
+	close_fd(&null_fd);
 	free(variable);
 	errno = error;
 	return pid;
 }
 
+/* Returns a new helper. If it cannot be started, its pid is 0, and errno is set. */
+static struct transfer *
+start_helper(struct event_base *base, const struct transfer_conf *conf)
+{
+	struct transfer *transfer = xcalloc(1, sizeof *transfer);
+	int ends[2] = { -1, -1 };
+
+	end_idle(SPARE_MAX);
+	LL_PREPEND(transfers, transfer);
+	snprintf(transfer->queue, sizeof transfer->queue, "%s", conf->queue);
+	transfer->confinement = confinement_copy(&transfer->arena, conf->confinement);
+	transfer->confinement.group_number = 0;
+	transfer->poll = timer_new(base, on_poll, transfer);
+	transfer->request_fd = -1;
+	transfer->done_fd = eventfd(0, EFD_CLOEXEC);
+	if (transfer->done_fd >= 0 && socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) == 0 &&
+	    shutdown(ends[0], SHUT_RD) == 0 && fcntl(ends[0], F_SETFL, O_NONBLOCK) == 0) {
+		transfer->done_event =
+		    xcheck(event_new(base, transfer->done_fd, EV_READ | EV_ET | EV_PERSIST, on_reply, transfer));
+		const pid_t pid = event_add(transfer->done_event, NULL) == 0 ? spawn_helper(transfer, ends[1]) : -1;
+		transfer->pid = MAX(pid, 0);
+	}
+	transfer->socket_fd = ends[0];
+	close_fd(&ends[1]);
+	return transfer;
+}
+
+static void
+write_string(FILE *out, const char *string)
+{
+	fprintf(out, "%s%c", string ? string : "", '\0');
+}
+
+/* Sets the first of fds to a new file with the request, or to -1 with errno. Returns the number of descriptors. */
+static int
+build_request(const struct transfer_conf *conf, int fds[DESCRIPTORS_MAX], size_t *size)
+{
+	const char *const *list = conf->kind == TRANSFER_UNPACK ? conf->send_each : conf->patterns;
+	struct request request;
+	char *data;
+	FILE *out = xcheck(open_memstream(&data, size));
+	int count = 1;
+
+	memset(&request, 0, sizeof request); /* the padding must not show our memory */
+	request.kind = conf->kind;
+	request.is_reused = conf->is_reused;
+	request.umask = conf->umask;
+	request.archive_len = conf->archive_len;
+	request.string_count = STRING_LIST;
+	for (int i = 0; i < TRANSFER_FDS; i++)
+		if ((request.has_fd[i] = conf->fds[i] > 0))
+			fds[count++] = conf->fds[i];
+	fwrite(&request, sizeof request, 1, out);
+	if (conf->archive_len)
+		fwrite(conf->archive, conf->archive_len, 1, out);
+	write_string(out, conf->directory);
+	write_string(out, conf->scratch_directory);
+	write_string(out, conf->id);
+	write_string(out, conf->output_files[0]);
+	write_string(out, conf->output_files[1]);
+	for (; list && *list; list++, request.string_count++)
+		write_string(out, *list);
+	if (ferror(out) || fclose(out) != 0)
+		out_of_memory();
+	fds[0] = spawn_input(memcpy(data, &request, sizeof request), *size);
+	free(data);
+	return count;
+}
+
+/* Returns an idle helper that has taken the request, or NULL. */
+static struct transfer *
+send_to_idle(const struct transfer_conf *conf, const int *fds, int count)
+{
+	for (struct transfer *transfer = transfers; transfer; transfer = transfer->next) {
+		if (transfer->state != HELPER_IDLE || strcmp(transfer->queue, conf->queue) != 0 ||
+		    !confinement_equal(&transfer->confinement, conf->confinement))
+			continue;
+		if (descriptors_send(transfer->socket_fd, fds, count))
+			return transfer;
+		transfer_abort(transfer);
+	}
+	return NULL;
+}
+
+static int
+choose_timeout(const struct transfer_conf *conf)
+{
+	if (conf->kind == TRANSFER_COLLECT)
+		return conf->patterns || conf->fds[TRANSFER_RECORD] > 0 ? PACK_POLLS : TAIL_POLLS;
+	return conf->kind == TRANSFER_UNPACK ? UNPACK_POLLS : REMOVE_POLLS;
+}
+
+static int
+count_removals(void)
+{
+	int count = 0;
+
+	for (const struct transfer *transfer = transfers; transfer; transfer = transfer->next)
+		count += transfer->kind == TRANSFER_REMOVE && transfer->request_fd >= 0;
+	return count;
+}
+
 struct transfer *
 transfer_start(struct event_base *base, const struct transfer_conf *conf)
 {
-	const char *argv[ARGUMENTS_MAX] = { "zkq-worker", HELPER_TRANSFER };
-	struct transfer *transfer = xcalloc(1, sizeof *transfer), *aborted;
+	int fds[DESCRIPTORS_MAX];
+	size_t size;
+	const int count = build_request(conf, fds, &size);
+	struct transfer *transfer = fds[0] >= 0 ? send_to_idle(conf, fds, count) : NULL;
 
-	assert(conf->on_done && conf->confinement);
+	assert(conf->on_done && conf->confinement && conf->queue);
+	if (!transfer) {
+		transfer = start_helper(base, conf);
+		/* Without a request, the helper exits, and its failure is reported then. */
+		if (!transfer->pid)
+			set_failure(transfer, MANIFEST_FAILED, strerror(errno));
+		else if (!descriptors_send(transfer->socket_fd, fds, count))
+			disconnect(transfer);
+	}
+	transfer->state = HELPER_BUSY;
+	transfer->kind = conf->kind;
+	transfer->request_fd = fds[0];
+	transfer->request_size = (off_t)size;
+	transfer->polls_left = choose_timeout(conf);
+	transfer->progress = 0;
 	transfer->on_done = conf->on_done;
 	transfer->context = conf->context;
-	transfer->polls_left = build_arguments(conf, argv + 2);
-	transfer->confinement = *conf->confinement;
-	/* An aborted transfer of the same task keeps the cgroup until its child has died. */
-	LL_SEARCH_SCALAR(transfers, aborted, confinement.group_number, transfer->confinement.group_number);
-	if (aborted || !transfer->confinement.group_number)
-		confinement_choose_group(&transfer->confinement, false);
-	transfer->report_fd = memfd_create("report", MFD_CLOEXEC);
-	transfer->pid = transfer->report_fd >= 0 ? spawn_child(transfer, conf, argv) : -1;
-	if (transfer->pid < 0) {
-		transfer->pid = 0;
-		set_failure(transfer, MANIFEST_FAILED, strerror(errno));
-	}
-	/* A removal outlives its task, so it must not hold one of the descriptors that the slots are budgeted with. */
-	if (conf->kind == TRANSFER_REMOVE && transfer->report_fd >= 0) {
-		close(transfer->report_fd);
-		transfer->report_fd = -1;
-	}
-	transfer->poll = timer_new(base, on_poll, transfer);
 	timer_set(transfer->poll, transfer->pid ? POLL_MS : 0);
-	LL_PREPEND(transfers, transfer);
+	/* Removals outlive their tasks, so they must not use up the descriptors that the slots are budgeted with. */
+	if (conf->kind == TRANSFER_REMOVE && count_removals() > SPARE_MAX)
+		disconnect(transfer);
 	return transfer;
 }
 
@@ -474,21 +763,6 @@ bool
 transfer_has_child(pid_t pid)
 {
 	return find_transfer(pid) != NULL;
-}
-
-/* Returns false if the report is invalid. Other processes of the task's user could have tampered with the child. */
-static bool
-read_report(struct transfer *transfer)
-{
-	struct transfer_report *report = &transfer->report;
-	const ssize_t len = pread(transfer->report_fd, report, sizeof *report, 0);
-
-	report->files.message[sizeof report->files.message - 1] = '\0';
-	report->warning[sizeof report->warning - 1] = report->sha256[sizeof report->sha256 - 1] = '\0';
-	report->out_of_memory = false;
-	return len == sizeof *report && report->tail_len <= sizeof report->tail &&
-	    report->files.status <= MANIFEST_FAILED && report->bytes <= INT64_MAX &&
-	    (!report->bytes || sha256_ok(report->sha256));
 }
 
 static void
@@ -520,7 +794,9 @@ transfer_reaped(pid_t pid, int status)
 	if (!transfer)
 		return;
 	transfer->pid = 0;
-	if (status != 0 || !read_report(transfer))
+	if (transfer->state == HELPER_IDLE)
+		transfer->state = HELPER_ENDING;
+	else if (transfer->state == HELPER_BUSY && !read_reply(transfer, REPLY_PACKED))
 		explain_failure(transfer, status);
-	finish_if_empty(transfer);
+	free_if_empty(transfer);
 }

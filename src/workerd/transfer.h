@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * transfer.h: a child process that unpacks the files sent with a task, packs the files that it returns and reads the
- * end of its output files, or empties its scratch directory.
+ * transfer.h: a transfer unpacks the files sent with a task, packs the files that it returns and reads the end of its
+ * output files, or empties its scratch directory.
  *
- * The child runs with the task's user, cgroup and limits, and gets no access key, token or secret. So the runner never
- * parses an archive or reads a path that a task controls, and a hung file system blocks only the child. The functions
- * and the callback run in the runner's loop.
+ * It runs in a helper process, which has the task's user and limits, a cgroup of its own, and no access key, token or
+ * secret. So the runner never parses an archive or reads a path that a task controls, and a hung file system blocks
+ * only that helper. A helper performs one transfer at a time, all for the same queue, user and limits, and is ended
+ * when it has been idle for two seconds. The functions and the callback run in the runner's loop.
  */
 #pragma once
 
@@ -46,7 +47,9 @@ struct transfer_report {
 	char warning[256];            /* about the returned files, or "" */
 	char tail[TAIL_OTHER_BYTES];  /* the end of the concatenated output files, not masked */
 	size_t tail_len;
-	bool out_of_memory; /* the child has exceeded the task's memory limit */
+	uint64_t unpacked_bytes; /* the size of the files in the directory */
+	uint8_t reusable;        /* not 0 if the record has been written, or if the directory has been restored to it */
+	bool out_of_memory;      /* the helper has exceeded the task's memory limit */
 };
 
 /*
@@ -61,40 +64,54 @@ enum transfer_kind {
 	TRANSFER_REMOVE,  /* remove the contents of the directory; the report has no meaning */
 };
 
-/* All members but the callback are used only during transfer_start(). */
+/* The descriptors of a transfer. */
+enum transfer_fd {
+	TRANSFER_FEED,   /* the socket to the stager */
+	TRANSFER_FILE,   /* the file for OBJECT_STDIN, or the file of pieces (pack.h) */
+	TRANSFER_GIVEN,  /* the list of the unpacked files (changes.h) */
+	TRANSFER_RECORD, /* the record for reuse.h, which unpacking writes, and from which collecting restores */
+	TRANSFER_FDS
+};
+
+/* All members but the callback are used only during transfer_start(). Lists are NULL-terminated, and may be NULL. */
 struct transfer_conf {
 	enum transfer_kind kind;
+	const char *queue;
+	const struct confinement *confinement; /* the task's; its cgroup is not used */
 	const char *directory;
-	const char *id;                  /* of the task */
-	const char *const *patterns;     /* glob patterns of the files to pack, NULL-terminated; may be NULL */
-	const char *const *send_each;    /* selects the files of the member in the archive; may be NULL */
-	const char *const *output_files; /* two paths, each of which may be NULL; NULL = none */
-	int archive_fd; /* the archive to read or the file of pieces, or -1; the caller keeps ownership */
-	int feed_fd;    /* likewise, the socket to the stager; 0 = none */
-	int given_fd;   /* likewise, the list of the unpacked files (changes.h), or -1 */
-	int stdin_fd;   /* likewise, the file for its OBJECT_STDIN; <= 0 = none */
-	const struct confinement *confinement; /* the task must have no process in its cgroup */
-	mode_t umask;
+	int fds[TRANSFER_FDS]; /* <= 0 = none; the caller keeps ownership */
 	transfer_callback *on_done;
 	void *context;
+
+	/* For TRANSFER_UNPACK: */
+	const char *archive;
+	size_t archive_len;
+	const char *const *send_each; /* selects the files of the member in the archive */
+	bool is_reused;               /* the directory has the recorded files, so only the member's own are added */
+	mode_t umask;
+
+	/* For TRANSFER_COLLECT: */
+	const char *id;                /* of the task */
+	const char *scratch_directory; /* the one to restore */
+	const char *const *patterns;   /* glob patterns of the files to pack */
+	const char *output_files[2];   /* each may be NULL */
 };
 
 /*
- * Starts the child. on_done is called later from the loop: when the child and its cgroup are gone, after a timeout, or
- * if the child cannot be started. Never returns NULL.
+ * Passes a transfer to an idle or new helper. on_done is called later from the loop: when the transfer or its helper
+ * has ended, after a timeout, or if no helper can be started. Never returns NULL.
  */
 struct transfer *transfer_start(struct event_base *base, const struct transfer_conf *conf);
 /* Moves the timeout to TRANSFER_STALL_S from now. */
 void transfer_extend(struct transfer *transfer);
-/* Kills the child; on_done is not called. transfer may be NULL, and must not be used again. */
+/* Kills the helper; on_done is not called. transfer may be NULL, and must not be used again. */
 void transfer_abort(struct transfer *transfer);
-/* Returns whether pid is the child of a transfer. */
+/* Ends the idle helpers. Returns whether a helper is left that has not been aborted. */
+bool transfer_end_idle(void);
+/* Returns whether pid is a helper. */
 bool transfer_has_child(pid_t pid);
 /* Call this when a child of the runner has been reaped. It ignores other children. */
 void transfer_reaped(pid_t pid, int status);
 
-/*
- * The main function of the child. The arguments after HELPER_TRANSFER are "unpack" with the paths of send_each,
- * "remove" with a directory, or "collect" with the two output files ("" = none), the task's id and the patterns.
- */
-_Noreturn void transfer_run(char **arguments);
+/* The main function of a helper. */
+_Noreturn void transfer_run(void);

@@ -7,6 +7,7 @@ import io
 import json
 import os
 import random
+import re
 import signal
 import subprocess
 import tarfile
@@ -483,7 +484,7 @@ class Confinement(unittest.TestCase):
         for path in glob.glob("/proc/%d/task/*/children" % self.worker.pid):
             with contextlib.suppress(OSError):
                 for pid in self.client.read(path).split():
-                    if "--transfer\0collect" in self.client.read("/proc/%s/cmdline" % pid):
+                    if "--transfer" in self.client.read("/proc/%s/cmdline" % pid):
                         os.kill(int(pid), signal.SIGSTOP)
                         return "/proc/%s/" % pid
         return None
@@ -494,7 +495,7 @@ class Confinement(unittest.TestCase):
         cgroup, status, stat, environment = [self.client.read(process + name) for name in ("cgroup", "status", "stat", "environ")]
         self.client.zkq("cancel", task)
         self.assertEqual(self.cluster.result(task)["state"], "cancelled")
-        self.assertEqual(cgroup, self.cluster.zkq("get", "--result", task).stdout)
+        self.assertEqual(*[re.sub(r"(/zkq-\w+/)\d+", r"\1N", text) for text in (cgroup, self.cluster.zkq("get", "--result", task).stdout)])
         self.assertIn("Uid:" + "\t%d" % users.BERT * 4, status)
         self.assertEqual(stat.split()[18], "7")
         self.assertNotIn(users.SECRET, environment)

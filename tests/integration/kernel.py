@@ -112,7 +112,7 @@ class Cgroups(unittest.TestCase):
 class Descriptors(unittest.TestCase):
     def test_fewer_slots_and_tasks(self):
         with Cluster() as cluster:
-            resource.setrlimit(resource.RLIMIT_NOFILE, (256, 256))
+            resource.setrlimit(resource.RLIMIT_NOFILE, (320, 320))
             worker = start(cluster, 100)
             worker.signal(signal.SIGHUP)
             ledger = Ledger(cluster.folder)

@@ -4,6 +4,8 @@
 The reference is the same command in a local copy of what is sent. Each member of a job, and the user who edits files
 meanwhile, has a set of changes. If these sets do not overlap, zkq must succeed and leave all of the changes. Otherwise
 it may refuse, and must keep the user's.
+
+A worker passes the directory of one member on to the next, which must nevertheless see a fresh copy.
 """
 import collections
 import itertools
@@ -15,6 +17,8 @@ import re
 import shlex
 import stat
 import subprocess
+import sys
+import tempfile
 import unittest
 
 import conditions
@@ -456,3 +460,157 @@ class LocalRun(unittest.TestCase):
 
     def test_without_store(self):
         self.check(False)
+
+
+# ---- directories that are passed on ----
+
+# Prints what it sees, and the identity of a file that no member touches. Then it executes its second argument.
+MEMBER = r"""
+import binascii, fcntl, mmap, os, struct, sys, time
+def describe(path):
+    s = os.lstat(path)
+    if os.path.islink(path):
+        return [path, os.readlink(path)]
+    fd = os.open(path, os.O_RDONLY)
+    flags = fcntl.ioctl(fd, 0x80086601, bytes(8))[0] & NODUMP
+    seen = [path, s.st_mode, flags, sorted(name for name in os.listxattr(path) if not name.startswith("security."))]
+    if not os.path.isdir(path):
+        return seen + [s.st_nlink, s.st_mtime_ns, binascii.crc32(os.read(fd, 1 << 24))]
+    return seen + [s.st_mtime_ns if path.startswith("./p") else 0, [describe(path + "/" + name) for name in sorted(os.listdir(path))]]
+def write(path, mode):
+    with open(path, mode) as file:
+        file.write("x")
+def disguise(path):
+    s = os.stat(path)
+    write(path, "r+")
+    os.utime(path, ns=(s.st_atime_ns, s.st_mtime_ns))
+def write_mapped(path):
+    with mmap.mmap(os.open(path, os.O_RDWR), 0) as memory:
+        memory[0] ^= 1
+def set_acl(path, kind):
+    entries = (1, 7, -1), (2, 7, 12345), (4, 5, -1), (16, 5, -1), (32, 5, -1)
+    os.setxattr(path, "system.posix_acl_" + kind, struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *one) for one in entries))
+def set_flag(path):
+    fd = os.open(path, os.O_RDONLY)
+    fcntl.ioctl(fd, 0x40086602, struct.pack("l", struct.unpack("l", fcntl.ioctl(fd, 0x80086601, bytes(8)))[0] | NODUMP))
+def leave_process():
+    parent = os.getpid()
+    if os.fork() == 0:
+        os.setsid()
+        while os.path.exists("/proc/%d" % parent):
+            time.sleep(0.01)
+        time.sleep(0.2)
+        os._exit(0)
+NODUMP = 0x40
+anchor = os.stat("p/anchor")
+print(sys.argv[1], anchor.st_ino, anchor.st_ctime_ns, binascii.crc32(repr(describe(".")).encode()), flush=True)
+try:
+    exec(sys.argv[2])
+except OSError:
+    pass
+"""
+FILES, DIRECTORIES = ["p/a", "p/d/b"], [".", "p", "p/d", "p/d/empty"]
+# After these, the directory is as good as new once it has been cleaned.
+HARMLESS = ["pass"] + [action % path for path in DIRECTORIES[:3] for action in (
+    "write('%s/new', 'w')", "os.makedirs('%s/x/y', 0)", "os.chmod('%s', 0o500)", "os.utime('%s', (1, 1))")]
+HARMFUL = [action % path for path in FILES for action in (
+    "write('%s', 'a')", "disguise('%s')", "write_mapped('%s')", "os.chmod('%s', 0o600)", "os.utime('%s', (1, 1))", "os.unlink('%s')",
+    "os.rename('%s', 'p/moved')", "os.system('f=%s; cp -p $f new; echo >new; mv new $f')", "os.link('%s', 'p/second')",
+    "os.setxattr('%s', 'user.note', b'x')", "set_acl('%s', 'access')", "set_flag('%s')")] + [
+    action % path for path in DIRECTORIES[::2] for action in (
+        "os.setxattr('%s', 'user.note', b'x')", "set_acl('%s', 'access')", "set_acl('%s', 'default')", "set_flag('%s')")] + [
+    "os.rmdir('p/d/empty')", "os.system('rmdir p/d/empty; ln -s .. p/d/empty')", "os.system('ln -sfn d p/link')"]
+# After these, the directory must not be passed on, although it looks the same.
+DOUBTFUL = ["sys.exit(1)", "leave_process()"]
+
+
+def check_members(trial, case):
+    """Runs a member for each action. Returns the actions after which the next member got the same directory."""
+    actions, top = [*case["actions"], "pass"], trial.directory
+    for name in ["p/anchor", *FILES, *("in/%d/own" % number for number in range(len(actions)))]:
+        (top / name).parent.mkdir(parents=True, exist_ok=True)
+        (top / name).write_text(name)
+    (top / "p/d/empty").mkdir()
+    (top / "p/link").symlink_to("a")
+    (top / "p/large").write_bytes(random.Random(1).randbytes(70000 if case["in_store"] else 1))
+    options = ["--send=p", "--send=in/{1}"][:1 + case["own_files"]] + ["--return=p/anchor"] * case["returns"]
+    program = [sys.executable, "-IS", trial.cluster.folder + "/member.py"]
+    done = trial.zkq("submit", "-Q", case["queue"], "--each=-", "--colsep=\t", "--max-running=1", *options, "--", *program, "{1}", "{2}",
+                     text="".join("%d\t%s\n" % pair for pair in enumerate(actions)))
+    trial.zkq("wait", done.stdout.strip())
+    lines = trial.zkq("logs", done.stdout.strip()).stdout
+    seen = {int(words[0]): words[1:] for words in re.findall(r"(\d+) (\d+) (\d+) (\d+)$", lines, re.M)}
+    if len(seen) != len(actions):
+        raise Wrong("a member could not read its files", lines)
+    expected = {}
+    for number in seen:
+        own = ["in/%d" % number] * case["own_files"]
+        if tuple(own) not in expected:
+            copy = tempfile.mkdtemp(dir=top)
+            subprocess.run(["cp", "-a", "--parents", "p", *own, copy], cwd=top, check=True)
+            expected[tuple(own)] = trial.run([*program, "0", "pass"], cwd=copy).stdout.split()[-1]
+        if seen[number][2] != expected[tuple(own)]:
+            raise Wrong("a member saw the changes of another", "member %d, after %s" % (number, actions[:number][-3:]))
+    passed = {action for number, action in enumerate(actions[:-1]) if seen[number][:2] == seen[number + 1][:2]}
+    if passed & set(DOUBTFUL):
+        raise Wrong("a directory was passed on in spite of a doubt", passed & set(DOUBTFUL))
+    for feature in ["passed on"] * bool(passed) + [case["queue"]]:
+        trial.note(feature)
+    return passed
+
+
+@randomized.needs_hypothesis
+class PassedOn(unittest.TestCase):
+    """One worker has its state on the disk, and one in memory, where a write through mmap() changes no time."""
+
+    @classmethod
+    def setUpClass(cls):
+        cluster = cls.cluster = Cluster().__enter__()
+        cls.addClassCleanup(cluster.__exit__, None, None, None)
+        cluster.log_level = "warning"
+        os.chmod(cluster.folder, 0o755)
+        pathlib.Path(cluster.folder, "member.py").write_text(MEMBER, encoding="ascii")
+        cluster.dispatcher("d1")
+        cluster.worker("w1", 1)
+        cluster.ready(1)
+        cluster.zkq("queue", "create", "memory")
+        memory = tempfile.mkdtemp(dir="/dev/shm")
+        cls.addClassCleanup(subprocess.run, ["rm", "-rf", memory], check=False)
+        has_nobody = conditions.succeeds(*AS_NOBODY, *cluster.program("zkq"), "--version")
+        cluster.worker("w2", 1, queues="memory", extra=["--state-dir=" + memory] + ["--user=nobody"] * has_nobody)
+        cluster.ready(2)
+        cluster.store(extra=["--log-level=info"])
+        cls.numbers = itertools.count(1000)
+
+    def check(self, actions, **case):
+        case = {"actions": actions, "queue": "default", "in_store": False, "own_files": False, "returns": False, **case}
+        return check_members(randomized.Trial(self.cluster, next(self.numbers)), case)
+
+    def test_every_change(self):
+        self.check([action for action in HARMFUL if FILES[0] not in action] + DOUBTFUL)
+        self.check(["write_mapped('p/a')", "disguise('p/a')"], queue="memory")
+
+    def test_directories_are_reused(self):
+        """A busy machine can let a spare directory expire, so each action gets further chances."""
+        for case in {}, {"queue": "memory", "in_store": True, "own_files": True, "returns": True}:
+            left = set(HARMLESS) - {"os.chmod('%s', 0o500)" % path for path in DIRECTORIES if case}
+            for _ in range(10):
+                left -= self.check(sorted(left), **case) if left else set()
+            self.assertEqual(left, set())
+
+    def test_stages_keep_their_own_files(self):
+        trial = randomized.Trial(self.cluster, next(self.numbers))
+        for name in "ab":
+            (trial.directory / name).write_text(name)
+        stage = "  %s%d: {array: 1-2, send: [%s], shell: 'echo has $(ls)'}\n"
+        (trial.directory / "p.yaml").write_text("stages:\n" + "".join(
+            stage % (name, number, name) for number, name in enumerate("abab")))
+        done = trial.zkq("run", "--keep-order", "--file=p.yaml")
+        self.assertEqual(re.findall(r"has (.*)$", done.stdout, re.M), list("aabbaabb"), done.stderr)
+
+    def test_random(self):
+        action = st.sampled_from(HARMLESS) | st.sampled_from(HARMFUL + DOUBTFUL)
+        members = st.lists(st.lists(action, min_size=1, max_size=3).map("; ".join), min_size=3, max_size=8)
+        randomized.check(self.cluster, st.fixed_dictionaries({
+            "actions": members, "queue": st.sampled_from(["default", "memory"]), "in_store": st.booleans(),
+            "own_files": st.booleans(), "returns": st.booleans()}), check_members, cases=5, all_cases=100)

@@ -195,12 +195,15 @@ START_TEST(a_member_or_a_change_costs_little)
 		sprintf(path, "./in//%d", i);
 		sprintf(expected, "f:in/%d f:script ", i);
 		read_bytes = 0;
-		ck_assert(manifest_load(&member, root, (const char *[]){ path, NULL }, get_piece, NULL, &report));
+		static struct parsed_parts parsed;
+		const struct manifest_selection selection = { (const char *[]){ path, NULL }, false, &parsed };
+		ck_assert(manifest_load(&member, root, &selection, get_piece, NULL, &report));
 		assert_paths(&member, expected);
 		ck_assert_uint_lt(read_bytes, 600000);
 		manifest_free(&member);
 	}
-	ck_assert(manifest_load(&member, root, (const char *[]){ "in", NULL }, get_piece, NULL, &report));
+	const struct manifest_selection directory = { .paths = (const char *[]){ "in", NULL } };
+	ck_assert(manifest_load(&member, root, &directory, get_piece, NULL, &report));
 	ck_assert_uint_eq(member.count, 20001);
 	manifest_free(&member);
 }

@@ -521,8 +521,8 @@ run_read(struct zkq_call *call, const json_t *request)
 	FILE *out = xcheck(open_memstream(&data, &len));
 
 	store_client_init(&client, call, get_string(request, "queue"), STORE_READ);
-	manifest_load(&manifest, get_string(request, "sha256"), (const char *[]){ NULL }, download_piece, &download,
-	    &report);
+	manifest_load(&manifest, get_string(request, "sha256"), &(struct manifest_selection){ 0 }, download_piece,
+	    &download, &report);
 	struct manifest_entry *entry = manifest_find(&manifest, path);
 	if (entry && entry->type == ENTRY_FILE && entry->size <= READ_MAX)
 		manifest_read_contents(entry, &(struct extent_source){ piece_cache_get, &cache }, append_data, out,
