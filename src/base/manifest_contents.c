@@ -7,8 +7,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <nettle/base16.h>
-#include <pthread.h>
-#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -217,42 +215,16 @@ put_previous(struct packer *packer)
 		manifest_fail(packer->report, MANIFEST_FAILED, "cannot store the files");
 }
 
-static void *
-hash_piece(void *context)
-{
-	struct packer *packer = context;
-
-	sha256_hex(packer->piece, packer->len, packer->name);
-	return NULL;
-}
-
-/* Returns whether a thread has started, which receives no signals. */
-static bool
-start_hashing(struct packer *packer, pthread_t *thread)
-{
-	sigset_t all, before;
-
-	sigfillset(&all);
-	pthread_sigmask(SIG_SETMASK, &all, &before);
-	const bool has_started = pthread_create(thread, NULL, hash_piece, packer) == 0;
-	pthread_sigmask(SIG_SETMASK, &before, NULL);
-	return has_started;
-}
-
 /* Computes packer->name while the previous piece is being stored, and begins a new piece. */
 static void
 end_piece(struct packer *packer)
 {
 	char *spare = packer->previous ? packer->previous : xmalloc(MANIFEST_PIECE_MAX);
-	pthread_t thread;
-	const bool has_thread =
-	    packer->previous_len && packer->len >= LARGE_FILE_BYTES && start_hashing(packer, &thread);
+	struct hash_job job;
 
+	hash_job_start(&job, packer->piece, packer->len, packer->name);
 	put_previous(packer);
-	if (has_thread)
-		pthread_join(thread, NULL);
-	else
-		hash_piece(packer);
+	hash_job_wait(&job);
 	memcpy(packer->previous_name, packer->name, sizeof packer->name);
 	packer->previous = packer->piece;
 	packer->previous_len = packer->len;

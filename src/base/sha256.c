@@ -11,10 +11,11 @@
 
 #include <dlfcn.h>
 #include <nettle/base16.h>
-#include <pthread.h>
+#include <signal.h>
 #include <stdatomic.h>
 
 #define LOAD_AFTER_BYTES (512 << 10) /* Nettle hashes this much in the time that loading takes */
+#define THREAD_MIN_BYTES (512 << 10)
 
 static __typeof__(SHA256_Init) *init;
 static __typeof__(SHA256_Update) *update;
@@ -72,4 +73,37 @@ sha256_hex(const void *data, size_t len, char text[SHA256_TEXT_SIZE])
 	hasher_init(&hasher, len);
 	hasher_update(&hasher, data, len);
 	hasher_finish(&hasher, text);
+}
+
+static void *
+run_job(void *context)
+{
+	const struct hash_job *job = context;
+
+	sha256_hex(job->data, job->len, job->text);
+	return NULL;
+}
+
+void
+hash_job_start(struct hash_job *job, const void *data, size_t len, char text[SHA256_TEXT_SIZE])
+{
+	sigset_t all, before;
+
+	*job = (struct hash_job){ .data = data, .len = len, .text = text };
+	if (len < THREAD_MIN_BYTES)
+		return;
+	/* The thread must not take the signals of the process. */
+	sigfillset(&all);
+	pthread_sigmask(SIG_SETMASK, &all, &before);
+	job->has_thread = pthread_create(&job->thread, NULL, run_job, job) == 0;
+	pthread_sigmask(SIG_SETMASK, &before, NULL);
+}
+
+void
+hash_job_wait(struct hash_job *job)
+{
+	if (job->has_thread)
+		pthread_join(job->thread, NULL);
+	else
+		run_job(job);
 }

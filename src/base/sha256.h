@@ -11,6 +11,7 @@
 #include <nettle/sha2.h>
 #include <openssl/opensslv.h>
 #include <openssl/sha.h>
+#include <pthread.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -38,3 +39,16 @@ void hasher_update(struct hasher *hasher, const void *data, size_t len);
 void hasher_finish(struct hasher *hasher, char text[SHA256_TEXT_SIZE]);
 /* Combines the three functions above. */
 void sha256_hex(const void *data, size_t len, char text[SHA256_TEXT_SIZE]);
+
+/* A call of sha256_hex() that runs while the caller does other work. The members are private. */
+struct hash_job {
+	const void *data;
+	size_t len;
+	char *text;
+	bool has_thread;
+	pthread_t thread;
+};
+
+/* Borrows data and text until hash_job_wait(), which must follow. A thread is used only for a large size. */
+void hash_job_start(struct hash_job *job, const void *data, size_t len, char text[SHA256_TEXT_SIZE]);
+void hash_job_wait(struct hash_job *job);

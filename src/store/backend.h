@@ -39,6 +39,8 @@ struct backend {
 
 	/* Creates an object atomically and durably, or returns BACKEND_EXISTS. */
 	enum backend_status (*put)(const char *name, const void *data, size_t len);
+	/* Like put(), but returns BACKEND_MISSING if data does not have this checksum in hexadecimal. May be NULL. */
+	enum backend_status (*put_verified)(const char *name, const void *data, size_t len, const char *sha256);
 	/* Reads exactly len bytes. A range beyond the end of the object is BACKEND_FAILED. */
 	enum backend_status (*read)(const char *name, uint64_t offset, void *data, size_t len);
 	enum backend_status (*stat)(const char *name, struct object_info *info);

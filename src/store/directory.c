@@ -17,6 +17,7 @@
 #include <sys/statfs.h>
 #include <unistd.h>
 
+#include "base/sha256.h"
 #include "core/util/alloc.h"
 #include "io/directory.h"
 #include "io/random.h"
@@ -72,6 +73,21 @@ write_file(const char *name, const char *data, size_t len)
 	return close(fd) == 0 && written;
 }
 
+/* Computes the checksum while the disk is busy. errno is ECANCELED if it is not sha256. */
+static bool
+write_and_verify(const char *name, const char *data, size_t len, const char *sha256)
+{
+	char actual[SHA256_TEXT_SIZE];
+	struct hash_job job;
+
+	hash_job_start(&job, data, len, actual);
+	const bool written = write_file(name, data, len);
+	const int error = errno;
+	hash_job_wait(&job);
+	errno = written ? ECANCELED : error;
+	return written && strcmp(actual, sha256) == 0;
+}
+
 static bool
 make_directory(const char *name)
 {
@@ -119,7 +135,7 @@ publish_file(const char *scratch, const char *name)
 }
 
 static enum backend_status
-put_object(const char *name, const void *data, size_t len)
+put_verified(const char *name, const void *data, size_t len, const char *sha256)
 {
 	const int64_t room = count_free_bytes();
 	enum backend_status status = BACKEND_OK;
@@ -131,15 +147,25 @@ put_object(const char *name, const void *data, size_t len)
 	} else if (room >= 0 && (uint64_t)room < len) {
 		errno = ENOSPC;
 		status = fail_with_errno("write to");
-	} else if (!make_directory(BACKEND_SCRATCH) || !write_file(scratch, data, len) ||
+	} else if (!make_directory(BACKEND_SCRATCH) ||
+	    !(sha256 ? write_and_verify(scratch, data, len, sha256) : write_file(scratch, data, len)) ||
 	    !publish_file(scratch, name)) {
-		status = errno == EEXIST ? BACKEND_EXISTS : fail_with_errno("write to");
+		if (errno == EEXIST || errno == ECANCELED)
+			status = errno == EEXIST ? BACKEND_EXISTS : BACKEND_MISSING;
+		else
+			status = fail_with_errno("write to");
 	}
 	unlinkat(root, scratch, 0);
 	/* Another writer may have created the file or a parent, and not have synced it yet. */
 	if ((status == BACKEND_OK || status == BACKEND_EXISTS) && !visit_parents(name, sync_directory))
 		return fail_with_errno("write to");
 	return status;
+}
+
+static enum backend_status
+put_object(const char *name, const void *data, size_t len)
+{
+	return put_verified(name, data, len, NULL);
 }
 
 static enum backend_status
@@ -271,6 +297,7 @@ backend_open_directory(const char *path)
 		.shared = is_network_file_system(),
 		.read_size = READ_SIZE,
 		.put = put_object,
+		.put_verified = put_verified,
 		.read = read_object,
 		.stat = stat_object,
 		.touch = touch_object,

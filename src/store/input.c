@@ -168,6 +168,18 @@ write_piece(struct exchange *exchange)
 	return backend_put_once(exchange->name, exchange->data, exchange->len, &exchange->created);
 }
 
+/* A new piece is verified while it is being written, if the backend can do that. */
+static enum backend_status
+write_new_piece(struct exchange *exchange)
+{
+	const enum backend_status status = backend.put_verified
+	    ? backend.put_verified(exchange->name, exchange->data, exchange->len, strrchr(exchange->name, '/') + 1)
+	    : BACKEND_EXISTS;
+
+	exchange->created = status == BACKEND_OK;
+	return status == BACKEND_EXISTS ? write_piece(exchange) : status;
+}
+
 static void
 on_written(struct exchange *exchange)
 {
@@ -186,5 +198,5 @@ input_put(struct exchange *exchange, const char *path)
 	if (exchange->grant.right == STORE_READ)
 		exchange_reply(exchange, 403, "this token cannot write files; use the access key of the queue");
 	else if (parse_path(exchange, path))
-		exchange_receive(exchange, write_piece, on_written);
+		exchange_receive(exchange, write_new_piece, on_written);
 }

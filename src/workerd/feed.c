@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 #include <utlist.h>
@@ -67,6 +68,8 @@ feed_open(struct feed *feed, struct zkq_call *call, const char *queue)
 	*feed = (struct feed){ .call = call, .files = call->context, .reported_ms = link_now_ms() };
 	store_client_init(&feed->store, call, queue, STORE_OUTPUT);
 	fcntl(feed->files->passed_fd, F_SETFL, O_NONBLOCK);
+	/* The transfer writes one piece to the disk while the next one is downloaded. */
+	setsockopt(feed->files->passed_fd, SOL_SOCKET, SO_SNDBUF, &(int){ PIECE_MAX }, sizeof(int));
 	feed->cache_fd = directory_open_below(feed->files->state_fd, CACHE_DIRECTORY);
 	return feed->cache_fd < 0 ? fail_cache(feed) : ZKQ_OK;
 }
