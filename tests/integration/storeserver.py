@@ -234,9 +234,9 @@ class Server(unittest.TestCase):
         """Neither may be taken for an empty bucket, which would suggest resetting the store."""
         with started() as (cluster, _, _):
             cluster.objects.option = "--bucket=%s-missing" % backends.BUCKET
-            for error in "NoSuchBucket", "SignatureDoesNotMatch; check AWS_ACCESS_KEY_ID":
+            for error in "NoSuchBucket", "SignatureDoesNotMatch: .*; check AWS_ACCESS_KEY_ID":
                 store = cluster.store("wrong", wait=False)
-                cluster.wait(lambda: error in store.log(), 60, error)
+                cluster.wait(lambda: re.search(error, store.log()), 60, error)
                 cluster.environment["AWS_SECRET_ACCESS_KEY"] = "wrong"
 
     def test_old_unfinished_files_are_removed(self):
