@@ -12,7 +12,7 @@ import uuid
 from typing import Any, Hashable, NamedTuple, Union
 
 from . import _runner
-from ._definition import to_seconds
+from ._definition import DURATION_FIELDS, to_seconds
 from ._errors import Json
 from ._future import CallTask, Future, Outcomes
 from ._modules import RUNNER, Bundle
@@ -37,7 +37,6 @@ DEFAULT_RETRY_DELAY_S = 10  # as in zkq-task(5)
 SINGLE_OPTIONS = {"limits", "mutex", "no_retry_on", "notify", "on_done", "on_end", "on_fail", "retry_on", "return"}
 SINGLE_OPTIONS |= {"hold", "spread", "warn_signal"}
 RETRY_OPTIONS = {"retries", "retry_delay", "retry_max_delay"}
-DURATION_OPTIONS = {"retry_delay", "retry_max_delay", "start_in", "time_limit"}  # the executor computes with these
 # Arguments: the runner, the client's version, the function's name, and the interpreters to try. The name only makes the
 # calls of each function a separate command, for which the workers count failures separately.
 LAUNCHER = (
@@ -110,7 +109,7 @@ class Settings:
 
     def __init__(self, task: Json, pythons: list[str], max_workers: int | None, setup: Pickled | None) -> None:
         self.task, self.max_workers, self.setup, self._pythons = dict(task), max_workers, setup, pythons
-        self.task.update({name: to_seconds(name, task[name]) for name in DURATION_OPTIONS & task.keys()})
+        self.task.update({name: to_seconds(name, task[name]) for name in DURATION_FIELDS & task.keys()})
         self.may_repeat = task.get("mode") != "at-most-once" and task.get("on_lost", "requeue") == "requeue"
         self.may_batch = self.may_repeat and not any(map(task.get, SINGLE_OPTIONS))
         # The task stays in its scratch directory, from which the values are returned, and the runner leaves it.

@@ -27,10 +27,15 @@ ALTERNATIVES = {
     "text": "use Task.output().decode()",
     "timeout": "time_limit limits the run time, and Task.wait(timeout) the time that you wait",
 }
-LISTS = {"after", "after_any", "after_fail", "ids", "no_retry_on", "not_on", "notify", "retry_on", "return", "secrets"}
-LISTS |= {"exclude", "from", "receive", "receive_each", "send", "states"}
-DATA_FIELDS = {"files_base64", "files_digest", "idempotency_key", "inputs", "send", "stdin", "stdin_base64"}
-DATA_FIELDS |= {"excluded", "send_each"}
+# BEGIN fields: written by "make field-reference"
+LIST_FIELDS = {"secrets", "return", "receive", "receive_each", "retry_on", "no_retry_on", "notify", "not_on", "after",
+               "after_any", "after_fail"}
+DURATION_FIELDS = {"time_limit", "kill_grace", "pause_limit", "warn_before", "retry_delay", "retry_max_delay",
+                   "start_in"}
+CONTENT_FIELDS = {"stdin", "stdin_base64", "files_digest", "files_base64", "send_each", "send_each_base64", "excluded"}
+# END fields
+LISTS = LIST_FIELDS | {"exclude", "from", "ids", "send", "states"}
+DATA_FIELDS = CONTENT_FIELDS | {"idempotency_key", "inputs", "send"}
 SECONDS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
 NUMBER = r"(\d+(?:\.\d+)?)"
 
