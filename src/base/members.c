@@ -410,3 +410,10 @@ split_list(const char *text)
 	free(copy);
 	return items;
 }
+
+void
+replace_members(json_t *object, json_t *contents)
+{
+	json_object_clear(object);
+	json_object_update_new(object, contents);
+}

@@ -91,3 +91,6 @@ size_t estimate_memory(const json_t *value);
 char *join_command(const json_t *words);
 /* Returns a new array of the strings that commas separate in text. */
 json_t *split_list(const char *text);
+
+/* Replaces all members of an object by those of contents, of which it takes ownership. */
+void replace_members(json_t *object, json_t *contents);

@@ -59,7 +59,7 @@ struct field_rules {
 	enum merge_rule merge;
 	enum field_group group;
 	bool auxiliary; /* the field is replaced with its group, but does not replace the group */
-	/* Of two contradictory fields, that of the stronger layer stays. Only one of the two rows lists the other. */
+	/* The fields that contradict this one, of which the stronger layer wins. Only one row lists each pair. */
 	enum field_key excludes[EXCLUDED_MAX];
 	enum field_key needs; /* the field is dropped if a stronger layer turns that one off */
 	bool job;             /* in the defaults and options of a job, the field applies to the job as a whole */

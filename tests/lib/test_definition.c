@@ -157,13 +157,11 @@ END_TEST
 static bool
 have_same_digest(const json_t *one, const json_t *shared, const json_t *other)
 {
-	json_auto_t *differences = definition_differences(one, shared, other, NULL);
 	char digests[2][SHA256_HEX_SIZE];
 
 	definition_digest(one, shared, digests[0]);
 	definition_digest(other, NULL, digests[1]);
-	ck_assert((strcmp(digests[0], digests[1]) == 0) == (json_array_size(differences) == 0));
-	return json_array_size(differences) == 0;
+	return strcmp(digests[0], digests[1]) == 0;
 }
 
 START_TEST(digest_follows_the_table)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * definition.c: merges layers. Each layer is read into a struct definition and normalized, the definitions are folded
- * from the weakest to the strongest, and the result is formatted.
+ * definition.c: merges layers. Each layer is read into a struct fields and normalized, the layers are folded from
+ * the weakest to the strongest, and the result is formatted.
  */
 #include "config.h"
 
@@ -28,6 +28,12 @@
 
 #define EACH_KEY(key) for (enum field_key key = NO_KEY + 1; key < KEY_COUNT; key++)
 
+/* A layer, or the result of merging layers. It owns its values. */
+struct fields {
+	json_t *values[KEY_COUNT]; /* NULL = not given; JSON null = removed */
+	json_t *unknown;           /* an object with the members that have no row, or NULL */
+};
+
 const struct field_rules definition_fields[KEY_COUNT] = { ALL_FIELD_RULES };
 
 /* The exceptions to the column "excludes": with this value, a field agrees with the other one, or with all. */
@@ -53,14 +59,31 @@ definition_find_field(const char *name)
 	return NULL;
 }
 
+bool
+definition_is_command(const struct field_rules *rules)
+{
+	return rules->group == GROUP_COMMAND;
+}
+
+json_t *
+definition_replace_fields(json_t *to, const json_t *from, bool (*selects)(const struct field_rules *rules))
+{
+	EACH_KEY (key)
+		if (selects(&definition_fields[key])) {
+			json_object_del(to, definition_fields[key].name);
+			copy_members(to, from, definition_fields[key].name);
+		}
+	return to;
+}
+
 /* ---- values ---- */
 
 /* Takes ownership of value, which may be NULL. */
 static void
-set_value(struct definition *definition, enum field_key key, json_t *value)
+set_value(struct fields *fields, enum field_key key, json_t *value)
 {
-	json_decref(definition->values[key]);
-	definition->values[key] = value;
+	json_decref(fields->values[key]);
+	fields->values[key] = value;
 }
 
 static bool
@@ -145,7 +168,7 @@ merge_values(enum merge_rule rule, json_t *below, json_t *above, bool replaces)
 /* ---- one layer ---- */
 
 static void
-read_layer(struct definition *definition, const json_t *layer)
+read_layer(struct fields *fields, const json_t *layer)
 {
 	const char *name;
 	json_t *value;
@@ -154,26 +177,26 @@ read_layer(struct definition *definition, const json_t *layer)
 		const struct field_rules *rules = definition_find_field(name);
 
 		if (rules) {
-			definition->values[rules - definition_fields] = json_incref(value);
+			fields->values[rules - definition_fields] = json_incref(value);
 			continue;
 		}
-		if (!definition->unknown)
-			definition->unknown = json_object();
-		json_object_set(definition->unknown, name, value);
+		if (!fields->unknown)
+			fields->unknown = json_object();
+		json_object_set(fields->unknown, name, value);
 	}
 }
 
 static void
-free_definition(struct definition *definition)
+free_fields(struct fields *fields)
 {
 	EACH_KEY (key)
-		json_decref(definition->values[key]);
-	json_decref(definition->unknown);
+		json_decref(fields->values[key]);
+	json_decref(fields->unknown);
 }
 
 /* Turns "mem" or "gpus" into a resource. If the layer also has another amount for it, both stay and are refused. */
 static void
-move_resource(struct definition *layer, enum field_key key, const char *name)
+move_resource(struct fields *layer, enum field_key key, const char *name)
 {
 	json_t *amount = layer->values[key], *resources = layer->values[KEY_resources];
 	const json_t *other = json_object_get(resources, name);
@@ -190,7 +213,7 @@ move_resource(struct definition *layer, enum field_key key, const char *name)
 }
 
 static void
-move_mutexes(struct definition *layer)
+move_mutexes(struct fields *layer)
 {
 	json_t *names = layer->values[KEY_mutex], *limits = layer->values[KEY_limits];
 
@@ -208,7 +231,7 @@ move_mutexes(struct definition *layer)
 
 /* Leaves one spelling for each field. A field that adds up becomes an array. */
 static void
-normalize_layer(struct definition *layer)
+normalize_layer(struct fields *layer)
 {
 	EACH_KEY (key) {
 		const char *text = layer->values[key] ? json_string_value(layer->values[key]) : NULL;
@@ -228,7 +251,7 @@ normalize_layer(struct definition *layer)
 /* ---- merging ---- */
 
 static bool
-is_from_same_file(const struct definition *one, const struct definition *other)
+is_from_same_file(const struct fields *one, const struct fields *other)
 {
 	const json_t *origin = one->values[KEY_origin];
 
@@ -237,12 +260,12 @@ is_from_same_file(const struct definition *one, const struct definition *other)
 
 /* A null removes only those restrictions and targets that the same file has set. */
 static void
-apply_removals(struct definition *first, const struct definition *layer)
+apply_removals(struct fields *first, const struct fields *layer)
 {
 	EACH_KEY (key) {
 		if (!json_is_null(layer->values[key]) || definition_fields[key].merge < MERGE_ADD)
 			continue;
-		for (struct definition *below = first; below < layer; below++) {
+		for (struct fields *below = first; below < layer; below++) {
 			if (is_from_same_file(below, layer))
 				set_value(below, key, NULL);
 			if (is_from_same_file(below, layer) && key == KEY_limits)
@@ -253,19 +276,19 @@ apply_removals(struct definition *first, const struct definition *layer)
 
 /* Returns whether the field has a value that contradicts the other field, which the column "excludes" pairs it with. */
 static bool
-contradicts(const struct definition *definition, enum field_key key, enum field_key other)
+contradicts(const struct fields *fields, enum field_key key, enum field_key other)
 {
-	const char *text = json_string_value(definition->values[key]);
+	const char *text = json_string_value(fields->values[key]);
 
 	for (size_t i = 0; text && i < sizeof compatible_values / sizeof *compatible_values; i++)
 		if (compatible_values[i].key == key && strcmp(compatible_values[i].value, text) == 0 &&
 		    (compatible_values[i].other == other || compatible_values[i].other == NO_KEY))
 			return false;
-	return is_turned_on(definition->values[key]);
+	return is_turned_on(fields->values[key]);
 }
 
 static void
-drop_dependents(struct definition *below, enum field_key needed)
+drop_dependents(struct fields *below, enum field_key needed)
 {
 	EACH_KEY (key)
 		if (definition_fields[key].needs == needed)
@@ -273,8 +296,7 @@ drop_dependents(struct definition *below, enum field_key needed)
 }
 
 static void
-drop_if_contradicted(struct definition *below, enum field_key weaker, const struct definition *above,
-    enum field_key stronger)
+drop_if_contradicted(struct fields *below, enum field_key weaker, const struct fields *above, enum field_key stronger)
 {
 	if (contradicts(below, weaker, stronger) && contradicts(above, stronger, weaker)) {
 		set_value(below, weaker, NULL);
@@ -292,7 +314,7 @@ group_of_input(const json_t *input)
 }
 
 static void
-drop_group(struct definition *below, enum field_group group)
+drop_group(struct fields *below, enum field_group group)
 {
 	if (group == NO_GROUP)
 		return;
@@ -310,7 +332,7 @@ drop_group(struct definition *below, enum field_group group)
 
 /* Removes the fields of below that cannot stay beside those of above. */
 static void
-drop_displaced(struct definition *below, const struct definition *above)
+drop_displaced(struct fields *below, const struct fields *above)
 {
 	EACH_KEY (key) {
 		const struct field_rules *rules = &definition_fields[key];
@@ -330,7 +352,7 @@ drop_displaced(struct definition *below, const struct definition *above)
 }
 
 static void
-merge_layer(struct definition *below, const struct definition *above, bool replaces)
+merge_layer(struct fields *below, const struct fields *above, bool replaces)
 {
 	drop_displaced(below, above);
 	EACH_KEY (key) {
@@ -354,9 +376,9 @@ merge_layer(struct definition *below, const struct definition *above, bool repla
  * the others.
  */
 static void
-join_expressions(struct definition *definition)
+join_expressions(struct fields *fields)
 {
-	const json_t *expressions = definition->values[KEY_where];
+	const json_t *expressions = fields->values[KEY_where];
 	json_auto_t *joined = NULL;
 	struct where where;
 	const char *why;
@@ -367,7 +389,7 @@ join_expressions(struct definition *definition)
 
 		if (json_array_size(expressions) == 1 || !text || !where_parse(text, &where, &why, &at) ||
 		    !where.count) {
-			set_value(definition, KEY_where, json_incref(expression));
+			set_value(fields, KEY_where, json_incref(expression));
 			return;
 		}
 		json_auto_t *earlier = joined;
@@ -377,7 +399,7 @@ join_expressions(struct definition *definition)
 			break; /* too long to be valid */
 	}
 	if (joined)
-		set_value(definition, KEY_where, json_incref(joined));
+		set_value(fields, KEY_where, json_incref(joined));
 }
 
 static bool
@@ -417,13 +439,13 @@ replace_in_strings(const json_t *value, const char *text, const char *replacemen
 
 /* The text of a layer without "expand_variables" must stay literal when another layer sets that field. */
 static void
-escape_references(struct definition *definitions, size_t count)
+escape_references(struct fields *all, size_t count)
 {
 	bool expands = false;
 
 	for (size_t i = 0; i < count; i++)
-		expands |= json_is_true(definitions[i].values[KEY_expand_variables]);
-	for (struct definition *layer = definitions; expands && layer < definitions + count; layer++) {
+		expands |= json_is_true(all[i].values[KEY_expand_variables]);
+	for (struct fields *layer = all; expands && layer < all + count; layer++) {
 		if (json_is_true(layer->values[KEY_expand_variables]))
 			continue;
 		EACH_KEY (key)
@@ -436,16 +458,16 @@ escape_references(struct definition *definitions, size_t count)
 
 /* Leaves "env" as the only member with variables. */
 static void
-join_variables(struct definition *definition)
+join_variables(struct fields *fields)
 {
-	json_t **values = definition->values, *value;
+	json_t **values = fields->values, *value;
 	const char *name;
 	void *next;
 
 	if (!has_only_variables(values[KEY_inherited_env]) || !has_only_variables(values[KEY_override_env]))
 		return;
 	if (json_is_object(values[KEY_inherited_env]) && is_given(values[KEY_image])) {
-		set_value(definition, KEY_inherited_env, copy_object(values[KEY_inherited_env]));
+		set_value(fields, KEY_inherited_env, copy_object(values[KEY_inherited_env]));
 		json_object_foreach_safe(values[KEY_inherited_env], next, name, value)
 		{
 			if (has_word(SOFTWARE_VARIABLES, name))
@@ -454,7 +476,7 @@ join_variables(struct definition *definition)
 	}
 	/* An inherited variable was not written for the job, so it has no replacement strings. */
 	if (values[KEY_inherited_env] && (is_given(values[KEY_items]) || is_given(values[KEY_array])))
-		set_value(definition, KEY_inherited_env, replace_in_strings(values[KEY_inherited_env], "{", "{{}"));
+		set_value(fields, KEY_inherited_env, replace_in_strings(values[KEY_inherited_env], "{", "{{}"));
 	json_t *joined = NULL;
 	for (const enum field_key *key = (enum field_key[]){ KEY_inherited_env, KEY_env, KEY_override_env, NO_KEY };
 	     *key; key++) {
@@ -464,50 +486,45 @@ join_variables(struct definition *definition)
 			joined = merge_values(MERGE_BY_NAME, earlier, values[*key], false);
 		else
 			joined = json_incref(earlier ? earlier : values[*key]);
-		set_value(definition, *key, NULL);
+		set_value(fields, *key, NULL);
 	}
 	values[KEY_env] = joined;
 }
 
 /* Removes the members that stand for a removal from an object, and the object if it becomes empty. */
 static void
-drop_removed_names(struct definition *definition, enum field_key key)
+drop_removed_names(struct fields *fields, enum field_key key)
 {
-	json_auto_t *all = json_incref(definition->values[key]);
+	json_auto_t *kept = json_object();
 	const char *name;
 	json_t *value;
 
-	json_object_foreach (all, name, value) {
-		if (!json_is_null(value) && !(key == KEY_resources && is_zero(value)))
-			continue;
-		if (definition->values[key] == all)
-			set_value(definition, key, copy_object(all));
-		json_object_del(definition->values[key], name);
-	}
-	if (json_object_size(definition->values[key]) == 0)
-		set_value(definition, key, NULL);
+	json_object_foreach (fields->values[key], name, value)
+		if (is_given(value) && !(key == KEY_resources && is_zero(value)))
+			json_object_set_nocheck(kept, name, value);
+	set_value(fields, key, json_object_size(kept) ? json_incref(kept) : NULL);
 }
 
 static json_t *
-format_definition(struct definition *definition, bool is_partial)
+format_fields(struct fields *fields, bool is_partial)
 {
 	json_t *object = xcheck(json_object());
 
-	join_expressions(definition);
+	join_expressions(fields);
 	if (!is_partial)
-		join_variables(definition);
-	if (!is_partial && json_is_string(definition->values[KEY_origin]))
-		set_value(definition, KEY_origin, NULL);
+		join_variables(fields);
+	if (!is_partial && json_is_string(fields->values[KEY_origin]))
+		set_value(fields, KEY_origin, NULL);
 	EACH_KEY (key) {
 		const enum merge_rule rule = definition_fields[key].merge;
 
 		if (!is_partial && (rule == MERGE_BY_NAME || rule == MERGE_LOWEST) &&
-		    json_is_object(definition->values[key]))
-			drop_removed_names(definition, key);
-		if (is_partial ? definition->values[key] != NULL : is_given(definition->values[key]))
-			json_object_set_nocheck(object, definition_fields[key].name, definition->values[key]);
+		    json_is_object(fields->values[key]))
+			drop_removed_names(fields, key);
+		if (is_partial ? fields->values[key] != NULL : is_given(fields->values[key]))
+			json_object_set_nocheck(object, definition_fields[key].name, fields->values[key]);
 	}
-	json_object_update(object, definition->unknown);
+	json_object_update(object, fields->unknown);
 	return object;
 }
 
@@ -515,22 +532,22 @@ json_t *
 zkq_merge(const json_t *layers, int flags)
 {
 	const size_t count = json_array_size(layers);
-	struct definition *definitions = xcalloc(count + 1, sizeof *definitions);
+	struct fields *all = xcalloc(count + 1, sizeof *all);
 
 	EACH_ITEM (layer, layers) {
-		read_layer(&definitions[layer_index], layer);
-		apply_removals(definitions, &definitions[layer_index]);
+		read_layer(&all[layer_index], layer);
+		apply_removals(all, &all[layer_index]);
 	}
-	escape_references(definitions, count);
-	normalize_layer(definitions);
+	escape_references(all, count);
+	normalize_layer(all);
 	for (size_t i = 1; i < count; i++) {
-		normalize_layer(&definitions[i]);
-		merge_layer(definitions, &definitions[i], flags & ZKQ_MERGE_REPLACE);
-		free_definition(&definitions[i]);
+		normalize_layer(&all[i]);
+		merge_layer(all, &all[i], flags & ZKQ_MERGE_REPLACE);
+		free_fields(&all[i]);
 	}
-	json_t *merged = format_definition(definitions, flags & ZKQ_MERGE_PARTIAL);
-	free_definition(definitions);
-	free(definitions);
+	json_t *merged = format_fields(all, flags & ZKQ_MERGE_PARTIAL);
+	free_fields(all);
+	free(all);
 	return merged;
 }
 

@@ -12,16 +12,15 @@
 #include "codec/field_rules.h"
 #include "codec/input.h"
 
-/* A task or a layer. It owns its values. */
-struct definition {
-	json_t *values[KEY_COUNT]; /* NULL = not given; JSON null = removed */
-	json_t *unknown;           /* an object with the members that have no row, or NULL */
-};
-
 extern const struct field_rules definition_fields[KEY_COUNT];
 
 /* Returns the rules of a field, or NULL if there is no such field. */
 const struct field_rules *definition_find_field(const char *name);
+
+/* Selects the fields that make up the command. */
+bool definition_is_command(const struct field_rules *rules);
+/* Replaces the selected fields of "to" by those that "from" has, which may be NULL. Returns "to". */
+json_t *definition_replace_fields(json_t *to, const json_t *from, bool (*selects)(const struct field_rules *rules));
 
 /* Like zkq_merge() for two layers, each of which may be NULL. */
 json_t *definition_merge(const json_t *below, const json_t *above, int flags);
@@ -43,6 +42,3 @@ const char *definition_find_invalid(const json_t *normal);
  * contents, and standard input by its contents, wherever they are stored. shared is that member of its job, or NULL.
  */
 void definition_digest(const json_t *task, const json_t *shared, char hex[SHA256_HEX_SIZE]);
-/* Returns an array with the names of the fields in which the digests of two tasks differ, or "files" or "stdin". */
-json_t *definition_differences(const json_t *task, const json_t *shared, const json_t *other,
-    const json_t *other_shared);

@@ -94,19 +94,3 @@ definition_digest(const json_t *task, const json_t *shared, char hex[SHA256_HEX_
 	sha256_hex(text, strlen(text), hex);
 	free(text);
 }
-
-json_t *
-definition_differences(const json_t *task, const json_t *shared, const json_t *other, const json_t *other_shared)
-{
-	json_auto_t *ours = select_fields(task, shared), *theirs = select_fields(other, other_shared);
-	json_t *names = json_array(), *value;
-	const char *name;
-
-	json_object_foreach (ours, name, value)
-		if (!json_equal(value, json_object_get(theirs, name)))
-			add_string(names, name);
-	json_object_foreach (theirs, name, value)
-		if (!json_object_get(ours, name))
-			add_string(names, name);
-	return names;
-}

@@ -135,11 +135,10 @@ emit_fields(void *context, json_t *task)
 	if (!get_bool(call->request, "brief"))
 		job_add_error(call, task);
 	add_job_totals(call, task);
-	json_t *fields = json_object_get(call->request, "fields"), *field;
+	json_t *fields = json_object_get(call->request, "fields");
 	json_t *item = json_is_array(fields) && !json_object_get(task, "error") ? json_object() : json_incref(task);
-	size_t i;
 
-	json_array_foreach (item == task ? NULL : fields, i, field)
+	EACH_ITEM (field, item == task ? NULL : fields)
 		json_object_set(item, json_string_value(field), json_object_get(task, json_string_value(field)));
 	call_emit(call, item);
 }

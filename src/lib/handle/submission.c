@@ -91,18 +91,3 @@ submission_stop(struct submission *submission)
 	submission->call->listeners--;
 	submission->call = NULL;
 }
-
-int
-submission_run(struct zkq_call *call, struct call work, answer_fn *on_answer, void *context)
-{
-	struct submission submission;
-	int error = call_check(call);
-
-	if (error != ZKQ_OK)
-		return error;
-	submission_start(call, &submission, work, on_answer, context);
-	while (error == ZKQ_OK && submission.unanswered)
-		error = call_wait(call, NEVER);
-	submission_stop(&submission);
-	return error;
-}

@@ -33,11 +33,6 @@ void submission_start(struct zkq_call *call, struct submission *submission, stru
  * ANSWER_UNKNOWN. Work that only waits gets none. Does nothing for a zeroed struct.
  */
 void submission_stop(struct submission *submission);
-/*
- * Starts the work, blocks until all of it is answered, and stops it. Each answer restarts the call's timeout, unless
- * call->polling is set.
- */
-int submission_run(struct zkq_call *call, struct call work, answer_fn *on_answer, void *context);
 
 /* For the event loop: performs one step of the submitter. */
 void submissions_step(struct zkq *handle, const struct core_event *event);

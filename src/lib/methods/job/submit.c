@@ -48,19 +48,6 @@ check_members(struct zkq_call *call, json_t *job)
 	return ZKQ_OK;
 }
 
-/* Validates a task, and returns it in its canonical form with its priority and hold, or NULL after setting *error. */
-static json_t *
-normalize_task(struct zkq_call *call, const json_t *task, enum task_source source, int *error)
-{
-	struct submit_task prepared;
-
-	*error = submit_prepare(call, task, source, &prepared);
-	if (*error != ZKQ_OK)
-		return NULL;
-	json_t *normal = xcheck(parse_json_bytes(prepared.text, prepared.len, 0, NULL));
-	return copy_members(normal, task, "priority hold idempotency_key");
-}
-
 /* Sets "index" in the error to the position, in the request, of the task that this stage was made from. */
 static void
 blame_stage(struct zkq_call *call, const json_t *job, size_t index)
@@ -84,14 +71,12 @@ normalize_stage(struct zkq_call *call, json_t *job, size_t index, const json_t *
 	if (stage && get_string(task, "idempotency_key"))
 		return call_fail(call, ZKQ_EINVAL,
 		    "idempotency_key: a job is accepted as a whole, so give the key to the job and not to its tasks");
-	json_t *normal = normalize_task(call, task, stage || source == TASK_TEMPLATE ? source : TASK_NEW, &error);
+	json_t *normal = submit_normalize(call, task, stage || source == TASK_TEMPLATE ? source : TASK_NEW, &error);
 	if (normal && stage) {
 		json_array_set_new(stages, index, stage = xcheck(json_copy(stage)));
 		put_value(stage, "task", normal);
 	} else if (normal) {
-		json_object_del(normal, "noop");
-		json_object_del(normal, "v");
-		json_object_del(normal, "priority"); /* normalizing a template has added the priority */
+		delete_members(normal, "noop v priority"); /* normalizing a template has added the priority */
 		json_object_update_new(job, normal);
 	}
 	return error;
@@ -101,23 +86,20 @@ static int
 normalize_job(struct zkq_call *call, json_t *job, enum task_source source)
 {
 	json_t *stages = put_value(job, "stages", xcheck(json_copy(json_object_get(job, "stages"))));
-	json_t *tasks = json_array(), *found = json_object(), *stage;
-	size_t i;
+	json_auto_t *tasks = json_array(), *found = json_object();
 
-	json_array_foreach (stages, i, stage)
+	EACH_ITEM (stage, stages)
 		add_value(tasks,
 		    json_object_get(stage, "task") ? json_incref(json_object_get(stage, "task")) : json_null());
 	add_value(tasks, job_entry_of(job));
 	int error = source == TASK_NEW ? dependencies_find(call, tasks, found) : ZKQ_OK;
-	for (i = 0; error == ZKQ_OK && i < json_array_size(tasks); i++) {
+	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(tasks); i++) {
 		error = dependencies_expand(call, tasks, i, found);
 		if (error == ZKQ_OK)
 			error = normalize_stage(call, job, i, json_array_get(tasks, i), source);
 		if (error != ZKQ_OK)
 			blame_stage(call, job, i);
 	}
-	json_decref(tasks);
-	json_decref(found);
 	return error;
 }
 
@@ -369,14 +351,10 @@ emit_member(void *call, uint32_t number, const struct rec_task *task, const char
 static int
 emit_members(struct zkq_call *call, const json_t *numbered)
 {
-	const json_t *stages = json_object_get(numbered, "stages");
-	int error = ZKQ_OK;
-
-	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(stages); i++) {
-		job_stage_visit(json_array_get(stages, i), emit_member, call);
-		error = call_check(call);
-	}
-	return error;
+	EACH_ITEM (stage, json_object_get(numbered, "stages"))
+		if (call_check(call) == ZKQ_OK)
+			job_stage_visit(stage, emit_member, call);
+	return call_check(call);
 }
 
 static void

@@ -19,8 +19,6 @@
 
 /* What the members of a run get from their job. */
 #define RUN_FIELDS "schedule scheduled_time missed"
-/* These describe the sent files, but stay in a task when its job stores those. */
-#define SELECTION_FIELDS "send_each send_each_base64 excluded"
 
 int
 correction_check(struct zkq_call *call)
@@ -55,14 +53,6 @@ correction_affects_results(const struct zkq_call *call)
 		if (!definition_find_field(key) || !definition_find_field(key)->neutral)
 			return true;
 	return false;
-}
-
-/* Replaces the contents of an object, and takes ownership of contents. */
-static void
-replace_contents(json_t *object, json_t *contents)
-{
-	json_object_clear(object);
-	json_object_update_new(object, contents);
 }
 
 /* ---- the whole definition ---- */
@@ -140,6 +130,12 @@ read_given(struct zkq_call *call, const struct retry_task *old, json_t *lineage,
 
 /* ---- options ---- */
 
+static bool
+is_of_files(const struct field_rules *rules)
+{
+	return rules->group == GROUP_FILES;
+}
+
 static void
 drop_command_removal(json_t *layer)
 {
@@ -164,10 +160,10 @@ collect_changes(struct zkq_call *call, const struct retry_task *old, json_t *lin
 	drop_command_removal(changes);
 	drop_command_removal(all);
 	if (correction_is_whole(call, old))
-		replace_contents(changes, json_copy(all));
+		replace_members(changes, json_copy(all));
 	/* The files belong to a definition, so a later one replaces them. */
 	inputs_move(all, INPUT_ARCHIVE, NULL);
-	delete_members(all, SELECTION_FIELDS);
+	definition_replace_fields(all, NULL, is_of_files);
 	json_object_del(lineage, "corrections");
 	if (json_object_size(all))
 		json_object_set(lineage, "corrections", all);
@@ -190,13 +186,11 @@ static int
 apply_layer(struct zkq_call *call, json_t *task, const json_t *layer)
 {
 	json_auto_t *merged = definition_merge(task, layer, ZKQ_MERGE_REPLACE);
-	struct submit_task prepared;
-	const int error = submit_prepare(call, merged, TASK_NEW, &prepared);
+	int error;
+	json_t *normal = submit_normalize(call, merged, TASK_NEW, &error);
 
-	if (error == ZKQ_OK)
-		replace_contents(task,
-		    copy_members(xcheck(parse_json_bytes(prepared.text, prepared.len, JSON_ALLOW_NUL, NULL)), merged,
-			"priority hold"));
+	if (normal)
+		replace_members(task, normal);
 	return error;
 }
 
@@ -220,6 +214,13 @@ check_new_image(struct zkq_call *call, const struct retry_task *old, const json_
 
 /* ---- tasks ---- */
 
+/* Selects the fields that identify a task, or place it in a schedule. */
+static bool
+is_of_identity(const struct field_rules *rules)
+{
+	return rules->fixed && !definition_is_command(rules);
+}
+
 int
 correction_apply_to_task(struct zkq_call *call, const struct retry_task *old, json_t *task)
 {
@@ -230,16 +231,10 @@ correction_apply_to_task(struct zkq_call *call, const struct retry_task *old, js
 		error = check_new_image(call, old, whole ? whole : task, layer);
 	if (error != ZKQ_OK)
 		return error;
-	if (!whole)
-		json_object_del(task, "priority");
-	for (const struct field_rules *rules = definition_fields + 1; whole && rules < definition_fields + KEY_COUNT;
-	     rules++)
-		if (rules->fixed && rules->group != GROUP_COMMAND) {
-			json_object_del(whole, rules->name);
-			copy_members(whole, task, rules->name);
-		}
 	if (whole)
-		replace_contents(task, json_incref(whole));
+		replace_members(task, json_incref(definition_replace_fields(whole, task, is_of_identity)));
+	else
+		json_object_del(task, "priority");
 	return apply_layer(call, task, layer);
 }
 
@@ -316,6 +311,12 @@ restore_items(const json_t *old_stages, const json_t *stages)
 	}
 }
 
+static bool
+is_job_setting(const struct field_rules *rules)
+{
+	return rules->job && !rules->fixed;
+}
+
 static void
 replace_stages(json_t *job, json_t *whole)
 {
@@ -325,11 +326,7 @@ replace_stages(json_t *job, json_t *whole)
 	json_object_update(shared, json_object_get(whole, "shared"));
 	copy_members(copy_members(shared, job, RUN_FIELDS), json_object_get(job, "shared"), RUN_FIELDS " left_out");
 	put_value(job, "shared", shared);
-	for (const struct field_rules *rules = definition_fields + 1; rules < definition_fields + KEY_COUNT; rules++)
-		if (rules->job && !rules->fixed) {
-			json_object_del(job, rules->name);
-			copy_members(job, whole, rules->name);
-		}
+	definition_replace_fields(job, whole, is_job_setting);
 	copy_members(job, whole, "stages max_running max_fails");
 }
 
@@ -337,12 +334,7 @@ replace_stages(json_t *job, json_t *whole)
 static json_t *
 copy_command(const json_t *task)
 {
-	json_t *command = json_object();
-
-	for (const struct field_rules *rules = definition_fields + 1; rules < definition_fields + KEY_COUNT; rules++)
-		if (rules->group == GROUP_COMMAND)
-			copy_members(command, task, rules->name);
-	return command;
+	return definition_replace_fields(json_object(), task, definition_is_command);
 }
 
 /* Returns whether an array member would need its item for a field of the layer. */
@@ -390,7 +382,7 @@ apply_to_stages(struct zkq_call *call, json_t *job, json_t *layer)
 	int error = check_layer(call, json_object_get(job, "stages"), layer);
 
 	definition_move_job_fields(layer, of_job);
-	replace_contents(job, definition_merge(job, of_job, ZKQ_MERGE_REPLACE));
+	replace_members(job, definition_merge(job, of_job, ZKQ_MERGE_REPLACE));
 	json_auto_t *entry = job_entry_of(job);
 
 	if (error == ZKQ_OK)
@@ -399,17 +391,12 @@ apply_to_stages(struct zkq_call *call, json_t *job, json_t *layer)
 		inputs_move(shared, INPUT_ARCHIVE, NULL);
 		inputs_move(layer, INPUT_ARCHIVE, shared);
 		put_bool(layer, "job_files", true);
+		put_value(layer, "files_base64", json_null()); /* removes the stages' own files */
 	}
-	EACH_ITEM (stage, json_object_get(job, "stages")) {
-		json_t *task = put_value(stage, "task", json_copy(json_object_get(stage, "task")));
-
-		if (has_files) {
-			inputs_move(task, INPUT_ARCHIVE, NULL);
-			delete_members(task, SELECTION_FIELDS);
-		}
+	EACH_ITEM (stage, json_object_get(job, "stages"))
 		if (error == ZKQ_OK)
-			error = apply_layer(call, task, layer);
-	}
+			error = apply_layer(call, put_value(stage, "task", json_copy(json_object_get(stage, "task"))),
+			    layer);
 	return error;
 }
 

@@ -508,12 +508,6 @@ refuse_changed(const struct rebuild *rebuild, json_t *changed)
 	    others || get_count(first, "members") > 1 ? "them" : "it");
 }
 
-static bool
-is_same_stage(const json_t *one, const json_t *other)
-{
-	return strcmp(get_string_or(one, "stage", ""), get_string_or(other, "stage", "")) == 0;
-}
-
 /* Refuses to keep the results of changed members unless the request says so, and records that choice in the job. */
 static int
 check_kept(const struct rebuild *rebuild)
@@ -532,7 +526,7 @@ check_kept(const struct rebuild *rebuild)
 			put_time(record, "at", link_wall_ms());
 		}
 		EACH_ITEM (earlier, kept && !record ? json_object_get(lineage, "kept") : NULL)
-			if (is_same_stage(earlier, row))
+			if (strcmp(get_string_or(earlier, "stage", ""), get_string_or(row, "stage", "")) == 0)
 				json_array_append(records, earlier);
 	}
 	if (json_array_size(changed) && !get_bool(rebuild->request, "keep_results"))
@@ -571,8 +565,8 @@ find_final_stage(const struct rebuild *rebuild)
 static bool
 is_run_on_workers(const json_t *stages)
 {
-	for (size_t i = 0; i < json_array_size(stages); i++) {
-		const json_t *task = json_object_get(json_array_get(stages, i), "task");
+	EACH_ITEM (stage, stages) {
+		const json_t *task = json_object_get(stage, "task");
 
 		if (!get_string(task, "on") || get_string(task, "needs"))
 			return false;

@@ -13,8 +13,6 @@
 #include "core/util/alloc.h"
 #include "lib/definition/definition.h"
 
-#define WORD_FIELDS "argv argv_base64 shell shell_base64 shell_args"
-
 /* Adds "kept_fields" to the reply: the options that are, at least in part, from earlier requests. */
 static void
 put_kept_fields(json_t *reply, json_t *all, const json_t *given)
@@ -51,7 +49,9 @@ merge_run_arguments(struct zkq_call *call, const char *name, json_t *task, const
 {
 	if (json_array_size(args) == 0)
 		return ZKQ_OK;
-	json_auto_t *command = copy_members(json_object(), task, WORD_FIELDS " noop expand_variables");
+	/* The codec accepts a script only if the task has files. */
+	json_auto_t *command =
+	    definition_replace_fields(json_pack("{sb}", "job_files", true), task, definition_is_command);
 	const char **words = arena_alloc(&call->arena, (json_array_size(args) + 1) * sizeof *words), *why;
 	char *text = xcheck(json_dumps(command, JSON_COMPACT));
 	struct task_spec spec;
@@ -66,7 +66,7 @@ merge_run_arguments(struct zkq_call *call, const char *name, json_t *task, const
 	if (!valid || (why = template_append_arguments(&call->arena, &spec, words)))
 		return call_fail(call, ZKQ_EINVAL, "%s: %s", name, why);
 	json_auto_t *extended = parse_json(task_encode(&call->arena, &spec, &len), 0, NULL);
-	copy_members(task, extended, WORD_FIELDS);
+	definition_replace_fields(task, extended, definition_is_command);
 	return ZKQ_OK;
 }
 
@@ -79,8 +79,6 @@ merge_run_options(struct zkq_call *call, json_t *task)
 
 	if (error != ZKQ_OK)
 		return error;
-	json_t *merged = definition_merge(task, changes, ZKQ_MERGE_REPLACE);
-	json_object_clear(task);
-	json_object_update_new(task, merged);
+	replace_members(task, definition_merge(task, changes, ZKQ_MERGE_REPLACE));
 	return ZKQ_OK;
 }

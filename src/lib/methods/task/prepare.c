@@ -231,3 +231,14 @@ submit_prepare(struct zkq_call *call, const json_t *task, enum task_source sourc
 	}
 	return ZKQ_OK;
 }
+
+json_t *
+submit_normalize(struct zkq_call *call, const json_t *task, enum task_source source, int *error)
+{
+	struct submit_task prepared;
+
+	if ((*error = submit_prepare(call, task, source, &prepared)) != ZKQ_OK)
+		return NULL;
+	json_t *normal = xcheck(parse_json_bytes(prepared.text, prepared.len, JSON_ALLOW_NUL, NULL));
+	return copy_members(normal, task, "priority hold idempotency_key");
+}
