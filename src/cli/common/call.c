@@ -198,6 +198,14 @@ cli_call(const char *method, json_t *request, json_t **reply)
 	return cli_try(method, request, NULL, NULL, reply) == ZKQ_OK ? EXIT_OK : cli_report(last_reply);
 }
 
+json_t *
+cli_limit_wait(json_t *request)
+{
+	if (settings.timeout_given)
+		put_ms(request, "timeout_seconds", cli_left());
+	return request;
+}
+
 int
 cli_change(const char *method, json_t *request, const char *format, ...)
 {

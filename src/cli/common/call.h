@@ -80,5 +80,7 @@ void cli_table_add(struct table *table, const struct item_table *layout, const j
 int cli_list(const char *method, json_t *request, const struct item_table *layout);
 /* Like cli_list(), but prints each item as a paragraph. */
 int cli_show(const char *method, json_t *request, void (*print)(const json_t *item));
+/* Limits a request to what remains of --timeout, if that was given. Returns the request. */
+json_t *cli_limit_wait(json_t *request);
 /* Returns a new request with one string member, which is omitted if text is NULL. */
 json_t *cli_request(const char *key, const char *text);

@@ -119,12 +119,6 @@ task_value_to_yaml(const json_t *task, json_t *value)
 	return copy;
 }
 
-void
-task_set_shell(json_t *task, const char *text)
-{
-	put_bytes(task, "shell", text, strlen(text));
-}
-
 char *
 task_text_join_commands(const json_t *commands)
 {

@@ -19,7 +19,5 @@ json_t *task_value_to_yaml(const json_t *task, json_t *value);
 bool task_text_has_variable(const char *text);
 /* Returns whether text from YAML contains "$(", with which a shell would run a command. */
 bool task_text_has_substitution(const char *text);
-/* Sets the shell text of a task. text need not be UTF-8. */
-void task_set_shell(json_t *task, const char *text);
 /* Returns a shell text that runs an array of commands, and stops at the first that fails. The caller frees it. */
 char *task_text_join_commands(const json_t *commands);

@@ -105,7 +105,7 @@ set_command(const struct assembly *assembly, const json_t *layer, json_t *fields
 		code = add_words(stack_find(assembly->stack, "args"), "args", 0, fields, &words);
 	option_list_add(&words, NULL);
 	if (shell)
-		task_set_shell(fields, shell);
+		put_bytes(fields, "shell", shell, strlen(shell));
 	else if (code == 0 && (!words.items[0] || !words.items[0][0]))
 		code = cli_usage("the command is empty");
 	else if (code == 0)
@@ -127,7 +127,7 @@ resolve_output(const struct assembly *assembly, const json_t *merged, const char
 	bool is_stronger = false; /* than the own layer */
 
 	EACH_ITEM (layer, assembly->stack) {
-		if (get_string(json_object_get(layer, "fields"), key)) {
+		if (get_string(layer_fields(layer), key)) {
 			source = layer;
 			target = is_stronger ? layer : assembly->own;
 		}
@@ -135,7 +135,7 @@ resolve_output(const struct assembly *assembly, const json_t *merged, const char
 	}
 	if (get_string(merged, "cwd"))
 		return 0;
-	return task_resolve_output(source, key, get_string(merged, key), json_object_get(target, "fields"));
+	return task_resolve_output(source, key, get_string(merged, key), layer_fields(target));
 }
 
 static int
@@ -155,7 +155,7 @@ assembly_complete(struct assembly *assembly, bool needs_command)
 	int code = task_options_read_files(assembly->directives);
 
 	if (code == 0 && layer)
-		code = set_command(assembly, layer, json_object_get(assembly->own, "fields"));
+		code = set_command(assembly, layer, layer_fields(assembly->own));
 	else if (code == 0 && needs_command && !stack_find(assembly->stack, "json"))
 		code = cli_usage("a command is missing");
 	json_auto_t *merged = stack_merge(assembly->stack, 0);
@@ -208,7 +208,7 @@ assembly_list_sent(const struct assembly *assembly, int *code)
 void
 assembly_add_files(json_t *layer, json_t *files)
 {
-	json_t *fields = json_object_get(layer, "fields"), *value;
+	json_t *fields = layer_fields(layer), *value;
 	const char *key;
 
 	json_object_foreach (files, key, value)

@@ -92,13 +92,12 @@ assemble(struct definition *definition, struct assembly *assembly, size_t weak_c
 		code = assembly_complete(assembly, !definition->partial && !has_lines);
 	if (code == 0)
 		code = job_options_add_members(assembly->stack, definition->items, &definition->input,
-		    json_object_get(assembly->own, "fields"), tasks);
+		    layer_fields(assembly->own), tasks);
 	if (code == 0 && has_lines)
 		code = load_line_scripts(definition, assembly, tasks);
 	if (code == 0)
 		code = add_files(definition, assembly, has_lines ? NULL : json_array_get(tasks, 0));
-	return code ? code
-		    : assembly_add_json(stack_find(assembly->stack, "json"), json_object_get(assembly->own, "fields"));
+	return code ? code : assembly_add_json(stack_find(assembly->stack, "json"), layer_fields(assembly->own));
 }
 
 /* Makes the definition unless it has stages. own is a layer of the stack, just below the options. */
@@ -166,7 +165,7 @@ definition_from_stack(struct definition *definition, json_t *stack, size_t weak_
 	json_t *own = layer_new(NULL);
 	int code;
 
-	definition->options = json_incref(json_object_get(options, "fields"));
+	definition->options = json_incref(layer_fields(options));
 	definition->sources = json_array();
 	definition->stack = json_copy(stack);
 	json_array_insert_new(definition->stack, last, own);
@@ -198,8 +197,9 @@ definition_from_stack(struct definition *definition, json_t *stack, size_t weak_
 
 /* ---- the command line ---- */
 
-bool
-definition_names_file(char **operands)
+/* Returns whether the operands begin with a pipeline file instead of a command. */
+static bool
+names_pipeline(char **operands)
 {
 	return operands[0] && job_input_has_yaml_name(operands[0]) && !options_given("script") &&
 	    !script_has_interpreter(operands[0]);
@@ -251,7 +251,7 @@ add_operands(json_t *layer, char **operands)
 		return cli_usage("--shell takes the whole command; unexpected argument '%s'", operands[0]);
 	if (operands[0] && layer_text(layer, file) && !layer_text(layer, "script"))
 		return cli_usage("--%s reads the commands from the file; unexpected argument '%s'", file, operands[0]);
-	if (definition_names_file(operands)) {
+	if (names_pipeline(operands)) {
 		layer_add_local(layer, "file", operands[0], false);
 		return operands[1]
 		    ? cli_usage("a pipeline takes no arguments, such as '%s'; put options before %s, and "
@@ -261,7 +261,7 @@ add_operands(json_t *layer, char **operands)
 	}
 	warn_about_late_option(operands);
 	if (operands[0] && !layer_text(layer, "script")) {
-		code = script_find(operands[0], get_string(json_object_get(layer, "fields"), "cwd"), &script);
+		code = script_find(operands[0], get_string(layer_fields(layer), "cwd"), &script);
 		layer_add_local(layer, script ? "script" : "argv", script ? script : operands[0], false);
 		operands++;
 	}
@@ -288,7 +288,7 @@ read_command_line(json_t *layer, char **operands)
 	}
 	EACH_ITEM (path, layer_values(layer, "send"))
 		local_permit(json_string_value(path));
-	permit_name(json_object_get(json_object_get(layer, "fields"), "return"));
+	permit_name(json_object_get(layer_fields(layer), "return"));
 	return 0;
 }
 
@@ -357,7 +357,7 @@ definition_build(struct definition *definition, char **operands)
 	if ((code = task_options_read_files(given)) || (code = task_options_read_files(stored)))
 		return code;
 	json_auto_t *options = origin_combine(stored, given), *stack = json_pack("[O]", options);
-	definition->changes = json_incref(json_object_get(given, "fields"));
+	definition->changes = json_incref(layer_fields(given));
 	definition->origin = origin_describe(origin, options);
 	if (definition->input.document)
 		code = make_from_document(definition, options, layer_text(given, "file"));

@@ -50,8 +50,6 @@ int definition_build(struct definition *definition, char **operands);
  * place of the options, and the first weak_count layers yield to the directives of a single task.
  */
 int definition_from_stack(struct definition *definition, json_t *stack, size_t weak_count);
-/* Returns whether the operands of submit, run or cron set begin with a pipeline file instead of a command. */
-bool definition_names_file(char **operands);
 /* Returns the new job with one object of "defaults", and with the stages as they will run, to inspect its fields. */
 json_t *definition_view_job(const struct definition *definition);
 /* Prints the error reply of a method that was given the definition, with the option or the line that is at fault. */

@@ -170,8 +170,7 @@ attach(json_t *task, json_t *request)
 		cli_message_once("warning: %s%s was not sent, because it is a socket, a pipe or a device",
 		    get_string(reply, "special"), get_count(reply, "special_count") > 1 ? " (and others)" : "");
 	remember_packed(reply);
-	json_object_clear(task);
-	json_object_update(task, json_object_get(reply, "task"));
+	replace_members(task, json_incref(json_object_get(reply, "task")));
 	return 0;
 }
 
@@ -244,14 +243,15 @@ files_list_sent(const json_t *task)
 	return names;
 }
 
-bool
-files_match(const json_t *array, const char *path)
+/* Returns whether the array has the path, or a pattern that matches it. */
+static bool
+matches_any(const json_t *array, const char *path)
 {
 	char *name = path_in_manifest(path);
 	bool found = false;
 
-	for (size_t i = 0; i < json_array_size(array) && path_is_below(path); i++) {
-		const char *entry = json_string_value(json_array_get(array, i));
+	EACH_ITEM (item, path_is_below(path) ? array : NULL) {
+		const char *entry = json_string_value(item);
 
 		found |= strcmp(entry, name) == 0 || fnmatch(entry, name, FNM_PATHNAME | FNM_LEADING_DIR) == 0;
 	}
@@ -273,12 +273,9 @@ has_sent_file(const char *name)
 static void
 warn_about_received(const json_t *task)
 {
-	static bool warned;
-
-	if (warned || settings.quiet || !json_object_get(task, "cwd"))
-		return;
-	cli_message("warning: received files are in $ZKQ_SCRATCH, not in the directory of --here or --chdir");
-	warned = true;
+	if (!settings.quiet && json_object_get(task, "cwd"))
+		cli_message_once(
+		    "warning: received files are in $ZKQ_SCRATCH, not in the directory of --here or --chdir");
 }
 
 /* Returns whether a path is relative, and names a regular file. directory may be NULL. */
@@ -309,7 +306,7 @@ files_warn_if_unsent(const json_t *task, const char *directory, char *const *arg
 		char *name = path_in_manifest(path);
 		const bool sent = path_is_below(path) && files_are_sent(task) && has_sent_file(name);
 		free(name);
-		if (sent || files_match(json_object_get(task, "return"), path))
+		if (sent || matches_any(json_object_get(task, "return"), path))
 			continue;
 		cli_message(
 		    "warning: the task will not find your local file %s; send it with --send, or use --here on a "

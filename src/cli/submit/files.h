@@ -53,8 +53,6 @@ int files_load_sent(const char *queue, const json_t *task, struct manifest *mani
 int files_read_digest(const char *queue, const json_t *files, json_t *task);
 /* Writes an element of a task's "inputs" to the descriptor of a regular file. */
 int files_download_input(const char *queue, const json_t *input, FILE *file);
-/* Returns whether the array has the path, or a pattern that matches it. */
-bool files_match(const json_t *array, const char *path);
 
 #define FILES_KEPT (-1)
 #define FILES_INVALID (-2)

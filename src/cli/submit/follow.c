@@ -537,8 +537,7 @@ call_method(bool output, json_t **reply)
 				       "service", state.service)
 				 : json_pack("{s[s] sb}", "ids", state.id, "literal_ids", true);
 
-	if (settings.timeout_given)
-		put_ms(request, "timeout_seconds", cli_left());
+	cli_limit_wait(request);
 	return cli_try(output ? "task.output" : "task.wait", request, output ? on_output : NULL, NULL, reply);
 }
 

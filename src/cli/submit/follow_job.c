@@ -149,8 +149,7 @@ fetch_output(const json_t *member, struct shown *shown)
 {
 	json_t *request = json_pack("{ss sb}", "id", get_string(member, "id"), "raw", true), *reply;
 
-	if (settings.timeout_given)
-		put_ms(request, "timeout_seconds", cli_left());
+	cli_limit_wait(request);
 	const int error = cli_try("task.output", request, on_output, shown, &reply);
 	const json_t *problem = json_object_get(reply, error == ZKQ_OK ? "incomplete" : "error");
 	if (problem)
@@ -352,8 +351,7 @@ start_wait(const char *suffix, bool progress, zkq_json_item_fn *on_item)
 {
 	json_t *request = json_pack("{s[s+] sb}", "ids", state.id, suffix, "progress", progress);
 
-	if (settings.timeout_given)
-		put_ms(request, "timeout_seconds", cli_left());
+	cli_limit_wait(request);
 	state.waits++;
 	cli_start("task.wait", request, on_item, on_reply, NULL);
 }

@@ -91,7 +91,7 @@ job_options_set_limits(json_t *layer)
 	const char *array = layer_text(layer, "array"), *percent = array ? strchr(array, '%') : NULL;
 	const char *running = layer_text(layer, "max-running"), *fails = layer_text(layer, "max-fails");
 	const char *rolling = layer_text(layer, "rolling");
-	json_t *fields = json_object_get(layer, "fields"), *local = json_object_get(layer, "local");
+	json_t *fields = layer_fields(layer), *local = json_object_get(layer, "local");
 
 	if (rolling && running)
 		return cli_usage("--rolling already limits the running members: leave out --max-running");
@@ -126,7 +126,7 @@ job_options_check(const json_t *stack, bool has_job)
 		if (stack_text(stack, requirements[i][0]) && !layer_text(layer, requirements[i][1]))
 			return cli_usage("--%s requires --%s", requirements[i][0], requirements[i][1]);
 	EACH_ITEM (each, sources || has_job ? NULL : stack) {
-		const json_t *fields = json_object_get(each, "fields");
+		const json_t *fields = layer_fields(each);
 
 		if (json_object_get(fields, "max_running") || json_object_get(fields, "max_fails"))
 			return cli_usage("--%s requires a job: add --array, --each, --commands or --file",
@@ -159,16 +159,14 @@ static void
 warn_about_dashes(const json_t *items, const json_t *argv)
 {
 	bool guarded = false;
-	json_t *item, *value;
-	size_t i;
 
-	json_array_foreach (argv, i, value) {
+	EACH_ITEM (value, argv) {
 		const char *word = json_string_value(value);
 
 		guarded |=
 		    strcmp(word, "--") == 0 || strstr(word, " -- ") || strstr(word, "./{}") || strstr(word, "={}");
 	}
-	json_array_foreach (guarded || settings.quiet ? NULL : items, i, item) {
+	EACH_ITEM (item, guarded || settings.quiet ? NULL : items) {
 		const char *text = json_string_value(item);
 
 		if (!text || text[0] != '-')
@@ -184,18 +182,16 @@ warn_about_dashes(const json_t *items, const json_t *argv)
 static void
 warn_about_unreplaced(const json_t *defaults, bool has_one_column)
 {
-	json_t *warnings = json_array(), *value;
-	size_t i;
+	json_auto_t *warnings = json_array();
 
 	foreign_check_template(warnings, defaults);
-	json_array_foreach (has_one_column ? json_object_get(defaults, "argv") : NULL, i, value) {
+	EACH_ITEM (value, has_one_column ? json_object_get(defaults, "argv") : NULL) {
 		const char *word = json_string_value(value), *column = strstr(word, "{2}");
 
 		if (column && (column == word || !strchr("$])", column[-1])))
 			foreign_warn(warnings, "{2} is not replaced without --colsep");
 	}
 	cli_print_warnings(warnings);
-	json_decref(warnings);
 }
 
 static int

@@ -192,10 +192,25 @@ print_counts(const json_t *job, const struct totals *totals)
 	    reason ? "; " : "", reason ? reason : "");
 }
 
-static void
-collect_item(void *items, json_t *item)
+/* Returns the new array of the items of a call, or NULL. The call is only for a hint, so errors are ignored. */
+static json_t *
+fetch_items(const char *method, json_t *request)
 {
-	json_array_append(items, item);
+	json_t *reply;
+
+	put_int(request, "timeout_seconds", HINT_TIMEOUT_S);
+	cli_try(method, request, NULL, NULL, &reply);
+	return json_incref(json_object_get(reply, "items"));
+}
+
+/* Like fetch_items() for one complete id. Returns its new item, or NULL. */
+static json_t *
+fetch_item(const char *method, const char *id, bool dry_run)
+{
+	json_auto_t *items =
+	    fetch_items(method, json_pack("{s[s] sb}", "ids", id, dry_run ? "dry_run" : "literal_ids", true));
+
+	return json_incref(json_array_get(items, 0));
 }
 
 /*
@@ -205,26 +220,19 @@ collect_item(void *items, json_t *item)
 static bool
 drain_stays(const json_t *drain)
 {
-	json_t *tasks = json_array(), *reply;
-
-	cli_try("task.get", json_pack("{s[s] si}", "ids", get_string(drain, "task"), "timeout_seconds", HINT_TIMEOUT_S),
-	    collect_item, tasks, &reply);
-	const json_t *task = json_array_get(tasks, 0);
+	json_auto_t *task = fetch_item("task.get", get_string(drain, "task"), false);
 	const bool untouched = !get_bool(drain, "after_failure") && !get_int(task, "attempt", 0) &&
 	    has_any(task, "state", "cancelled skipped expired");
-	const bool stays = !untouched && !has_string(task, "state", "done");
 
-	json_decref(tasks);
-	return stays;
+	return !untouched && !has_string(task, "state", "done");
 }
 
 /* Names the workers that a job with --drained has left out of service. */
 static void
 print_drained(const char *id)
 {
-	json_t *workers = json_array(), *reply;
+	json_auto_t *workers = fetch_items("worker.list", json_object());
 
-	cli_try("worker.list", json_pack("{si}", "timeout_seconds", HINT_TIMEOUT_S), collect_item, workers, &reply);
 	EACH_ITEM (worker, workers) {
 		const json_t *drain = json_object_get(worker, "drain");
 		const char *name = get_string(worker, "name"), *task = get_string(drain, "task");
@@ -235,19 +243,6 @@ print_drained(const char *id)
 			    "worker %s stays drained until a retry succeeds there, or until 'zkq worker resume %s'",
 			    name, name);
 	}
-	json_decref(workers);
-}
-
-/* Returns the new item of a dry run of a plain retry, or NULL. */
-static json_t *
-preview_retry(const char *id)
-{
-	json_auto_t *items = json_array();
-	json_t *reply;
-
-	cli_try("task.retry", json_pack("{s[s] sb si}", "ids", id, "dry_run", true, "timeout_seconds", HINT_TIMEOUT_S),
-	    collect_item, items, &reply);
-	return json_incref(json_array_get(items, 0));
 }
 
 static char *
@@ -269,7 +264,7 @@ format_retry(const char *id, const json_t *item, char **refusal)
 char *
 job_propose_retry(const char *id, char **refusal)
 {
-	json_auto_t *item = preview_retry(id);
+	json_auto_t *item = fetch_item("task.retry", id, true);
 
 	return format_retry(id, item, refusal);
 }
@@ -277,7 +272,7 @@ job_propose_retry(const char *id, char **refusal)
 static void
 print_retry_step(const char *id)
 {
-	json_auto_t *item = preview_retry(id);
+	json_auto_t *item = fetch_item("task.retry", id, true);
 	char *refusal = NULL, *command = format_retry(id, item, &refusal);
 
 	if (command)
@@ -298,16 +293,14 @@ print_retry_step(const char *id)
 static void
 print_retry_advice(const char *id, const char *lost_workers)
 {
-	json_t *chain = json_array(), *reply;
+	json_auto_t *chain = json_array();
 	char title[32];
 
 	for (const char *next = id; next && json_array_size(chain) < RETRIES_FOLLOWED;) {
-		const size_t count = json_array_size(chain);
+		json_t *item = fetch_item("task.get", next, false);
 
-		cli_try("task.get",
-		    json_pack("{s[s] sb si}", "ids", next, "literal_ids", true, "timeout_seconds", HINT_TIMEOUT_S),
-		    collect_item, chain, &reply);
-		next = get_string(json_array_get(chain, count), "retried_as");
+		next = get_string(item, "retried_as");
+		json_array_append_new(chain, item);
 	}
 	const json_t *latest = json_array_get(chain, json_array_size(chain) - 1);
 	const bool retried = json_array_size(chain) > 1;
@@ -320,7 +313,6 @@ print_retry_advice(const char *id, const char *lost_workers)
 	if (!retried && lost_workers)
 		cli_message("to continue without a worker that is gone for good: zkq worker remove%s && zkq retry %s",
 		    lost_workers, id);
-	json_decref(chain);
 }
 
 int

@@ -23,6 +23,12 @@ layer_new(const char *directory)
 	    json_string_nocheck(directory)));
 }
 
+json_t *
+layer_fields(const json_t *layer)
+{
+	return json_object_get(layer, "fields");
+}
+
 bool
 layer_locate(json_t *layer, const char *name, const char *location)
 {
@@ -126,11 +132,11 @@ stack_push(const json_t *stack, json_t *layer)
 		}
 		json_t *copy = add_value(result, json_copy(weaker));
 		json_t *local = put_value(copy, "local", json_copy(json_object_get(weaker, "local")));
-		json_t *fields = put_value(copy, "fields", json_copy(json_object_get(weaker, "fields")));
+		json_t *fields = put_value(copy, "fields", json_copy(layer_fields(weaker)));
 
 		json_object_foreach (cleared, name, value)
 			json_object_del(local, name);
-		json_object_foreach (json_object_get(layer, "fields"), name, value)
+		json_object_foreach (layer_fields(layer), name, value)
 			if (json_is_null(value))
 				json_object_del(fields, name);
 	}
@@ -163,7 +169,7 @@ stack_list_fields(const json_t *stack)
 	json_t *list = json_array();
 
 	EACH_ITEM (layer, stack)
-		json_array_append(list, json_object_get(layer, "fields"));
+		json_array_append(list, layer_fields(layer));
 	return list;
 }
 

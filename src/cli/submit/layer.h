@@ -19,13 +19,15 @@
 
 #include "cli/common/call.h"
 
-/* Of each of these groups of local options, only that of the strongest layer applies. */
+/* The local options in each group are alternatives. The strongest layer that has one of them decides. */
 #define LAYER_COMMANDS "command argv shell script"
 #define LAYER_MEMBERS "array each items commands all-workers"
 #define LAYER_TIMES "at every"
 
 /* Returns a new, empty layer. directory may be NULL. */
 json_t *layer_new(const char *directory);
+/* Returns the borrowed member "fields", or NULL if layer is NULL. */
+json_t *layer_fields(const json_t *layer);
 /* Records where an option was written. Returns false if the layer already had the option. */
 bool layer_locate(json_t *layer, const char *name, const char *location);
 /* Returns where an option, or with "" the layer, was written, or NULL unless that is in a file. */

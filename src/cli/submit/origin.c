@@ -91,7 +91,7 @@ origin_read(const json_t *origin, const json_t *given, bool has_items, json_t *l
 		return cli_usage(
 		    "the script would lose the arguments of the old command, %s; use --send to replace a file",
 		    layer_text(origin, "argv"));
-	json_object_update_new(json_object_get(layer, "fields"), json_deep_copy(json_object_get(origin, "fields")));
+	json_object_update_new(layer_fields(layer), json_deep_copy(layer_fields(origin)));
 	json_object_foreach (json_object_get(origin, "local"), name, values)
 		if (code == 0 && find_option(name) && !is_replaced(name, given))
 			code = read_option(name, values, has_items, layer);
@@ -128,7 +128,7 @@ origin_describe(const json_t *layer, const json_t *loaded)
 	/* Such a file could not be read again. */
 	if (env_file && (!path_is_below(env_file) || !local_is_permitted(env_file))) {
 		json_object_del(local, "env-file");
-		copy_members(json_object_get(origin, "fields"), json_object_get(loaded, "fields"), "env");
+		copy_members(layer_fields(origin), layer_fields(loaded), "env");
 	}
 	return json_dumpb(origin, NULL, 0, 0) ? json_deep_copy(origin) : NULL;
 }

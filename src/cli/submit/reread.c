@@ -82,15 +82,15 @@ reread_record(const struct definition *definition)
 	/* Input from a pipe becomes an option. A single task has it anyway, but a job loses it when it succeeds. */
 	if (is_piped) {
 		put_bool(origin, "piped", true);
-		json_object_update(json_object_get(origin, "fields"), definition->job ? input : NULL);
+		json_object_update(layer_fields(origin), definition->job ? input : NULL);
 	}
 	if (!definition->job)
-		delete_members(json_object_get(origin, "fields"), "stdin stdin_base64 inputs");
+		delete_members(layer_fields(origin), "stdin stdin_base64 inputs");
 	EACH_ITEM (path, definition->sources)
 		if (compute_checksum(NULL, json_string_value(path), checksum))
 			put_string(ensure_object(origin, "checksums"), json_string_value(path), checksum);
 	/* The library records the options of a job. Those of an earlier definition are part of this one. */
-	if (definition->job && json_equal(json_object_get(origin, "fields"), definition->options))
+	if (definition->job && json_equal(layer_fields(origin), definition->options))
 		json_object_del(origin, "fields");
 	put_value(definition->job ? definition->job : definition->merged, "lineage",
 	    json_pack("{sO so*}", "origin", origin, "options", definition->job ? json_object() : NULL));
@@ -183,11 +183,11 @@ reread_build(const json_t *old, struct definition *definition, json_t **whole)
 	json_auto_t *origin = reread_is_possible(old) ? json_deep_copy(get_origin(old)) : NULL;
 	json_auto_t *items = job_input_is_stdin(layer_text(origin, "each")) ? find_items(old) : NULL;
 
-	if (origin && !json_is_object(json_object_get(origin, "fields")))
+	if (origin && !json_is_object(layer_fields(origin)))
 		json_object_update(put_value(origin, "fields", json_object()),
 		    json_object_get(json_object_get(old, "lineage"), "options"));
 	if (get_bool(origin, "piped"))
-		json_object_update_new(json_object_get(origin, "fields"), copy_stdin(json_object_get(old, "task")));
+		json_object_update_new(layer_fields(origin), copy_stdin(json_object_get(old, "task")));
 	definition->stored = origin;
 	definition->items = items;
 	const int code = definition_build(definition, (char *[]){ NULL });

@@ -174,12 +174,13 @@ read_directive(struct directives *directives, int number, char *line)
 }
 
 /*
- * Prints the warnings about text, a copy of the script. Reads its directives, or ignores them if
- * directives is NULL. Only those before the first command count, because a later line may be part of a here-document.
+ * Prints the warnings about a script. Reads its directives, or ignores them if directives is NULL. Only those before
+ * the first command count, because a later line may be part of a here-document.
  */
 static int
-scan_script(const char *path, char *text, struct directives *directives)
+scan_script(const char *path, const char *script, struct directives *directives)
 {
+	char *copy = xstrdup(script), *text = copy;
 	bool in_header = true;
 	int code = 0;
 
@@ -201,6 +202,7 @@ scan_script(const char *path, char *text, struct directives *directives)
 		else if (in_header && has_prefix(line, "#SBATCH"))
 			warn_about_sbatch(path, line + strlen("#SBATCH"));
 	}
+	free(copy);
 	return code;
 }
 
@@ -248,15 +250,6 @@ bool
 script_has_interpreter(const char *path)
 {
 	return has_prefix(peek_file(path, 2), "#!");
-}
-
-/* Returns whether a program is a local file with directives. Sets path to its place in PATH, or else to program. */
-static bool
-has_directives(const char *program, char path[PATH_MAX])
-{
-	if (strchr(program, '/') || !cli_in_path(program, path))
-		snprintf(path, PATH_MAX, "%s", program);
-	return directive_in_text(peek_file(path, PEEK_BYTES));
 }
 
 static bool
@@ -361,8 +354,10 @@ script_find(const char *program, const char *directory, char **path)
 
 	*path = NULL;
 	const int code = find_script(program, directory, path);
+	if (strchr(program, '/') || !cli_in_path(program, found))
+		snprintf(found, sizeof found, "%s", program);
 	/* Directives show that even an installed script is meant to be submitted. */
-	if (code == 0 && !*path && has_directives(program, found))
+	if (code == 0 && !*path && directive_in_text(peek_file(found, PEEK_BYTES)))
 		*path = xstrdup(found);
 	return code;
 }
@@ -378,13 +373,11 @@ int
 script_read_directives(const struct script *script, json_t *layer)
 {
 	struct directives directives = { .path = script->path, .layer = layer };
-	json_t *fields = json_object_get(layer, "fields");
+	json_t *fields = layer_fields(layer);
 
 	if (!has_prefix(script->data, "#!"))
 		return 0;
-	char *text = xstrdup(script->data);
-	const int code = scan_script(script->path, text, &directives);
-	free(text);
+	const int code = scan_script(script->path, script->data, &directives);
 	if (json_object_get(fields, "return"))
 		put_int(fields, "script_returns", (int64_t)json_array_size(json_object_get(fields, "return")));
 	return code;
@@ -454,8 +447,8 @@ inspect_program(void *context, const char *program, enum directive_role role)
 		snprintf(path, sizeof path, "%s", beside);
 	free(beside);
 	if (role == ROLE_ARGUMENT)
-		return has_prefix(peek_file(path, 2), "#!") && directive_in_text(peek_file(path, PEEK_BYTES));
-	char *text = xstrdup(peek_file(path, PEEK_BYTES));
+		return script_has_interpreter(path) && directive_in_text(peek_file(path, PEEK_BYTES));
+	const char *text = peek_file(path, PEEK_BYTES);
 	const bool refused = directive_in_text(text),
 		   is_own = path[0] != '/' || has_prefix(path, local) || !is_installed(path);
 
@@ -470,7 +463,6 @@ inspect_program(void *context, const char *program, enum directive_role role)
 			remember_in_place(path);
 		scan_script(path, text, NULL);
 	}
-	free(text);
 	return refused;
 }
 
@@ -480,14 +472,13 @@ script_check_command(const json_t *task, const char *directory, const json_t *st
 	struct places places = { directory, stack_find(stack, LAYER_COMMANDS) };
 	const bool ignores =
 	    stack ? stack_find(stack, "ignore-directives") != NULL : options_given("ignore-directives");
-	const json_t *argv = json_object_get(task, "argv");
 	char *name = get_bool(task, "script") ? NULL : directive_find_script(task, inspect_program, &places);
 	const int code = name && !ignores ? refuse_directives(name) : 0;
-	const char *word;
 
 	free(name);
-	for (size_t i = 0; (word = json_string_value(json_array_get(argv, i))); i++)
-		warn_about_variables("the command", word);
+	EACH_ITEM (word, json_object_get(task, "argv"))
+		if (json_is_string(word))
+			warn_about_variables("the command", json_string_value(word));
 	warn_about_variables("the command", get_string_or(task, "shell", ""));
 	return code;
 }
@@ -502,16 +493,15 @@ add_script(struct script **end, char *path, int position)
 	const int code = read_script(script, path);
 	if (code)
 		return code;
-	if (directive_in_text(script->data) && !options_given("ignore-directives"))
+	if (!directive_in_text(script->data))
+		scan_script(path, script->data, NULL);
+	else if (!options_given("ignore-directives"))
 		return refuse_directives(path);
 	/* Scripts from different directories may have the same base name. */
 	if (!path_is_below(path)) {
 		free(script->name);
 		script->name = xasprintf("zkq-script-%d/%s", position, basename(path));
 	}
-	char *text = xstrdup(directive_in_text(script->data) ? "" : script->data);
-	scan_script(path, text, NULL);
-	free(text);
 	return 0;
 }
 

@@ -159,26 +159,6 @@ report_failure(const struct definition *definition, json_t *reply)
 	return definition_report(definition, reply);
 }
 
-static void
-print_accepted(const json_t *reply, const json_t *item, enum submit_then then)
-{
-	const char *id = get_string(item, "id");
-
-	if (settings.json)
-		cli_print_json(reply);
-	else
-		follow_print_id(id, shows_output(then));
-	/*
-	 * If the id cannot be written to standard output, print it on standard error, or the user could not find the
-	 * task.
-	 */
-	if (fflush(stdout) != 0)
-		cli_message("accepted as %s", id);
-	if (get_bool(item, "existed") && !settings.quiet)
-		cli_message("a %s with this idempotency key already exists; nothing was added",
-		    item == reply ? "job" : "task");
-}
-
 /* Prints the start time so that a wrong date is noticed. */
 static void
 print_start_time(const json_t *task)
@@ -204,53 +184,6 @@ print_console_link(const char *view, const char *id)
 		cli_message("%s%s%s/%s", url, url[strlen(url) - 1] == '/' ? "" : "/", view, id);
 }
 
-/* Prints the id, and any warnings that the user should see before the wait begins. task may be a job. */
-static void
-announce(const json_t *task, const json_t *reply, const json_t *item, enum submit_then then)
-{
-	char id[ZKQ_ID_SIZE];
-
-	snprintf(id, sizeof id, "%s", get_string(item, "id"));
-	print_accepted(reply, item, then);
-	last_id_save(settings.zk, settings.root, id);
-	if (!get_string(task, "idempotency_key"))
-		cli_accepted();
-	print_start_time(task);
-	if (!shows_output(then))
-		print_console_link(item == reply ? "job" : "task", id);
-	submit_warn_if_stuck(id);
-	if ((hold || get_bool(task, "hold")) && !settings.quiet && then != SUBMIT_ONLY)
-		cli_message("it is held until it is released: zkq release %s", id);
-}
-
-static int
-submit_task(const struct definition *definition, enum submit_then then)
-{
-	json_t *task = definition->merged;
-	const struct follow_options watch = { .output = shows_output(then), .owner = then == SUBMIT_RUN };
-	char id[ZKQ_ID_SIZE];
-	json_t *reply;
-	json_t *request = json_pack("{ss s[O] sb sb}", "queue", task_options_queue(), "tasks", task, "hold", hold,
-	    "dry_run", then == SUBMIT_DRY);
-
-	if (then == SUBMIT_RUN)
-		follow_defer_signals();
-	if (cli_try("task.submit", request, NULL, NULL, &reply) != ZKQ_OK)
-		return report_failure(definition, reply);
-	submit_print_warnings(reply);
-	const json_t *item = get_element(reply, "items", 0);
-	if (then == SUBMIT_DRY) {
-		cli_print_json(settings.json ? reply : json_object_get(item, "task"));
-		return EXIT_OK;
-	}
-	snprintf(id, sizeof id, "%s", get_string(item, "id"));
-	submit_warn_if_failed(item);
-	if (!get_bool(item, "existed") && (permit_is_needed(task) || definition->has_outside_source))
-		permit_save(id);
-	announce(task, reply, item, then);
-	return then == SUBMIT_ONLY ? EXIT_OK : follow_task(id, task, &watch);
-}
-
 /* Warns if the existing job that a repeated idempotency key refers to has failed. */
 static void
 warn_if_job_failed(const char *id)
@@ -262,6 +195,67 @@ warn_if_job_failed(const char *id)
 	json_auto_t *item = json_pack("{ss sb ss* sO*}", "id", id, "existed", true, "state", get_string(job, "state"),
 	    "result", task_has_ended(job) && !has_string(job, "state", "done") ? job : NULL);
 	submit_warn_if_failed(item);
+}
+
+/*
+ * Prints the id, and any warnings that the user should see before the wait begins, and follows the task or job. view is
+ * the job as definition_view_job() returns it, or NULL for a single task. Returns the exit code.
+ */
+static int
+continue_accepted(const struct definition *definition, json_t *borrowed_reply, const json_t *view,
+    const struct follow_options *watch, enum submit_then then)
+{
+	json_auto_t *reply = json_incref(borrowed_reply);
+	const json_t *task = definition->merged, *item = view ? reply : get_element(reply, "items", 0);
+	const char *id = get_string(item, "id"), *noun = view ? "job" : "task";
+	const bool existed = get_bool(item, "existed");
+
+	if (!view)
+		submit_warn_if_failed(item);
+	if (!existed && (permit_is_needed(view ? view : task) || definition->has_outside_source))
+		permit_save(id);
+	if (settings.json)
+		cli_print_json(reply);
+	else
+		follow_print_id(id, watch->output);
+	/* Without the id, the user could not find the task. */
+	if (fflush(stdout) != 0)
+		cli_message("accepted as %s", id);
+	if (existed && !settings.quiet)
+		cli_message("a %s with this idempotency key already exists; nothing was added", noun);
+	last_id_save(settings.zk, settings.root, id);
+	if (!get_string(task, "idempotency_key"))
+		cli_accepted();
+	print_start_time(task);
+	if (!watch->output)
+		print_console_link(noun, id);
+	submit_warn_if_stuck(id);
+	if ((hold || get_bool(task, "hold")) && !settings.quiet && then != SUBMIT_ONLY)
+		cli_message("it is held until it is released: zkq release %s", id);
+	if (view && existed)
+		warn_if_job_failed(id);
+	if (then == SUBMIT_ONLY)
+		return EXIT_OK;
+	return view ? follow_job(id, view, watch) : follow_task(id, task, watch);
+}
+
+static int
+submit_task(const struct definition *definition, enum submit_then then)
+{
+	const struct follow_options watch = { .output = shows_output(then), .owner = then == SUBMIT_RUN };
+	json_t *reply;
+	json_t *request = json_pack("{ss s[O] sb sb}", "queue", task_options_queue(), "tasks", definition->merged,
+	    "hold", hold, "dry_run", then == SUBMIT_DRY);
+
+	if (then == SUBMIT_RUN)
+		follow_defer_signals();
+	if (cli_try("task.submit", request, NULL, NULL, &reply) != ZKQ_OK)
+		return report_failure(definition, reply);
+	submit_print_warnings(reply);
+	if (then != SUBMIT_DRY)
+		return continue_accepted(definition, reply, NULL, &watch, then);
+	cli_print_json(settings.json ? reply : json_object_get(get_element(reply, "items", 0), "task"));
+	return EXIT_OK;
 }
 
 static int
@@ -295,7 +289,6 @@ submit_job(const struct definition *definition, enum submit_then then)
 		.tag = options_given("tag") || get_bool(definition->merged, "all_workers"),
 		.keep_order = options_given("keep-order") };
 	const json_t *tasks = json_object_get(job, "tasks");
-	static char id[ZKQ_ID_SIZE];
 	json_t *reply;
 
 	/* As for xargs -r and GNU parallel, having nothing to do is a success. */
@@ -316,14 +309,7 @@ submit_job(const struct definition *definition, enum submit_then then)
 		return report_failure(definition, reply);
 	submit_print_warnings(reply);
 	job_options_warn_left_out(reply);
-	snprintf(id, sizeof id, "%s", get_string(reply, "id"));
-	const bool existed = get_bool(reply, "existed");
-	if (!existed && (permit_is_needed(job) || definition->has_outside_source))
-		permit_save(id);
-	announce(definition->merged, reply, reply, then);
-	if (existed)
-		warn_if_job_failed(id);
-	return then == SUBMIT_ONLY ? EXIT_OK : follow_job(id, job, &watch);
+	return continue_accepted(definition, reply, job, &watch, then);
 }
 
 /* Refuses the options that only a job can have. */

@@ -220,7 +220,7 @@ add_own_environment(json_t *layer)
 	static const char own[] =
 	    "_ DBUS_SESSION_BUS_ADDRESS DISPLAY HOME HOSTNAME LOGNAME OLDPWD PWD SHLVL TERM TMPDIR "
 	    "USER XDG_RUNTIME_DIR CUDA_VISIBLE_DEVICES HIP_VISIBLE_DEVICES NVIDIA_VISIBLE_DEVICES ROCR_VISIBLE_DEVICES";
-	json_t *fields = json_object_get(layer, "fields"), *target = ensure_object(fields, "inherited_env");
+	json_t *fields = layer_fields(layer), *target = ensure_object(fields, "inherited_env");
 
 	warn_about_functions();
 	for (char **entry = environ; *entry; entry++) {
@@ -304,7 +304,7 @@ read_env_file(json_t *layer, const char *path)
 			    path, line.number);
 	}
 	fclose(in);
-	json_t *fields = json_object_get(layer, "fields");
+	json_t *fields = layer_fields(layer);
 	json_object_update(json_object_get(found, "env"), json_object_get(fields, "env"));
 	json_object_update(fields, found);
 	return code;
@@ -368,7 +368,7 @@ read_input_file(json_t *layer, const char *path)
 
 	if (fd < 0)
 		return local_fail(name);
-	const int code = read_input(fd, name, false, json_object_get(layer, "fields"));
+	const int code = read_input(fd, name, false, layer_fields(layer));
 	if (!is_stdin)
 		close(fd);
 	return code;
@@ -663,26 +663,29 @@ const struct option_row task_starts[] = {
 	{ 0 },
 };
 
-/* The field that is set by the option with the same index. The options after the last one are local; see layer.h. */
+/* The field that an option sets. The other options are local; see layer.h. */
 struct field_option {
-	const char *key;
-	convert_fn *convert;
 	struct field_rules rules;
+	convert_fn *convert;
+	struct option_row option; /* identifies the option by its name */
 };
 
-#define TYPED_FIELD(key, rules, ...) { #key, NULL, { .name = #key, RULES_OF rules } },
-#define CUSTOM_FIELD(key, rules, type, convert, ...) { #key, convert, { .name = #key, RULES_OF rules } },
+#define TYPED_FIELD(key, rules, type, member, low, high, codec, ...) \
+	{ { .name = #key, RULES_OF rules }, NULL, { __VA_ARGS__ } },
+#define CUSTOM_FIELD(key, rules, type, convert, codec, ...) \
+	{ { .name = #key, RULES_OF rules }, convert, { __VA_ARGS__ } },
 
-static const struct table_pair {
-	const struct option_row *options;
-	const struct field_option *fields;
-} tables[] = {
-	{ task_options, (const struct field_option[]){
-	    TASK_FIELDS(TYPED_FIELD, TYPED_FIELD, CUSTOM_FIELD, TASK_SKIP)
-	    { "mode", .convert = add_mode }, { "mode", .convert = add_mode }, { 0 } } },
-	{ task_starts, (const struct field_option[]){ TASK_START_FIELDS(CUSTOM_FIELD, TASK_SKIP) { 0 } } },
-	{ 0 },
+static const struct field_option field_options[] = {
+	TASK_FIELDS(TYPED_FIELD, TYPED_FIELD, CUSTOM_FIELD, TASK_SKIP)
+	TASK_START_FIELDS(CUSTOM_FIELD, TASK_SKIP)
+	{ { .name = "mode" }, add_mode, { .name = "non-exclusive" } },
+	{ { .name = "mode" }, add_mode, { .name = "at-most-once" } },
+	{ .convert = NULL },
 };
+
+#define EACH_FIELD_OPTION(field) for (const struct field_option *field = field_options; field->rules.name; field++)
+
+static const struct options own_options = { .tables = { task_options, task_starts } };
 /* clang-format on */
 
 const struct option_hint task_hints[] = {
@@ -730,20 +733,18 @@ const struct option_hint task_hints[] = {
 const struct option_row *
 task_options_find_field(const char *key)
 {
-	for (const struct table_pair *table = tables; table->options; table++)
-		for (int i = 0; table->fields[i].key; i++)
-			if (strcmp(table->fields[i].key, key) == 0)
-				return &table->options[i];
+	EACH_FIELD_OPTION (field)
+		if (strcmp(field->rules.name, key) == 0)
+			return options_find(&own_options, field->option.name);
 	return NULL;
 }
 
 static const struct field_option *
 find_field(const struct option_row *row)
 {
-	for (const struct table_pair *table = tables; table->options; table++)
-		for (int i = 0; table->fields[i].key; i++)
-			if (&table->options[i] == row)
-				return &table->fields[i];
+	EACH_FIELD_OPTION (field)
+		if (strcmp(field->option.name, row->name) == 0 && options_find(&own_options, row->name) == row)
+			return field;
 	return NULL;
 }
 
@@ -757,8 +758,7 @@ int
 task_options_set(json_t *layer, const struct option_row *row, const char *text)
 {
 	const struct field_option *field = find_field(row);
-	const struct setting setting = { layer, json_object_get(layer, "fields"), row->name,
-		field ? field->key : NULL };
+	const struct setting setting = { layer, layer_fields(layer), row->name, field ? field->rules.name : NULL };
 	char limit[DURATION_SIZE];
 
 	if (strcmp(row->name, "here") == 0)
@@ -771,9 +771,9 @@ task_options_set(json_t *layer, const struct option_row *row, const char *text)
 		return (field->convert ? field->convert : set_text)(&setting, text);
 	const int64_t value = options_convert(row, text);
 	if (row->kind == OPTION_FLAG)
-		put_bool(setting.fields, field->key, true);
+		put_bool(setting.fields, field->rules.name, true);
 	else
-		(row->kind == OPTION_TIME ? put_ms : put_int)(setting.fields, field->key, value);
+		(row->kind == OPTION_TIME ? put_ms : put_int)(setting.fields, field->rules.name, value);
 	/* Other schedulers would read a time limit without a unit as minutes. */
 	if (strcmp(row->name, "time-limit") == 0 && !text[strspn(text, DIGITS)] && !settings.quiet &&
 	    isatty(STDERR_FILENO))
@@ -786,11 +786,11 @@ void
 task_options_clear(json_t *layer, const struct option_row *row)
 {
 	const struct field_option *field = find_field(row);
-	json_t *fields = json_object_get(layer, "fields");
+	json_t *fields = layer_fields(layer);
 
 	put_bool(ensure_object(layer, "cleared"), row->name, true);
-	if (field && !json_object_get(fields, field->key))
-		put_value(fields, field->key, json_null());
+	if (field && !json_object_get(fields, field->rules.name))
+		put_value(fields, field->rules.name, json_null());
 }
 
 int
@@ -830,12 +830,11 @@ task_options_default_queue(const char *name)
 const char *
 task_options_used(void)
 {
-	const struct options own = { .tables = { task_options, task_starts } };
 	int count;
 	const struct option_use *uses = options_uses(&count);
 
 	for (int i = 0; i < count; i++)
-		if (options_find(&own, uses[i].row->name) == uses[i].row)
+		if (options_find(&own_options, uses[i].row->name) == uses[i].row)
 			return uses[i].row->name;
 	return NULL;
 }
@@ -848,10 +847,9 @@ task_options_find_given(const json_t *layer, const char *key)
 		{ "zone", "tz" } };
 	const json_t *given = json_object_get(layer, "locations");
 
-	for (const struct table_pair *table = tables; table->options; table++)
-		for (int i = 0; table->fields[i].key; i++)
-			if (strcmp(table->fields[i].key, key) == 0 && json_object_get(given, table->options[i].name))
-				return table->options[i].name;
+	EACH_FIELD_OPTION (field)
+		if (strcmp(field->rules.name, key) == 0 && json_object_get(given, field->option.name))
+			return field->option.name;
 	for (size_t i = 0; i < sizeof other_forms / sizeof *other_forms; i++)
 		if (strcmp(other_forms[i][0], key) == 0 && json_object_get(given, other_forms[i][1]))
 			return other_forms[i][1];

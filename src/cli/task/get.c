@@ -78,8 +78,7 @@ fetch_withheld_result(json_t *task)
 	size_t len;
 	FILE *file = xcheck(open_memstream(&data, &len));
 
-	if (settings.timeout_given)
-		put_ms(request, "timeout_seconds", cli_left());
+	cli_limit_wait(request);
 	cli_try("task.output", request, on_data, file, &reply);
 	const int code = fetch_check_reply(get_string(task, "id"), reply);
 	if (fclose(file) != 0)

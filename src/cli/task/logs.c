@@ -121,8 +121,7 @@ make_request(const char *id)
 		put_int(request, "lines", lines);
 	if (only_stdout != only_stderr)
 		put_string(request, "stream", only_stdout ? "stdout" : "stderr");
-	if (settings.timeout_given)
-		put_ms(request, "timeout_seconds", cli_left());
+	cli_limit_wait(request);
 	return request;
 }
 

@@ -95,21 +95,11 @@ static struct {
 	bool old_files;  /* a new task has the files of the old one, and no warning has said so */
 	bool returns;    /* a selected task returns files */
 	int items, dependents, before, refused, superseded;
-	json_t *created; /* pairs of an old and a new id */
+	json_t *created; /* "id" and "retried_as" of each new task */
 	json_t *preview; /* for --follow: the items of a dry run, by the old id */
 } state;
 
 /* ---- corrections ---- */
-
-/* item is an item of a dry run, or one of its stages. */
-static bool
-returns_files(const json_t *item)
-{
-	EACH_ITEM (stage, json_object_get(json_object_get(item, "job"), "stages"))
-		if (returns_files(stage))
-			return true;
-	return json_object_get(json_object_get(item, "task"), "return") != NULL;
-}
 
 /* Sets *items to a new array with the items of a dry run of the request. */
 static int
@@ -120,11 +110,11 @@ preview(const json_t *request, bool no_dependents, json_t **items)
 	put_bool(copy, "dry_run", true);
 	if (no_dependents)
 		put_bool(copy, "no_deps", true);
-	if (cli_try("task.retry", copy, NULL, NULL, &reply) != ZKQ_OK)
-		return cli_report(reply);
+	const int code = cli_call("task.retry", copy, &reply);
+
 	json_decref(*items);
-	*items = json_incref(json_object_get(reply, "items"));
-	return EXIT_OK;
+	*items = json_incref(code ? NULL : json_object_get(reply, "items"));
+	return code;
 }
 
 static bool
@@ -254,7 +244,7 @@ add_corrections(json_t *request)
 			code = job_options_check_mutex(json_object_get(old, "lineage"));
 		if (code == EXIT_OK)
 			code = add_correction(request, old, json_array_size(selected), previous);
-		state.returns |= returns_files(old);
+		state.returns |= permit_is_needed(old);
 	}
 	if (code != EXIT_OK || json_object_get(request, "changes") || !task_options_used())
 		return code;
@@ -279,15 +269,6 @@ ask_about_changes(json_t *request, const json_t *item)
 	return EXIT_OK;
 }
 
-static const json_t *
-find_changed(const json_t *items)
-{
-	EACH_ITEM (item, items)
-		if (json_object_get(item, "changed"))
-			return item;
-	return NULL;
-}
-
 /* Asking and following require the new definitions, which only a dry run of the complete request returns. */
 static int
 complete_request(json_t *request)
@@ -299,11 +280,13 @@ complete_request(json_t *request)
 
 	if (code == EXIT_OK && (asks || follow))
 		code = preview(request, false, &items);
-	if (code == EXIT_OK && asks && find_changed(items)) {
-		code = ask_about_changes(request, find_changed(items));
-		if (code == EXIT_OK && follow)
-			code = preview(request, false, &items);
-	}
+	EACH_ITEM (item, code == EXIT_OK && asks ? items : NULL)
+		if (json_object_get(item, "changed")) {
+			code = ask_about_changes(request, item);
+			if (code == EXIT_OK && follow)
+				code = preview(request, false, &items);
+			break;
+		}
 	EACH_ITEM (item, items)
 		json_object_set(state.preview, get_string(item, "id"), item);
 	return code;
@@ -315,13 +298,11 @@ complete_request(json_t *request)
 static void
 print_proposal(const char *purpose, json_t *words)
 {
-	json_array_insert_new(words, 0, json_string("retry"));
-	json_array_insert_new(words, 0, json_string("zkq"));
 	for (int i = 0; i < cli_command_line()->count; i++)
 		add_string(words, cli_command_line()->items[i]);
 	char *command = join_command(words);
 
-	cli_message("%s: %s", purpose, command);
+	cli_message("%s: zkq retry %s", purpose, command);
 	free(command);
 	json_decref(words);
 }
@@ -418,7 +399,7 @@ report_retry(const json_t *item)
 	if (!error && !get_bool(item, "existed")) {
 		if (!dry_run) {
 			cli_accepted();
-			add_value(state.created, json_pack("[ss]", get_string(item, "id"), new_id));
+			add_value(state.created, copy_members(json_object(), item, "id retried_as"));
 		}
 		state.dependents += dependent;
 		print_retry(item);
@@ -437,14 +418,6 @@ report_retry(const json_t *item)
 	return state.by_options ? EXIT_OK : EXIT_NO;
 }
 
-/* A retry has the permissions of the submission that it continues. */
-static void
-save_permit(const char *old_id, const char *new_id)
-{
-	if (permit_load(old_id))
-		permit_save(new_id);
-}
-
 /* Saves the last new id. If the new ids may not have reached the reader, repeats them on standard error. */
 static void
 keep_new_ids(void)
@@ -452,15 +425,15 @@ keep_new_ids(void)
 	const size_t count = json_array_size(state.created);
 	const bool unread = count && output_unread();
 
-	for (size_t i = 0; i < count; i++) {
-		const json_t *pair = json_array_get(state.created, i);
-		const char *new_id = json_string_value(json_array_get(pair, 1));
+	EACH_ITEM (pair, state.created) {
+		const char *old_id = get_string(pair, "id"), *new_id = get_string(pair, "retried_as");
 
-		if (count <= PERMITS_MAX)
-			save_permit(json_string_value(json_array_get(pair, 0)), new_id);
+		/* A retry has the permissions of the submission that it continues. */
+		if (count <= PERMITS_MAX && permit_load(old_id))
+			permit_save(new_id);
 		if (unread)
-			cli_message("%s: retried as %s", json_string_value(json_array_get(pair, 0)), new_id);
-		if (i == count - 1)
+			cli_message("%s: retried as %s", old_id, new_id);
+		if (pair_index == count - 1)
 			last_id_save(settings.zk, settings.root, new_id);
 	}
 }
@@ -492,8 +465,7 @@ follow_new_tasks(void)
 	int result = EXIT_OK;
 
 	EACH_ITEM (created, state.created) {
-		const char *id = json_string_value(json_array_get(created, 1));
-		const char *old_id = json_string_value(json_array_get(created, 0));
+		const char *id = get_string(created, "retried_as"), *old_id = get_string(created, "id");
 		const json_t *item = json_object_get(state.preview, old_id), *job = json_object_get(item, "job");
 		const struct follow_options watch = { .output = true,
 			.stored = item,
@@ -524,7 +496,7 @@ wait_for_new_tasks(int code)
 	json_t *ids = json_array();
 
 	EACH_ITEM (pair, state.created)
-		json_array_append(ids, json_array_get(pair, 1));
+		add_string(ids, get_string(pair, "retried_as"));
 	/* As in zkq wait, a signal ends the command, and the tasks continue. */
 	cli_catch_signals(SIG_DFL);
 	fflush(stdout);

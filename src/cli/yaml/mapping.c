@@ -83,7 +83,7 @@ static int
 set_value(const struct field *field, const char *text)
 {
 	const char *name = field->row->name;
-	json_t *fields = json_object_get(field->layer, "fields");
+	json_t *fields = layer_fields(field->layer);
 
 	if (field->row->kind == OPTION_FLAG && !options_convert(field->row, text))
 		task_options_clear(field->layer, field->row);
@@ -114,8 +114,7 @@ read_text(const struct field *field, const char *written)
 		    "'%s': no shell runs this $(...); compute the value in 'shell' or in a script, or write $$ for a "
 		    "dollar sign",
 		    written);
-	char *text =
-	    is_literal ? xstrdup(written) : task_text_from_yaml(json_object_get(field->layer, "fields"), written, &why);
+	char *text = is_literal ? xstrdup(written) : task_text_from_yaml(layer_fields(field->layer), written, &why);
 	for (char *at = text; at && *at && row->kind == OPTION_FLAG; at++)
 		*at = (char)tolower((unsigned char)*at);
 	if (text)
@@ -148,7 +147,7 @@ read_scalar(const struct field *field, const json_t *value)
 
 	if (code || strcmp(field->row->name, "stdin-text") != 0)
 		return code ? code : read_text(field, json_string_value(value));
-	task_set_input(json_object_get(field->layer, "fields"), json_string_value(value), json_string_length(value));
+	task_set_input(layer_fields(field->layer), json_string_value(value), json_string_length(value));
 	layer_add_local(field->layer, field->row->name, "", false);
 	return 0;
 }
@@ -342,7 +341,7 @@ mapping_read(json_t *mapping, const char *location, const json_t *parent, const 
 	int code = 0;
 
 	*layer = copy_members(layer_new(NULL), parent, "directory file");
-	put_string(json_object_get(*layer, "fields"), "origin", get_string(parent, "file"));
+	put_string(layer_fields(*layer), "origin", get_string(parent, "file"));
 	json_object_set(*layer, "labels", kind->labels);
 	layer_locate(*layer, "", location);
 	const char *previous = cli_set_location(location);

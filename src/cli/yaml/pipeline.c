@@ -61,7 +61,7 @@ count_copy(const json_t *layer, const json_t *value)
 static int
 check_job_fields(const json_t *layer)
 {
-	const json_t *fields = json_object_get(layer, "fields");
+	const json_t *fields = layer_fields(layer);
 
 	if (get_count(fields, "max_running") || json_object_get(fields, "max_fails"))
 		return layer_fail(layer, json_object_get(fields, "max_fails") ? "max-fails" : "max-running",
@@ -86,7 +86,7 @@ read_stage(const json_t *stack, json_t *mapping, const char *label, json_t *labe
 	if (code)
 		return code;
 	*assembly = (struct assembly){ .stack = stack_push(stack, layer), .own = layer };
-	stage->fields = json_object_get(layer, "fields");
+	stage->fields = layer_fields(layer);
 	put_string(stage->fields, "label", label);
 	cli_set_location(layer_location(layer, ""));
 	code = assembly_load_script(assembly, json_array_size(stack));
@@ -330,8 +330,8 @@ complete_stage(const struct pipeline *pipeline, struct stage *stage)
 	    (code = add_members(stage)) || (code = pack_files(pipeline, stage)))
 		return code;
 	assembly_warn_if_unsent(assembly, stage->files, json_object_get(stage->fields, "items"));
-	if (json_object_size(json_object_get(assembly->directives, "fields")))
-		json_object_set(stage->fields, "directives", json_object_get(assembly->directives, "fields"));
+	if (json_object_size(layer_fields(assembly->directives)))
+		json_object_set(stage->fields, "directives", layer_fields(assembly->directives));
 	return assembly_add_json(assembly->own, stage->fields);
 }
 
