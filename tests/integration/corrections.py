@@ -215,7 +215,9 @@ class Corrections(unittest.TestCase):
             with contextlib.suppress(OSError):
                 if path.is_file() and path.stat().st_size < 65536 and b"precious-42" in path.read_bytes():
                     path.unlink()
-        self.assertIn("cannot get its files", self.client.zkq("retry", "-w", "last", code=125).stderr)
+        summary = self.client.zkq("retry", "-w", "last", code=125).stderr
+        self.assertIn("cannot get its files", summary)
+        self.assertRegex(summary, r"(?s)zkq retry --from=make .*zkq retry --reread --from=make ")
         again, = self.proposals("last")
         self.assertEqual(self.client.zkq(*again, "-f").stdout, "precious-42\n")
 

@@ -279,12 +279,11 @@ print_retry_step(const char *id)
 		cli_message("to run the members that are not done: %s", command);
 	else
 		cli_message("it cannot be retried as it is: %s", refusal);
-	if (command && get_string(item, "schedule"))
-		cli_message("to do so after you have corrected the schedule: zkq retry --reread %s", id);
-	else if (command && reread_has_sources(item))
-		cli_message(
-		    "to do so after you have corrected the pipeline, a script or a sent file: zkq retry --reread %s",
-		    id);
+	/* The same options are needed then, such as --from for lost files. */
+	if (command && (get_string(item, "schedule") || reread_has_sources(item)))
+		cli_message("to do so after you have corrected the %s: zkq retry --reread%s",
+		    get_string(item, "schedule") ? "schedule" : "pipeline, a script or a sent file",
+		    command + strlen("zkq retry"));
 	free(command);
 	free(refusal);
 }
