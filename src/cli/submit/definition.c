@@ -299,6 +299,7 @@ read_file(struct definition *definition, const json_t *options)
 	const char *path = layer_text(options, "file");
 	json_auto_t *alone = json_pack("[O]", options), *tasks = json_array();
 
+	definition->file = json_incref(layer_values(options, "file"));
 	definition->input = (struct job_input){ .kind = INPUT_TASKS, .path = path };
 	int code = path ? job_options_check(alone, true) : 0;
 	if (code || !path || (code = job_input_read(&definition->input, tasks)))
@@ -423,7 +424,7 @@ definition_free(struct definition *definition)
 {
 	json_t *const values[] = { definition->task, definition->job, definition->options, definition->changes,
 		definition->merged, definition->origin, definition->sources, definition->stack, definition->stages,
-		definition->input.lines };
+		definition->file, definition->input.lines };
 
 	for (size_t i = 0; i < sizeof values / sizeof *values; i++)
 		json_decref(values[i]);

@@ -36,6 +36,7 @@ struct definition {
 	/* For definition_report(): */
 	json_t *stack;  /* of the task or job */
 	json_t *stages; /* the stack of each stage of a pipeline, or NULL */
+	json_t *file;   /* owns the argument of --file, to which input refers; may be NULL */
 	struct job_input input;
 };
 
