@@ -9,6 +9,7 @@ dist_man_MANS = \
 	%D%/zkq-limit.1 \
 	%D%/zkq-logs.1 \
 	%D%/zkq-notify.1 \
+	%D%/zkq-prune.1 \
 	%D%/zkq-queue.1 \
 	%D%/zkq-results.1 \
 	%D%/zkq-retry.1 \

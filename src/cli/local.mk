@@ -49,6 +49,7 @@ libcli_a_SOURCES = \
 	%D%/notify/text.c %D%/notify/text.h \
 	%D%/queue/edit.c \
 	%D%/queue/list.c \
+	%D%/queue/prune.c \
 	%D%/returned/apply.c \
 	%D%/returned/delivery.h \
 	%D%/returned/fetch.c %D%/returned/fetch.h \

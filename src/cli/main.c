@@ -36,7 +36,7 @@
 	X(results) X(notify) \
 	X(worker_list) X(worker_show) X(worker_drain) X(worker_resume) X(worker_remove) \
 	X(queue_list) X(queue_show) X(queue_create) X(queue_pause) X(queue_resume) X(queue_set) \
-	X(queue_remove) \
+	X(queue_remove) X(prune) \
 	X(limit_list) X(limit_set) X(limit_remove) \
 	X(web) X(ping) X(doctor) \
 	X(admin_init) X(admin_secure) X(admin_key) X(admin_export) X(admin_import) X(admin_fsck) X(admin_reset_store) \
@@ -75,7 +75,7 @@ print_help(FILE *out)
 	      "          queue     list, create, pause and configure queues\n"
 	      "          doctor    diagnose problems of the cluster and suggest fixes\n"
 	      "Also:     show wait get results update hold release migrate dismiss\n"
-	      "          limit notify ping admin dev\n"
+	      "          limit prune notify ping admin dev\n"
 	      "\n"
 	      "Examples:\n"
 	      "  zkq dev -- zkq run -- uname -a     (starts a private cluster to try zkq)\n"

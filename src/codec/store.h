@@ -19,6 +19,10 @@ enum store_right {
 /* The bytes of a queue that sets no limit. It only stops a runaway; a full disk is refused by itself. */
 #define STORED_DEFAULT_MAX (INT64_C(1) << 40)
 
+/* A prune spares what was written or asked for this recently, which leaves a writer time for its transaction. */
+#define PRUNE_SPARED_S 5
+#define STORE_RECHECK_MS 2000 /* a writer asks again for the pieces that the store has confirmed longer ago */
+
 #define STORE_ID_LEN 16       /* characters in the random id of a backend, or of a queue's incarnation */
 #define STORE_DIGEST_SIZE 65  /* a token or a SHA-256 in hexadecimal, with its NUL */
 #define STORE_ADDRESS_SIZE 80 /* "[IPV6%SCOPE]:PORT" */

@@ -90,6 +90,7 @@ libclient_a_SOURCES = \
 	%D%/methods/store/client.c %D%/methods/store/client.h \
 	%D%/methods/store/input.c %D%/methods/store/input.h \
 	%D%/methods/store/http.c %D%/methods/store/http.h \
+	%D%/methods/store/prune.c \
 	%D%/methods/store/records.c %D%/methods/store/records.h \
 	%D%/methods/task/change.c %D%/methods/task/change.h \
 	%D%/methods/task/dependencies.c %D%/methods/task/dependencies.h \

@@ -20,14 +20,24 @@
 #include "lib/handle/method.h"
 #include "lib/methods/store/records.h"
 #include "store/sweep.h"
+#include "store/usage.h"
 
 #define INTERVAL_MS (4 * 3600 * 1000) /* a cleanup lists all objects, and reads all results */
-#define RETRY_MS (10 * 60 * 1000)     /* after a failure, and while a queue is at its limit */
+#define RETRY_MS (10 * 60 * 1000)     /* after a failure */
+/* Checks for missing input are this far apart, or CHECK_PAUSE_FACTOR times as far as they take. */
+#define CHECK_PAUSE_MS 5000
+#define CHECK_PAUSE_FACTOR 100
+#define COUNT_PAUSE_FACTOR 10 /* likewise, so that prunes of many queues share a count */
+#define PRUNE_REQUEST_MAX (64 * 1024)
 
 struct space {
 	char name[STORE_SPACE_SIZE];
-	uint64_t bytes;
+	int64_t bytes; /* at the last count */
 	bool has_inputs;
+	bool needs_check;
+	int64_t check_ms; /* the earliest time for that */
+	json_t *prune;    /* the last request to prune, or NULL */
+	json_t *pruned;   /* its outcome, or NULL while it is in progress */
 	UT_hash_handle hh;
 };
 
@@ -36,9 +46,10 @@ static struct {
 	struct zkq *handle;
 	struct timer *timer;
 	struct zkq_call *call; /* NULL between two cleanups */
-	bool requested;        /* another cleanup follows the current one */
-	int64_t ended_ms;
-	struct space *spaces; /* hash by name */
+	int64_t due_ms;        /* of the next complete cleanup */
+	int64_t count_ms;      /* from when a prune counts the objects again */
+	bool is_complete;      /* the current call is one */
+	struct space *spaces;  /* hash by name */
 } cleanup;
 
 /* The thread owns this while run is set. It is static because the thread may outlive a cancelled call. */
@@ -50,7 +61,7 @@ static struct {
 	struct space *counted;
 	const char *space;
 	struct references references;
-	uint64_t deleted_bytes;
+	struct sweep_task task;
 } work;
 
 static struct space *
@@ -106,9 +117,15 @@ count_objects(void)
 }
 
 static enum backend_status
-delete_objects(void)
+read_clock(void)
 {
-	return sweep_space(work.space, &work.references, &work.deleted_bytes);
+	return sweep_read_clock(&work.task.began_s);
+}
+
+static enum backend_status
+sweep_objects(void)
+{
+	return sweep_space(work.space, &work.references, &work.task);
 }
 
 static void
@@ -158,64 +175,158 @@ is_in_charge(const json_t *instances)
 	return true;
 }
 
-/* A problem with one queue is only logged, so that the others are still cleaned. */
+/* Scans and sweeps a space. With only_removed, does nothing unless its queue has been deleted. */
 static int
-clean_space(struct zkq_call *call, struct space *space)
+clean_space(struct zkq_call *call, struct space *space, enum sweep_mode mode, const json_t *prune, bool only_removed)
 {
-	work.space = space->name;
-	work.deleted_bytes = 0;
-	name_set_free(&work.references.inputs);
-	name_set_free(&work.references.ended);
-	work.references.has_inputs = space->has_inputs;
-	int error = references_scan(call, space->name, &work.references);
+	const int64_t began_ms = link_now_ms();
+	json_t *given = json_object_get(prune, "tasks");
+	int error = ZKQ_OK;
 
-	if (error == ZKQ_OK && session_is_ready(cleanup.session) && session_owns_backend(cleanup.session))
-		error = run_on_thread(call, delete_objects);
-	if (error == ZKQ_EINVAL)
-		log_warning("cleanup: %s: %s", space->name, get_string(call->error, "message"));
-	else if (error != ZKQ_OK)
+	references_free(&work.references);
+	json_decref(work.task.missing);
+	work.space = space->name;
+	work.task =
+	    (struct sweep_task){ .mode = mode, .unused_s = get_count(prune, "unused"), .missing = json_object() };
+	work.references.reads_results = mode == SWEEP_PRUNE || (mode == SWEEP_EXPIRE && space->has_inputs);
+	work.references.given = json_array_size(given) && !only_removed ? given : NULL;
+	if (mode == SWEEP_PRUNE)
+		error = run_on_thread(call, read_clock);
+	if (error == ZKQ_OK)
+		error = references_scan(call, space->name, &work.references);
+	if (only_removed && work.references.has_queue)
 		return error;
-	space->bytes -= MIN(space->bytes, work.deleted_bytes);
-	log_info("cleanup: %s: deleted %" PRIu64 " bytes, kept %" PRIu64, space->name, work.deleted_bytes,
-	    space->bytes);
+	if (error == ZKQ_OK && !session_is_ready(cleanup.session))
+		error = call_fail(call, ZKQ_EINVAL, "this instance has lost its connection to ZooKeeper");
+	if (error == ZKQ_OK)
+		error = run_on_thread(call, sweep_objects);
+	space->check_ms = link_now_ms() + MAX(CHECK_PAUSE_MS, (link_now_ms() - began_ms) * CHECK_PAUSE_FACTOR);
+	if (work.run)
+		return error; /* the call has been cancelled */
+	usage_add(space->name, -work.task.deleted_bytes);
+	if (mode != SWEEP_CHECK)
+		log_info("cleanup: %s: deleted %" PRId64 " bytes", space->name, work.task.deleted_bytes);
+	if (error != ZKQ_OK)
+		return error;
+	space->needs_check = json_array_size(json_object_get(work.task.missing, "schedules")) ||
+	    json_array_size(json_object_get(work.task.missing, "tasks"));
+	usage_publish(space->name, "missing", json_incref(work.task.missing));
 	return ZKQ_OK;
 }
 
+/* Includes the queues without objects, which may have lost all of them. */
+static int
+count_spaces(struct zkq_call *call)
+{
+	const int64_t began_ms = link_now_ms();
+	const int error = run_on_thread(call, count_objects);
+	json_auto_t *live = session_list_spaces(cleanup.session);
+	const char *name;
+	json_t *unused;
+
+	if (error != ZKQ_OK)
+		return error;
+	json_object_foreach (live, name, unused)
+		space_of(&work.counted, name);
+	for (struct space *counted = work.counted; counted; counted = counted->hh.next) {
+		space_of(&cleanup.spaces, counted->name)->has_inputs = counted->has_inputs;
+		usage_set(counted->name, counted->bytes);
+	}
+	cleanup.count_ms = began_ms + (link_now_ms() - began_ms) * COUNT_PAUSE_FACTOR;
+	return ZKQ_OK;
+}
+
+/* Also prunes the spaces of deleted queues, for which no client has a token. */
+static void
+prune_space(struct zkq_call *call, struct space *space)
+{
+	int error = link_now_ms() >= cleanup.count_ms ? count_spaces(call) : ZKQ_OK;
+	json_t *outcome = json_object();
+
+	if (!session_owns_backend(cleanup.session))
+		error =
+		    call_fail(call, ZKQ_EINVAL, "the store was first used with another tree, so it deletes nothing");
+	if (error == ZKQ_OK)
+		error = clean_space(call, space, SWEEP_PRUNE, space->prune, false);
+	if (error != ZKQ_OK) {
+		put_string(outcome, "error", get_string_or(call->error, "message", zkq_strerror(error)));
+	} else {
+		json_auto_t *live = session_list_spaces(cleanup.session);
+		int64_t deleted_bytes = work.task.deleted_bytes;
+
+		put_int(outcome, "recent_bytes", work.task.recent_bytes);
+		for (struct space *other = cleanup.spaces; other && !work.run; other = other->hh.next)
+			if (!get_bool(live, other->name) &&
+			    clean_space(call, other, SWEEP_PRUNE, space->prune, true) == ZKQ_OK)
+				deleted_bytes += work.task.deleted_bytes;
+		put_int(outcome, "deleted_bytes", deleted_bytes);
+		usage_publish(space->name, "refused", json_integer(0));
+	}
+	json_object_clear(call->error);
+	space->pruned = outcome;
+}
+
+/* A problem with one queue is only logged, so that the others are still cleaned. */
 static int
 run_cleanup(struct zkq_call *call, const json_t *request)
 {
 	json_auto_t *instances = NULL;
-	int error = run_on_thread(call, count_objects);
+	int error = cleanup.is_complete ? count_spaces(call) : ZKQ_OK;
 
 	(void)request;
-	if (error != ZKQ_OK)
-		return error;
-	free_spaces(&cleanup.spaces);
-	cleanup.spaces = work.counted;
-	work.counted = NULL;
-	error = store_read_instances(call, &instances);
-	if (!is_in_charge(instances))
-		return error;
-	for (struct space *space = cleanup.spaces; space && error == ZKQ_OK; space = space->hh.next)
-		error = clean_space(call, space);
+	if (error == ZKQ_OK && cleanup.is_complete)
+		error = store_read_instances(call, &instances);
+	const bool expires = is_in_charge(instances) && session_owns_backend(cleanup.session);
+	for (struct space *space = cleanup.spaces; space && error == ZKQ_OK && !work.run; space = space->hh.next) {
+		struct space *counted;
+
+		HASH_FIND_STR(work.counted, space->name, counted);
+		if (cleanup.is_complete && counted) {
+			error = clean_space(call, space, expires ? SWEEP_EXPIRE : SWEEP_CHECK, NULL, false);
+		} else if (space->prune && !space->pruned) {
+			prune_space(call, space);
+		} else if (space->needs_check && link_now_ms() >= space->check_ms) {
+			space->needs_check = false;
+			error = clean_space(call, space, SWEEP_CHECK, NULL, false);
+		}
+		if (error == ZKQ_EINVAL) {
+			log_warning("cleanup: %s: %s", space->name, get_string(call->error, "message"));
+			error = ZKQ_OK;
+		}
+	}
 	return error;
+}
+
+static void
+set_timer(void)
+{
+	int64_t due_ms = cleanup.due_ms;
+
+	for (const struct space *space = cleanup.spaces; space; space = space->hh.next)
+		if (space->prune && !space->pruned)
+			due_ms = 0;
+		else if (space->needs_check)
+			due_ms = MIN(due_ms, space->check_ms);
+	if (!cleanup.call)
+		timer_set(cleanup.timer, MAX(due_ms - link_now_ms(), 0));
 }
 
 static void
 on_cleanup_ended(void *context, int error, json_t *reply)
 {
-	const int64_t pause_ms = error == ZKQ_OK ? INTERVAL_MS : RETRY_MS;
-
 	(void)context;
 	cleanup.call = NULL;
-	cleanup.ended_ms = link_now_ms();
 	if (cleanup.handle->closing)
 		return;
-	if (error == ZKQ_OK)
-		log_info("cleanup: finished");
-	else
+	if (error != ZKQ_OK) {
 		log_warning("cleanup: %s; trying again later", get_string(json_object_get(reply, "error"), "message"));
-	timer_set(cleanup.timer, cleanup.requested ? 0 : pause_ms);
+		cleanup.due_ms = MIN(cleanup.due_ms, link_now_ms() + RETRY_MS);
+		timer_set(cleanup.timer, CHECK_PAUSE_MS);
+		return;
+	}
+	if (cleanup.is_complete)
+		log_info("cleanup: finished");
+	set_timer();
 }
 
 static void
@@ -228,7 +339,9 @@ on_timer(void *context)
 		timer_set(cleanup.timer, RETRY_MS);
 		return;
 	}
-	cleanup.requested = false;
+	cleanup.is_complete = link_now_ms() >= cleanup.due_ms;
+	if (cleanup.is_complete)
+		cleanup.due_ms = link_now_ms() + INTERVAL_MS;
 	cleanup.call = method_start(cleanup.handle, &method, NULL, NULL, on_cleanup_ended, NULL);
 	session_wake(cleanup.session);
 }
@@ -246,31 +359,57 @@ cleanup_init(struct event_base *base, struct session *session, struct zkq *handl
 void
 cleanup_request(void)
 {
-	cleanup.requested = true;
-	if (!cleanup.call)
-		timer_set(cleanup.timer, 0);
-}
-
-bool
-cleanup_has_room(const struct store_grant *grant, uint64_t size)
-{
-	if (space_of(&cleanup.spaces, grant->space)->bytes + sweep_cost(size) <= grant->stored_max)
-		return true;
-	if (!cleanup.call && link_now_ms() - cleanup.ended_ms >= RETRY_MS)
-		cleanup_request();
-	return false;
+	cleanup.due_ms = 0;
+	set_timer();
 }
 
 void
-cleanup_charge(const struct store_grant *grant, uint64_t size)
+cleanup_check(const char *space)
 {
-	space_of(&cleanup.spaces, grant->space)->bytes += sweep_cost(size);
+	space_of(&cleanup.spaces, space)->needs_check = true;
+	set_timer();
+}
+
+/* ---- PUT /prune/ ---- */
+
+/* A prune may outlast any timeout, so the client repeats its request until the answer has the outcome. */
+static void
+on_prune_received(void *context, enum http_body_status status)
+{
+	struct exchange *exchange = context;
+	struct space *space = space_of(&cleanup.spaces, exchange->grant.space);
+
+	if (status == HTTP_BODY_COMPLETE)
+		exchange->data = http_take_body(exchange->request, &exchange->len);
+	json_auto_t *request = parse_json_bytes(exchange->data, exchange->len, 0, NULL);
+	const bool is_repeated = json_equal(request, space->prune);
+
+	if (!json_is_integer(json_object_get(request, "unused"))) {
+		exchange_reply(exchange, 400, "invalid request; see zkq-store(8)");
+	} else if (!is_repeated && space->prune && !space->pruned) {
+		exchange_reply(exchange, 429, "another prune of this queue is in progress; try again");
+	} else if (!is_repeated) {
+		json_decref(space->prune);
+		json_decref(space->pruned);
+		space->prune = json_incref(request);
+		space->pruned = NULL;
+		set_timer();
+		exchange_reply(exchange, 202, "in progress");
+	} else if (!space->pruned || usage_is_pending(space->name)) {
+		exchange_reply(exchange, 202, "in progress");
+	} else if (get_string(space->pruned, "error")) {
+		exchange_reply(exchange, 412, "%s", get_string(space->pruned, "error"));
+	} else {
+		exchange_reply(exchange, 200, "{\"deleted_bytes\":%lld,\"recent_bytes\":%lld}",
+		    get_count(space->pruned, "deleted_bytes"), get_count(space->pruned, "recent_bytes"));
+	}
 }
 
 void
-cleanup_refund(const struct store_grant *grant, uint64_t size)
+cleanup_prune(struct exchange *exchange, const char *queue)
 {
-	struct space *space = space_of(&cleanup.spaces, grant->space);
-
-	space->bytes -= MIN(space->bytes, sweep_cost(size));
+	if (exchange->grant.right != STORE_INPUT || strcmp(queue, exchange->grant.queue) != 0)
+		exchange_reply(exchange, 403, "this token cannot delete these files; use the access key of the queue");
+	else
+		http_receive(exchange->request, PRUNE_REQUEST_MAX, on_prune_received);
 }

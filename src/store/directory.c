@@ -35,7 +35,8 @@ static enum backend_status
 fail_with_errno(const char *action)
 {
 	if (errno == ENOSPC || errno == EDQUOT)
-		return backend_fail(BACKEND_FULL, "the disk of %s is full; free some space on it", backend.location);
+		return backend_fail(BACKEND_FULL, "the disk of %s is full; free space with 'zkq prune'",
+		    backend.location);
 	return backend_fail(BACKEND_FAILED, "cannot %s %s: %m", action, backend.location);
 }
 

@@ -21,8 +21,9 @@
 #include "io/share.h"
 #include "io/thread_call.h"
 #include "io/timer.h"
-#include "store/cleanup.h"
 #include "store/health.h"
+#include "store/sweep.h"
+#include "store/usage.h"
 
 #define THREADS 16 /* they mostly wait for the disk or the bucket */
 /* The buffers of all transfers. One queue's share holds five full pieces, and leaves room for small files. */
@@ -80,7 +81,7 @@ static void
 free_transfer(struct transfer *transfer)
 {
 	if (transfer->charged && !transfer->exchange.created)
-		cleanup_refund(&transfer->exchange.grant, transfer->exchange.len);
+		usage_add(transfer->exchange.grant.space, -sweep_cost(transfer->exchange.len));
 	if (transfer->memory > 0)
 		timer_set(memory_timer, 0);
 	DL_DELETE(transfers, transfer);
@@ -254,11 +255,10 @@ exchanges_start(struct event_base *base)
 static bool
 require_room(struct exchange *exchange)
 {
-	if (cleanup_has_room(&exchange->grant, exchange->len))
+	if (usage_has_room(&exchange->grant, exchange->len))
 		return true;
-	exchange_reply(exchange, 507,
-	    "queue %s has reached its limit of %" PRIu64 " MiB; raise it with 'zkq queue set --max-stored'",
-	    exchange->grant.queue, exchange->grant.stored_max >> 20);
+	exchange_reply(exchange, 507, LIMIT_MESSAGE, exchange->grant.queue,
+	    (long long)exchange->grant.stored_max >> 20);
 	return false;
 }
 
@@ -273,7 +273,7 @@ on_body_received(void *context, enum http_body_status status)
 	/* Other uploads may have taken the room while this one was arriving. */
 	if (!require_room(&transfer->exchange))
 		return;
-	cleanup_charge(&transfer->exchange.grant, transfer->exchange.len);
+	usage_add(transfer->exchange.grant.space, sweep_cost(transfer->exchange.len));
 	transfer->charged = true;
 	exchange_run(&transfer->exchange, transfer->work, transfer->next_step);
 }

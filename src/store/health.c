@@ -68,7 +68,8 @@ check_backend(void)
 		backend.list(BACKEND_SCRATCH "/", remove_if_stale, NULL);
 	}
 	if (probe.free_bytes >= 0 && probe.free_bytes < PIECE_MAX)
-		return backend_fail(BACKEND_FULL, "the disk of %s is full; free some space on it", backend.location);
+		return backend_fail(BACKEND_FULL, "the disk of %s is full; free space with 'zkq prune'",
+		    backend.location);
 	if (!probe.writes)
 		return BACKEND_OK;
 	status = backend.put(BACKEND_SCRATCH "/probe", "\n", 1);

@@ -12,7 +12,7 @@
 
 extern struct health_counters {
 	uint64_t received_bytes, sent_bytes;
-	_Atomic uint64_t damaged_pieces; /* any thread may count */
+	uint64_t damaged_pieces;
 } health_counters;
 
 /* Starts the probes. session is borrowed. Returns false with errno on failure. */

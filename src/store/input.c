@@ -4,7 +4,9 @@
  * accepted only under its own checksum, so no writer can alter the files of another.
  *
  * A client that learns that a piece exists does not upload it. So its request sets the modification time, which
- * postpones the deletion, and a damaged piece is removed as soon as it is noticed.
+ * postpones the deletion. Readers verify pieces, and report a mismatch. The queue's other pieces are then suspect too,
+ * so each is verified before a client is next told that it exists. A damaged piece counts as missing, and stays until
+ * an upload replaces it.
  */
 #include "config.h"
 
@@ -17,14 +19,19 @@
 #include "base/sha256.h"
 #include "codec/input.h"
 #include "core/util/alloc.h"
+#include "store/cleanup.h"
 #include "store/health.h"
 #include "store/routes.h"
 #include "store/sweep.h"
+#include "store/usage.h"
+
+#define CLOCK_MARGIN_S 3600 /* the clock of the backend may be ahead of ours */
 
 struct download {
 	struct object_info info;
 	uint64_t offset;
-	struct hasher hash;
+	int64_t suspect_s; /* the piece is verified if it is older */
+	bool keeps, reported, damaged;
 };
 
 /* Sets exchange->name, or replies with an error and returns false. */
@@ -48,80 +55,49 @@ parse_path(struct exchange *exchange, const char *path)
 }
 
 static bool
-matches_name(struct hasher *hash, const char *name)
+matches_name(const char *data, size_t len, const char *name)
 {
 	char text[SHA256_HEX_SIZE];
 
-	hasher_finish(hash, text);
+	sha256_hex(data, len, text);
 	return strcmp(text, strrchr(name, '/') + 1) == 0;
-}
-
-static void
-remove_damaged(const char *name)
-{
-	health_counters.damaged_pieces++;
-	backend.remove(name);
 }
 
 /* ---- GET and HEAD ---- */
 
 static enum backend_status
-find_piece(struct exchange *exchange)
+verify_piece(const char *name, uint64_t size)
 {
-	struct download *download = exchange->state;
-	const enum backend_status status = backend.stat(exchange->name, &download->info);
+	char *data = xmalloc(MIN(size, PIECE_MAX));
+	enum backend_status status = size && size <= PIECE_MAX ? backend.read(name, 0, data, size) : BACKEND_OK;
 
-	/* read_piece() is not called for a piece that has been truncated to nothing. */
-	if (status != BACKEND_OK || download->info.size > 0 || matches_name(&download->hash, exchange->name))
-		return status;
-	remove_damaged(exchange->name);
-	return BACKEND_MISSING;
+	if (status == BACKEND_OK && (size > PIECE_MAX || !matches_name(data, size, name)))
+		status = BACKEND_MISSING;
+	free(data);
+	return status;
 }
 
 static enum backend_status
-find_and_keep_piece(struct exchange *exchange)
+find_piece(struct exchange *exchange)
 {
-	const struct download *download = exchange->state;
-	const enum backend_status status = find_piece(exchange);
-	const bool is_young = backend.touch_slack_s && time(NULL) - download->info.modified_s < backend.touch_slack_s;
+	struct download *download = exchange->state;
+	enum backend_status status = backend.stat(exchange->name, &download->info);
 
-	return status == BACKEND_OK && !is_young ? sweep_keep_piece(exchange->name) : status;
-}
-
-/* A piece of returned files has no other copy, so one bad read must not remove it. */
-static void
-remove_if_damaged(const char *name, uint64_t size)
-{
-	char *block = xmalloc(backend.read_size);
-	struct hasher hash;
-	bool readable = true;
-
-	hasher_init(&hash, size);
-	for (uint64_t offset = 0, len; readable && offset < size; offset += len) {
-		len = MIN(size - offset, backend.read_size);
-		readable = backend.read(name, offset, block, len) == BACKEND_OK;
-		hasher_update(&hash, block, len);
+	if (status == BACKEND_OK && download->info.modified_s < download->suspect_s) {
+		status = verify_piece(exchange->name, download->info.size);
+		download->damaged = status == BACKEND_MISSING;
 	}
-	if (readable && !matches_name(&hash, name))
-		remove_damaged(name);
-	free(block);
+	const bool is_young = backend.touch_slack_s && time(NULL) - download->info.modified_s < backend.touch_slack_s;
+	return status == BACKEND_OK && download->keeps && !is_young ? sweep_keep_piece(exchange->name) : status;
 }
 
-/* A damaged piece is still sent to its end, so that the client reports the damage instead of an outage. */
 static enum backend_status
 read_piece(struct exchange *exchange)
 {
 	struct download *download = exchange->state;
-	const enum backend_status status =
-	    backend.read(exchange->name, download->offset, exchange->data, exchange->len);
 
-	if (status != BACKEND_OK)
-		return status;
-	hasher_update(&download->hash, exchange->data, exchange->len);
 	download->offset += exchange->len;
-	if (download->offset == download->info.size && !matches_name(&download->hash, exchange->name))
-		remove_if_damaged(exchange->name, download->info.size);
-	return BACKEND_OK;
+	return backend.read(exchange->name, download->offset - exchange->len, exchange->data, exchange->len);
 }
 
 static void
@@ -129,22 +105,32 @@ on_found(struct exchange *exchange)
 {
 	const struct download *download = exchange->state;
 
-	if (exchange->status == BACKEND_OK)
+	if (exchange->status == BACKEND_OK) {
 		exchange_send(exchange, "application/octet-stream", download->info.size, read_piece);
-	else
-		exchange_reply(exchange, 404, "the file is not in the store");
+		return;
+	}
+	if (download->damaged && download->reported) {
+		health_counters.damaged_pieces++;
+		usage_publish(exchange->grant.space, "damaged", json_integer(time(NULL)));
+	}
+	if (!download->keeps)
+		cleanup_check(exchange->grant.space);
+	exchange_reply(exchange, 404, "the file is not in the store");
 }
 
 void
 input_get(struct exchange *exchange, const char *path)
 {
-	const bool keeps = http_is_head(exchange->request) && exchange->grant.right != STORE_READ;
-
 	if (!parse_path(exchange, path))
 		return;
 	struct download *download = exchange->state = xcalloc(1, sizeof *download);
-	hasher_init(&download->hash, 0);
-	exchange_run(exchange, keeps ? find_and_keep_piece : find_piece, on_found);
+	download->reported = http_query(exchange->request, "verify") != NULL;
+	download->keeps = http_is_head(exchange->request) && exchange->grant.right != STORE_READ;
+	if (download->reported)
+		download->suspect_s = INT64_MAX;
+	else if (download->keeps && exchange->grant.damaged_s)
+		download->suspect_s = exchange->grant.damaged_s + CLOCK_MARGIN_S;
+	exchange_run(exchange, find_piece, on_found);
 }
 
 /* ---- PUT ---- */
@@ -153,18 +139,14 @@ input_get(struct exchange *exchange, const char *path)
 static enum backend_status
 write_piece(struct exchange *exchange)
 {
-	struct hasher hash;
-
-	hasher_init(&hash, exchange->len);
-	hasher_update(&hash, exchange->data, exchange->len);
-	if (!matches_name(&hash, exchange->name))
+	if (!matches_name(exchange->data, exchange->len, exchange->name))
 		return BACKEND_MISSING;
 	enum backend_status status = sweep_keep_piece(exchange->name);
 	if (status == BACKEND_OK || status == BACKEND_MISSING)
 		status = backend_put_once(exchange->name, exchange->data, exchange->len, &exchange->created);
 	if (status != BACKEND_EXISTS)
 		return status;
-	remove_damaged(exchange->name);
+	backend.remove(exchange->name);
 	return backend_put_once(exchange->name, exchange->data, exchange->len, &exchange->created);
 }
 

@@ -13,7 +13,8 @@ zkq_store_SOURCES = \
 	%D%/routes.c %D%/routes.h \
 	%D%/session.c %D%/session.h \
 	%D%/sweep.c %D%/sweep.h \
-	%D%/tokens.c %D%/tokens.h
+	%D%/tokens.c %D%/tokens.h \
+	%D%/usage.c %D%/usage.h
 if HAVE_S3
 zkq_store_SOURCES += %D%/bucket.c
 else

@@ -27,6 +27,7 @@
 #include "store/cleanup.h"
 #include "store/health.h"
 #include "store/routes.h"
+#include "store/usage.h"
 
 #define DEFAULT_PORT 9796
 #define DEFAULT_DIRECTORY "/var/lib/zkq-store"
@@ -267,6 +268,7 @@ serve(int fd)
 		log_error("store: cannot start: %s; check the limits on open files and threads", strerror(errno));
 		return EXIT_SYSTEM;
 	}
+	usage_init(base, session, handle);
 	http_server_on_answer(server, health_on_answer);
 	notify_open();
 	service_manager_begin(base);

@@ -12,9 +12,12 @@
 #include <string.h>
 
 #include "codec/hash.h"
+#include "codec/json.h"
 #include "codec/path.h"
 #include "core/util/array.h"
+#include "lib/methods/store/input.h"
 #include "lib/methods/store/records.h"
+#include "lib/reader/describe.h"
 
 /* ---- sets ---- */
 
@@ -73,10 +76,105 @@ struct scan {
 	struct zkq_call *call;
 	struct references *references;
 	enum rc failure;
+	json_t *jobs, *job_ids;     /* by the token of a job: its inputs, and its id once it is known to be live */
+	json_t *vanished;           /* the tokens of tasks whose znodes were gone when they were read */
+	char in_use[TOKEN_MAX + 1]; /* a token of the given tasks that another task names */
 };
 
+bool
+references_is_given(struct references *references, const char *token, size_t len)
+{
+	return name_set_has(&references->given_tokens, token, len) ||
+	    (len > TOKEN_LEN && name_set_has(&references->given_tokens, token, TOKEN_LEN));
+}
+
+void
+references_free(struct references *references)
+{
+	struct name_set *sets[] = { &references->inputs, &references->released, &references->live, &references->ended,
+		&references->given_tokens, &references->given_jobs };
+
+	for (size_t i = 0; i < sizeof sets / sizeof *sets; i++)
+		name_set_free(sets[i]);
+	json_decref(references->schedules);
+	json_decref(references->tasks);
+	*references = (struct references){ 0 };
+}
+
+/* Looks for the given tasks among all words of a text, however deeply their ids are nested or quoted. */
+static void
+find_given(struct scan *scan, const char *text)
+{
+	for (size_t len; scan->references->given && text && *text; text += len ? len : 1) {
+		len = strspn(text, "0123456789abcdefghijklmnopqrstuvwxyz_");
+		if (references_is_given(scan->references, text, len) ||
+		    name_set_has(&scan->references->given_jobs, text, len))
+			snprintf(scan->in_use, sizeof scan->in_use, "%.*s", (int)len, text);
+	}
+}
+
+static void
+add_needs(json_t *owners, const char *owner, const char *text)
+{
+	json_t *inputs = ensure_object(owners, owner);
+
+	inputs_find(text, inputs);
+	if (!json_object_size(inputs))
+		json_object_del(owners, owner);
+}
+
+static void
+add_needs_of_task(struct scan *scan, const struct node *node, const char *token, const char *text)
+{
+	const struct task_id id = task_id_of(node->queue, node->seg, token);
+	char name[ID_MAX + 1];
+
+	if (token_is_member(token, name, NULL)) {
+		add_needs(scan->jobs, name, text);
+	} else if (name_set_has(&scan->references->live, token, strlen(token))) {
+		id_write(&id, name);
+		add_needs(scan->references->tasks, name, text);
+	}
+}
+
+static void
+read_live(struct scan *scan, const struct node *node, const char *text, size_t len)
+{
+	struct arena arena = { 0 };
+	struct rec_batch batch;
+	const char *why;
+
+	find_given(scan, text);
+	if (node->kind == NODE_SCHEDULE)
+		add_needs(scan->references->schedules, node->schedule, text);
+	else if (node->kind == NODE_JOB_DATA)
+		add_needs(scan->jobs, node->task.token, text);
+	else if (node->kind == NODE_TASK)
+		add_needs_of_task(scan, node, node->task.token, text);
+	else if (node->kind == NODE_BATCH && token_is_member(node->batch, NULL, NULL))
+		add_needs_of_task(scan, node, node->batch, text);
+	else if (node->kind == NODE_BATCH && batch_decode(&arena, text, len, 0, MULTI_TASKS_MAX, &batch, &why))
+		for (int i = 0; i < batch.count; i++)
+			add_needs_of_task(scan, node, arena_printf(&arena, "%sx%d", node->batch, i),
+			    batch.tasks[i].text);
+	arena_free(&arena);
+}
+
+/* A retry of a job delivers the files of the members that it has not repeated. */
+static void
+find_given_in_result(struct scan *scan, const char *text, size_t len)
+{
+	struct arena arena = { 0 };
+	struct record record;
+	const char *why;
+
+	if (record_decode(&arena, REC_RESULT, text, len, &record, &why) && record.result.job)
+		find_given(scan, record.result.job->data.retry_of);
+	arena_free(&arena);
+}
+
 static bool
-may_name_inputs(const struct node *node)
+may_name_inputs(const struct references *references, const struct node *node)
 {
 	switch (node->kind) {
 	case NODE_TASK:
@@ -85,8 +183,9 @@ may_name_inputs(const struct node *node)
 	case NODE_INBOX_TASK:
 	case NODE_JOB_DATA:
 	case NODE_BATCH:
-	case NODE_RESULT:
 		return true;
+	case NODE_RESULT:
+		return references->reads_results;
 	default:
 		return false;
 	}
@@ -96,11 +195,51 @@ static void
 on_data(void *context, const struct zk_reply *reply)
 {
 	struct scan *scan = context;
+	struct references *references = scan->references;
+	const char *data = reply->record.bytes.data, *token = reply->node.task.token;
+	const size_t len = reply->record.bytes.len;
+	const bool is_result = reply->node.kind == NODE_RESULT;
 
-	if (reply->rc == RC_OK)
-		name_set_add_digests(&scan->references->inputs, reply->record.bytes.data, reply->record.bytes.len);
-	else if (reply->rc != RC_NONODE)
+	if (reply->rc != RC_OK && reply->rc != RC_NONODE)
 		scan->failure = reply->rc;
+	if (reply->rc == RC_NONODE && reply->node.kind == NODE_TASK)
+		put_bool(scan->vanished, token, true);
+	if (reply->rc != RC_OK || !len)
+		return;
+	const bool is_given = is_result && references_is_given(references, token, strlen(token));
+
+	name_set_add_digests(is_given ? &references->released : &references->inputs, data, len);
+	if (!is_result)
+		read_live(scan, &reply->node, data, len);
+	else if (references->given && !is_given)
+		find_given_in_result(scan, data, len);
+}
+
+static void
+add_live(struct scan *scan, const struct node *task)
+{
+	const struct task_id id = task_id_of(task->queue, task->seg, task->task.token);
+
+	name_set_add(&scan->references->live, id.token, strlen(id.token));
+	find_given(scan, id.token);
+	if (task->task.job)
+		put_id(scan->job_ids, id.token, &id);
+}
+
+/* An update may have renamed a task between the listing of its segment and the read of its data. */
+static int
+read_renamed(struct scan *scan, struct node segment)
+{
+	const struct zk_reply *listing = call_list(scan->call, segment);
+	const int error = call_await(scan->call);
+
+	if (listing->rc != RC_OK && listing->rc != RC_NONODE)
+		scan->failure = listing->rc;
+	EACH_CHILD (child, listing, NODE_TASK)
+		if (get_bool(scan->vanished, child->task.token))
+			plan_get(&scan->call->plan, 0, 0, *child, REC_BYTES, false);
+	json_object_clear(scan->vanished);
+	return error ? error : call_read(scan->call, on_data, scan);
 }
 
 /* Scans one segment at a time, which bounds the memory and the load on the ensemble. */
@@ -117,15 +256,19 @@ scan_children(struct scan *scan, struct node parent, bool may_vanish)
 	for (int i = 0; i < listing->child_count && error == ZKQ_OK; i++) {
 		const struct node *child = &listing->children[i];
 
+		if (child->kind == NODE_TASK)
+			add_live(scan, child);
 		if (child->kind == NODE_RESULT)
 			name_set_add(&scan->references->ended, child->task.token, strlen(child->task.token));
 		if (child->kind == NODE_SEGMENT || child->kind == NODE_DONE_SEG)
 			error = scan_children(scan, *child, true);
-		else if (scan->references->has_inputs && may_name_inputs(child))
+		else if (may_name_inputs(scan->references, child))
 			plan_get(&call->plan, 0, 0, *child, REC_BYTES, false);
 	}
 	if (error == ZKQ_OK)
 		error = call_read(call, on_data, scan);
+	while (error == ZKQ_OK && json_object_size(scan->vanished))
+		error = read_renamed(scan, parent);
 	arena_release(&call->arena, mark);
 	return error;
 }
@@ -134,12 +277,17 @@ int
 references_scan(struct zkq_call *call, const char *space, struct references *references)
 {
 	static const enum node_kind parts[] = { NODE_SCHEDULES, NODE_INBOX, NODE_JOBS, NODE_TASKS, NODE_DONE_ALL };
+	plan_sync(&call->plan, 0, 0,
+	    node_plain(NODE_ROOT)); /* our server must know all tasks that have been accepted */
 	const char *queue = arena_copy(&call->arena, space, strcspn(space, "."));
 	const struct zk_reply *config = call_get(call, node_of_queue(NODE_QUEUE, queue), REC_QUEUE);
 	const struct zk_reply *keys = call_get(call, node_of_queue(NODE_STOREKEYS, queue), REC_BYTES);
 	const struct zk_reply *retired = call_exists(call, node_of_queue(NODE_RETIRED, queue));
-	struct scan scan = { call, references, RC_OK };
-	char current[STORE_SPACE_SIZE];
+	json_auto_t *jobs = json_object(), *job_ids = json_object(), *vanished = json_object();
+	struct scan scan = { call, references, RC_OK, jobs, job_ids, vanished, "" };
+	char current[STORE_SPACE_SIZE], job[TOKEN_LEN + 1];
+	const char *token;
+	json_t *inputs;
 	int error = call_await(call);
 
 	if (error != ZKQ_OK)
@@ -155,10 +303,26 @@ references_scan(struct zkq_call *call, const char *space, struct references *ref
 		return call_fail(call, ZKQ_EINVAL,
 		    "no valid queue owns these files; remove them by hand if they are obsolete");
 	references->keep_ms = config->record.queue.retain_age_ms;
+	references->has_queue = true;
+	references->schedules = json_object();
+	references->tasks = json_object();
+	EACH_ITEM (given, references->given) {
+		name_set_add(&references->given_tokens, json_string_value(given), json_string_length(given));
+		if (json_is_string(given) && token_is_member(json_string_value(given), job, NULL))
+			name_set_add(&references->given_jobs, job, TOKEN_LEN);
+	}
 	for (size_t i = 0; i < sizeof parts / sizeof *parts && error == ZKQ_OK; i++)
 		error = scan_children(&scan, node_of_queue(parts[i], queue), false);
 	if (error == ZKQ_OK && scan.failure != RC_OK)
 		return call_fail(call, ZKQ_EINVAL, "cannot read all of the queue: %s; see 'zkq admin fsck'",
 		    rc_word(scan.failure));
+	if (error == ZKQ_OK && scan.in_use[0])
+		return call_fail(call, ZKQ_EINVAL,
+		    "%s is in use, so nothing was deleted; wait for its job and for the tasks that name it, and "
+		    "give the retries of a job too",
+		    scan.in_use);
+	json_object_foreach (jobs, token, inputs)
+		if (get_string(job_ids, token))
+			json_object_set(references->tasks, get_string(job_ids, token), inputs);
 	return error;
 }

@@ -21,14 +21,26 @@ bool name_set_has(struct name_set *set, const char *name, size_t len);
 void name_set_free(struct name_set *set);
 
 struct references {
-	bool has_inputs;        /* set by the caller; if false, the data of tasks is not read */
-	struct name_set inputs; /* the SHA-256 of piece lists */
-	struct name_set ended;  /* the tokens of the results */
-	int64_t keep_ms;        /* the queue's time for keeping results */
+	/* Set by the caller: */
+	bool reads_results;  /* if false, inputs lacks the returned files, so no piece may be deleted */
+	const json_t *given; /* an array with the tokens of ended tasks whose files are to be deleted, or NULL */
+
+	struct name_set inputs;                   /* the SHA-256 of piece lists and manifests */
+	struct name_set released;                 /* likewise, of the given tasks */
+	struct name_set live, ended;              /* the tokens of the tasks, and of the results */
+	json_t *schedules, *tasks;                /* by name or id: the inputs that each needs, as from inputs_find() */
+	int64_t keep_ms;                          /* the queue's time for keeping results */
+	bool has_queue;                           /* false if the queue has been deleted */
+	struct name_set given_tokens, given_jobs; /* the given tasks, and the jobs of the given members */
 };
 
+/* Returns whether a token, of len characters, is that of a given task or of a member of a given job. */
+bool references_is_given(struct references *references, const char *token, size_t len);
+/* Frees the results of a scan, and zeroes the struct. */
+void references_free(struct references *references);
 /*
- * Scans the queue that owns a space. Both sets must be empty, and stay so if the queue has been deleted. Returns ZKQ_OK
- * only if the scan was complete, and ZKQ_EINVAL for a problem that concerns only this queue.
+ * Scans the queue that owns a space. The sets must be empty, and stay so if the queue has been deleted. Returns ZKQ_OK
+ * only if the scan was complete. Returns ZKQ_EINVAL for a problem that concerns only this queue, for example if another
+ * task may still read the files of a given one.
  */
 int references_scan(struct zkq_call *call, const char *space, struct references *references);

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/words.h"
+#include "store/cleanup.h"
 #include "store/health.h"
 
 static const struct route {
@@ -19,6 +20,7 @@ static const struct route {
 	{ "PUT", "/in/", input_put },
 	{ "GET", "/log/", output_get },
 	{ "PUT", "/out/", output_put },
+	{ "PUT", "/prune/", cleanup_prune },
 };
 
 static const struct route *

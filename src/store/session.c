@@ -19,6 +19,7 @@
 #include "lib/handle/connect.h"
 #include "lib/handle/method.h"
 #include "lib/methods/store/records.h"
+#include "store/backend.h"
 #include "store/tokens.h"
 
 #define RETRY_MS 2000 /* after a failure whose end no watch reports */
@@ -36,6 +37,8 @@ struct session {
 
 	char identity[SESSION_IDENTITY_SIZE]; /* of the backend; "" = not read yet */
 	bool owns_backend;
+	int64_t marked_ms;         /* when this instance wrote its mark; 0 = not for this announcement */
+	json_t *peers;             /* for each newer instance: whether our backend has its mark */
 	int64_t announced_session; /* the session that owns the announcement; 0 = none */
 	bool started;              /* on_ready has been called */
 	bool awaits_tree;          /* the tree was missing, and has not been readable since */
@@ -138,6 +141,79 @@ check_identity(struct session *session, const char *cluster, const struct zk_rep
 	    session->config.location, id[0] ? "another" : "no");
 }
 
+/* ---- copies of the backend ---- */
+
+struct mark {
+	const char *instance;
+	bool writes;
+	enum backend_status status;
+};
+
+static void
+access_mark(void *context)
+{
+	struct mark *mark = context;
+	char name[OBJECT_NAME_SIZE];
+
+	snprintf(name, sizeof name, BACKEND_SCRATCH "/instance-%s", mark->instance);
+	mark->status = mark->writes ? backend.put(name, "", 0) : backend.stat(name, &(struct object_info){ 0 });
+	if (mark->status == BACKEND_EXISTS)
+		mark->status = backend.touch(name);
+}
+
+/* Writes or looks for the mark of an instance. */
+static enum backend_status
+run_mark(struct session *session, const char *instance, bool writes)
+{
+	struct mark mark = { instance, writes, BACKEND_FAILED };
+
+	call_blocking(session->call, access_mark, &mark);
+	call_progress(session->call);
+	return mark.status;
+}
+
+/*
+ * A copy has the same id, so each instance writes a mark, and the older instances announce whether they see it. Sets
+ * *awaits_answer if one has not done so. own is the reply about this instance.
+ */
+static int
+compare_backends(struct session *session, const struct zk_reply *own, bool *awaits_answer)
+{
+	struct zkq_call *call = session->call;
+	const struct zk_reply *listing = call_list(call, node_plain(NODE_STORE));
+	json_auto_t *known = session->peers;
+	int error = call_await(call);
+	const struct zk_reply **others = call_get_children(call, listing, NODE_STORE_INSTANCE, REC_BYTES);
+
+	session->peers = json_object();
+	for (error = error ? error : call_await(call); error == ZKQ_OK && *others; others++) {
+		json_auto_t *record = store_record_parse(*others);
+		const char *name = (*others)->node.worker;
+		const json_t *answer = json_object_get(json_object_get(record, "peers"), session_name(session));
+
+		if (!record || strcmp(name, session_name(session)) == 0)
+			continue;
+		if (own->rc != RC_OK || (*others)->stat.czxid < own->stat.czxid) {
+			if (json_is_false(answer))
+				return call_fail(call, ZKQ_ECONFIG,
+				    "%s: is a copy of the files that instance %s serves. All instances must share "
+				    "one directory or bucket; to move the store, stop it before you copy its files",
+				    session->config.location, name);
+			if (!session->marked_ms && run_mark(session, session_name(session), true) == BACKEND_OK)
+				session->marked_ms = link_now_ms();
+			*awaits_answer |= !answer;
+		} else if (json_object_get(known, name)) {
+			put_bool(session->peers, name, get_bool(known, name));
+		} else if (get_bool(record, "marked") && !session->problem[0]) {
+			const enum backend_status status = run_mark(session, name, false);
+
+			if (status == BACKEND_OK || status == BACKEND_MISSING)
+				put_bool(session->peers, name, status == BACKEND_OK);
+		}
+	}
+	return error;
+}
+
 /* ---- the announcement ---- */
 
 static bool
@@ -166,6 +242,8 @@ describe_instance(const struct session *session)
 	put_format(record, "location", "%s", session->config.location);
 	put_bool(record, "shared", session->config.shared);
 	put_bool(record, "owns_backend", session->owns_backend);
+	put_bool(record, "marked", session->marked_ms);
+	json_object_set(record, "peers", session->peers);
 	put_string(record, "version", PACKAGE_VERSION);
 	if (session->problem[0])
 		put_format(record, "problem", "%s", session->problem);
@@ -240,6 +318,7 @@ run_pass(struct session *session)
 	const struct zk_reply *store = call_get(call, node_plain(NODE_STORE), REC_BYTES);
 	const struct zk_reply *root = call_get(call, node_plain(NODE_ROOT), REC_ROOT);
 	int error = call_await_optional(call, store);
+	bool awaits_answer = false;
 
 	/* 'zkq admin init' creates the znodes first, and then sets their ACLs. */
 	if (error == ZKQ_ENOAUTH && session->awaits_tree && !session->handle->broken)
@@ -258,8 +337,15 @@ run_pass(struct session *session)
 	}
 	session->restored_ms = root->record.root.restored_ms;
 	error = check_identity(session, root->record.root.cluster ? root->record.root.cluster : "", store);
+	if (own->rc != RC_OK)
+		session->marked_ms = 0; /* old marks are deleted */
+	if (error == ZKQ_OK)
+		error = compare_backends(session, own, &awaits_answer);
 	if (error == ZKQ_OK)
 		error = announce(session, own);
+	/* An instance that has been killed never answers. One that answers later still stops this one. */
+	if (error == ZKQ_OK && awaits_answer && !session->started && link_now_ms() < session->marked_ms + RETRY_MS)
+		return STEP_PENDING;
 	return error == ZKQ_OK ? publish_tokens(session) : error;
 }
 
@@ -403,6 +489,7 @@ session_free(struct session *session)
 	zkq_close(session->handle);
 	event_free(session->timer);
 	tokens_free(&session->tokens);
+	json_decref(session->peers);
 	free(session);
 }
 
@@ -417,6 +504,12 @@ bool
 session_check_token(const struct session *session, const char *token, struct store_grant *grant)
 {
 	return session_is_ready(session) && tokens_check(&session->tokens, token, grant);
+}
+
+json_t *
+session_list_spaces(const struct session *session)
+{
+	return tokens_list_spaces(&session->tokens);
 }
 
 bool

@@ -10,6 +10,7 @@
 #include <event2/event.h>
 #include <stdbool.h>
 
+#include "base/members.h"
 #include "codec/store.h"
 #include "zkq.h"
 
@@ -42,6 +43,8 @@ struct store_grant {
 	char space[STORE_SPACE_SIZE]; /* the prefix of the queue's objects in the backend */
 	enum store_right right;
 	uint64_t stored_max; /* the queue's limit, in bytes */
+	/* From the queue's record, which has this mzxid; see usage.h: */
+	int64_t record_zxid, stored_bytes, damaged_s;
 };
 
 struct session;
@@ -55,6 +58,8 @@ void session_free(struct session *session);
 bool session_is_ready(const struct session *session);
 /* Returns whether a bearer token, which may be NULL, is valid. If so, fills in grant. */
 bool session_check_token(const struct session *session, const char *token, struct store_grant *grant);
+/* Returns a new object that has the member true for the space of each existing queue. */
+json_t *session_list_spaces(const struct session *session);
 /* Returns whether the backend was first used with this tree. If not, nothing may be deleted from it. */
 bool session_owns_backend(const struct session *session);
 /* Returns the name of the instance's znode below store/. */

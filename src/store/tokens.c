@@ -26,8 +26,9 @@ struct queue_tokens {
 		TOKENS_WRITTEN, /* possibly below a newer queue with the same name */
 		TOKENS_VALID,
 	} state;
-	int64_t stored_max; /* as in struct rec_queue */
-	bool exists;        /* the current pass has found the queue, and it is not deleted */
+	int64_t stored_max;                           /* as in struct rec_queue */
+	int64_t record_zxid, stored_bytes, damaged_s; /* as in struct store_grant */
+	bool exists;                                  /* the current pass has found the queue, and it is not deleted */
 	UT_hash_handle hh;
 };
 
@@ -71,8 +72,12 @@ read_queue(struct pass *pass, const char *queue)
 static void
 update_space(struct queue_tokens *entry, const struct zk_reply *reply)
 {
+	json_auto_t *record = store_record_parse(reply);
 	char space[STORE_SPACE_SIZE];
 
+	entry->record_zxid = reply->stat.mzxid;
+	entry->stored_bytes = get_count(record, "bytes");
+	entry->damaged_s = get_count(record, "damaged");
 	if (!store_record_space(reply, space) || strcmp(space, entry->space) != 0)
 		entry->state = TOKENS_NONE;
 	strcpy(entry->space, space);
@@ -206,11 +211,25 @@ tokens_check(const struct tokens *tokens, const char *token, struct store_grant 
 			strcpy(grant->queue, entry->queue);
 			strcpy(grant->space, entry->space);
 			grant->stored_max = (uint64_t)(entry->stored_max ? entry->stored_max : STORED_DEFAULT_MAX);
+			grant->record_zxid = entry->record_zxid;
+			grant->stored_bytes = entry->stored_bytes;
+			grant->damaged_s = entry->damaged_s;
 			grant->right = (enum store_right)right;
 			return true;
 		}
 	}
 	return false;
+}
+
+json_t *
+tokens_list_spaces(const struct tokens *tokens)
+{
+	json_t *spaces = json_object();
+
+	for (const struct queue_tokens *entry = tokens->queues; entry; entry = entry->hh.next)
+		if (entry->space[0])
+			put_bool(spaces, entry->space, true);
+	return spaces;
 }
 
 void

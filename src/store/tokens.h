@@ -23,4 +23,5 @@ void tokens_revoke(struct tokens *tokens);
 int tokens_publish(struct tokens *tokens, struct zkq_call *call, bool *complete, char refused[QUEUE_NAME_MAX + 1]);
 /* Returns whether the token is valid. If so, fills in grant. */
 bool tokens_check(const struct tokens *tokens, const char *token, struct store_grant *grant);
+json_t *tokens_list_spaces(const struct tokens *tokens); /* see session_list_spaces() */
 void tokens_free(struct tokens *tokens);

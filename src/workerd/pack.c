@@ -14,7 +14,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "codec/store.h"
 #include "core/util/alloc.h"
+#include "io/clock.h"
 #include "io/directory.h"
 #include "workerd/changes.h"
 #include "workerd/piece_file.h"
@@ -97,6 +99,21 @@ reuse_pieces(struct packer *packer, struct manifest_entry *entry)
 	entry->extent_count = old->extent_count;
 }
 
+/* Nothing refers to the pieces until the result is written, so a prune may have deleted the first ones. */
+static void
+confirm_pieces(struct packer *packer)
+{
+	json_auto_t *saved = json_copy(packer->saved);
+	const char *sha256;
+	json_t *is_saved;
+
+	json_object_foreach (saved, sha256, is_saved)
+		if (json_is_true(is_saved) && !call_stager(packer, sha256, NULL, 0)) {
+			packer->store_failed = true;
+			manifest_fail(packer->report, MANIFEST_FAILED, "the store has lost a piece");
+		}
+}
+
 /* A copy that cannot fit is not begun, because a full disk would harm the other tasks. */
 static void
 check_room(const struct packer *packer, uint64_t bytes)
@@ -134,6 +151,7 @@ save_tree(const struct pack_conf *conf, const struct manifest *given, bool to_st
 	};
 	struct changes changes = { .on_data = conf->on_data };
 	struct manifest *tree = &changes.tree;
+	const int64_t began_ms = clock_boot_ms();
 
 	report->files = (struct manifest_report){ 0 };
 	if (changes_find(&changes, given, conf->id, conf->patterns, &report->files) && changes.has_match) {
@@ -143,6 +161,8 @@ save_tree(const struct pack_conf *conf, const struct manifest *given, bool to_st
 			check_room(&packer, manifest_size(tree));
 		manifest_pack(tree, put_piece, &packer, &report->files);
 		manifest_store(tree, put_text, &packer, report->sha256, &report->files);
+		if (to_store && clock_boot_ms() > began_ms + STORE_RECHECK_MS)
+			confirm_pieces(&packer);
 		/* The task's result will refer to these files, so they must survive a crash of the machine. */
 		if (report->files.status == MANIFEST_OK && !to_store && fsync(conf->file_fd) != 0)
 			fail_writing(&report->files);

@@ -308,6 +308,7 @@ put_returned(struct uploader *uploader)
 	const int fd = directory_open_file(uploader->logs_fd, uploader->marker.id,
 	    arena_printf(&uploader->call->arena, "%u." CAPTURE_FILES_WORD, uploader->marker.run));
 	const int earlier = uploader->returned;
+	const int64_t began_ms = link_now_ms();
 
 	if (fd < 0)
 		return errno == ENOENT || errno == ELOOP ? ZKQ_OK : fail_reading(uploader, CAPTURE_FILES_WORD);
@@ -315,7 +316,7 @@ put_returned(struct uploader *uploader)
 	if (error == ZKQ_OK)
 		error = put_returned_pieces(uploader, fd, earlier);
 	/* Nothing has referred to the earlier pieces yet, so the store may have deleted them. */
-	if (error == ZKQ_OK && earlier)
+	if (error == ZKQ_OK && (earlier || link_now_ms() > began_ms + STORE_RECHECK_MS))
 		error = put_returned_pieces(uploader, fd, 0);
 	close(fd);
 	return error;

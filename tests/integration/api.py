@@ -116,6 +116,7 @@ class Api(unittest.TestCase):
                 call("admin.reset_store")
                 cluster.store()
                 self.use_store(call)
+                call("store.prune")
             with Client(self, cluster, "/copy") as call:
                 call("task.list", error="NoTree")
                 call("admin.import", lines=lines)

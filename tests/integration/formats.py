@@ -32,7 +32,7 @@ class Format(unittest.TestCase):
             "worker list", "worker drain w1", "worker resume w1",
             "queue list", "queue show default", "queue create other", "queue pause default", "queue resume default",
             "queue set default --weight=2", "queue remove default", "limit list", "limit set db 1", "limit remove db",
-            "ping", "doctor", "admin init" + keys, "admin secure" + keys, "admin key" + keys,
+            "prune", "ping", "doctor", "admin init" + keys, "admin secure" + keys, "admin key" + keys,
             "admin export", "admin fsck", "admin reset-store",
             "admin fsck --repair", "admin import --file=" + folder + "/export")]
 

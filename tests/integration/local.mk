@@ -131,6 +131,7 @@ EXTRA_DIST += \
 	%D%/storecleanup.py \
 	%D%/storeinput.py \
 	%D%/storeoutput.py \
+	%D%/storeprune.py \
 	%D%/storereceive.py \
 	%D%/storereturn.py \
 	%D%/storeserver.py \

@@ -144,11 +144,10 @@ class Server(unittest.TestCase):
             for damaged in b"date", b"da", b"":
                 objects.write(name, damaged)
                 self.assertFalse(client.has(b"data"))
-                self.assertEqual(client.request("HEAD", path)[0], 404)
-                objects.write(name, damaged)
+                self.assertEqual((client.request("HEAD", path + "?verify=1")[0], objects.read(name)), (404, damaged))
                 self.assertEqual(client.put(b"data"), 200)
                 self.assertTrue(client.has(b"data"))
-            self.assertEqual(client.metric("zkq_store_damaged_pieces_total"), 6)
+            self.assertEqual(client.metric("zkq_store_damaged_pieces_total"), 3)
 
     @stories.sanitized
     def test_bad_requests(self):
@@ -205,7 +204,7 @@ class Server(unittest.TestCase):
             with open(disk + "/filler", "wb") as file:      # the piece would fit, but not beside the reserve
                 os.posix_fallocate(file.fileno(), 0, space.f_bavail * space.f_frsize - 3 * PIECE_MAX // 2)
             status, text = client.request("PUT", client.path(LARGE), LARGE)
-            self.assertEqual((status, text.decode()), (507, "the disk of %s is full; free some space on it\n" % disk))
+            self.assertEqual((status, text.decode()), (507, "the disk of %s is full; free space with 'zkq prune'\n" % disk))
             self.check_outage(cluster, client, "is full", lambda: os.remove(disk + "/filler"))
 
     @unittest.skipUnless(backends.BUCKET, "needs an S3 server: sh tests/run s3")

@@ -122,6 +122,19 @@ START_TEST(unknown_tasks)
 }
 END_TEST
 
+START_TEST(removed_result_names_its_limit)
+{
+	ck_assert_int_eq(do_op(OP_SET, "/zkq/queues/default/done", "{\"removed\":[[7,9,\"memory\"],[2,4,\"count\"]]}",
+			     0),
+	    RC_OK);
+	ck_assert_int_eq(invoke("task.get", "{'ids':['default.4.zzzzzzzzzzzz','default.5.zzzzzzzzzzzz']}"), ZKQ_OK);
+	ck_assert_ptr_nonnull(strstr(get_string(json_object_get(item_at(0), "error"), "message"), "number of results"));
+	ck_assert_ptr_null(strstr(get_string(json_object_get(item_at(1), "error"), "message"), "limit"));
+	ck_assert_int_eq(invoke("task.files", "{'id':'default.7.zzzzzzzzzzzz'}"), ZKQ_ENOENT);
+	ck_assert_ptr_nonnull(strstr(get_string(json_object_get(reply, "error"), "message"), "--tree-memory"));
+}
+END_TEST
+
 START_TEST(unusual_records)
 {
 	make("/zkq/queues/default/done/0/aaaaaaaaaaaa", "{");
@@ -631,10 +644,10 @@ END_TEST
 int
 main(void)
 {
-	return RUN_TESTS("get", task_lifecycle, unknown_tasks, unusual_records, complete_id_is_not_searched_for,
-	    many_tasks, chunks_share_a_snapshot, later_chunk_is_outside_the_snapshot, task_ends_while_it_is_read,
-	    range_claim, lookup_by_inbox_name, implausible_reports, explains_outcome_of_worker_loss,
-	    position_and_workers, explains_why_a_worker_does_not_match, competing_tasks, order_in_a_queue,
-	    shares_of_queues, free_mutex, conditions_and_requests, invalid_holds, move_of_a_running_task,
-	    explains_preemption, limits_and_spread, draining_worker);
+	return RUN_TESTS("get", task_lifecycle, unknown_tasks, removed_result_names_its_limit, unusual_records,
+	    complete_id_is_not_searched_for, many_tasks, chunks_share_a_snapshot, later_chunk_is_outside_the_snapshot,
+	    task_ends_while_it_is_read, range_claim, lookup_by_inbox_name, implausible_reports,
+	    explains_outcome_of_worker_loss, position_and_workers, explains_why_a_worker_does_not_match,
+	    competing_tasks, order_in_a_queue, shares_of_queues, free_mutex, conditions_and_requests, invalid_holds,
+	    move_of_a_running_task, explains_preemption, limits_and_spread, draining_worker);
 }

@@ -10,7 +10,8 @@ static int
 cmd_admin_reset_store(int argc, char **argv)
 {
 	return cli_change("admin.reset_store", NULL,
-	    "the cluster has no file store now; the next zkq-store may use any directory or bucket");
+	    "the cluster has no file store now; the next zkq-store may use any directory or bucket, and 'zkq doctor' "
+	    "then lists the schedules and tasks whose input is missing");
 }
 
 const struct command command_admin_reset_store = {

@@ -10,6 +10,7 @@
 #include "base/duration.h"
 #include "base/exit_codes.h"
 #include "base/reason_text.h"
+#include "base/size.h"
 #include "base/words.h"
 #include "cli/common/task_view.h"
 #include "core/util/alloc.h"
@@ -23,6 +24,7 @@ static const struct table_column columns[] = {
 	{ .title = "INBOX", .field = "inbox", .right = true },
 	{ .title = "OLDEST", .field = "oldest", .right = true },
 	{ .title = "RESULTS", .field = "results", .right = true },
+	{ .title = "STORED", .field = "stored", .right = true },
 	{ .title = "NOTE", .field = "note" },
 	{ .title = "REASON", .field = "reason", .extra = true },
 	{ .title = "HELD", .field = "held", .right = true, .extra = true },
@@ -75,8 +77,10 @@ static void
 format_queue(const json_t *queue, json_t *cells)
 {
 	const char *reason = format_reason(queue);
-	char time[DURATION_SIZE];
+	char time[DURATION_SIZE], size[SIZE_TEXT];
 
+	if (get_count(queue, "stored_bytes"))
+		put_string(cells, "stored", size_short(get_count(queue, "stored_bytes"), size));
 	put_string(cells, "reason", reason);
 	put_string(cells, "state", state_of(queue));
 	put_int(cells, "color", get_bool(queue, "paused") ? 33 : 0);
@@ -138,7 +142,7 @@ static void
 print_queue(const json_t *queue)
 {
 	const long long results = get_count(queue, "results");
-	char time[DURATION_SIZE], until[32];
+	char time[DURATION_SIZE], until[32], size[2][SIZE_TEXT];
 
 	printf("%-10s%s\n%-10s%s", "Queue", get_string(queue, "name"), "State", state_of(queue));
 	print_between("  \"", get_string(queue, "paused_reason"), "\"");
@@ -159,6 +163,9 @@ print_queue(const json_t *queue)
 		printf(", %lld more wanted", get_count(queue, "slots_wanted"));
 	print_between(": ", get_bool(queue, "paused") ? NULL : format_reason(queue), "");
 	printf("\n%-10s%lld result%s\n", "Ended", results, plural(results));
+	if (get_count(queue, "stored_bytes"))
+		printf("%-10s%s of %s\n", "Stored", size_short(get_count(queue, "stored_bytes"), size[0]),
+		    size_short(get_count(queue, "max_stored_bytes"), size[1]));
 	printf("%-10sweight %lld, ", "Shares", get_count(queue, "weight"));
 	if (get_count(queue, "max_running"))
 		printf("at most %lld at once, ", get_count(queue, "max_running"));

@@ -51,6 +51,8 @@
 #define QUIET_SPAN_MS (3600 * 1000)
 #define EARLY_WARNING_MS (3600 * 1000) /* the minimum interval between warnings that results are removed early */
 
+#define REMOVALS_MAX 16 /* ranges of segments in the data of done */
+
 /* The results in done/<seg>, for a segment that has been deleted or that only a few tasks keep alive. */
 struct old_results {
 	uint32_t seg;
@@ -92,6 +94,10 @@ struct retention {
 	uint32_t lowest; /* the lowest segment with tasks or results; entries of moved/ for lower ones are removed */
 	enum side sweeping;
 	uint32_t turns[SIDES]; /* the next shard of moved/, and the next parent znode of keys, to sweep */
+	struct removal {
+		uint32_t first, last;
+		const char *limit; /* NULL = unused */
+	} removals[REMOVALS_MAX];  /* the newest first */
 };
 
 static bool
@@ -292,8 +298,29 @@ on_marked(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	retention->pass_at_ms = d->now_ms + RETRY_PAUSE_MS;
 }
 
+/* Publishes which limit removes the results of a segment, for the message of a client that asks for one. */
 static void
-retention_mark(struct dispatcher *d, struct retention *retention, struct old_results *old)
+record_removal(struct txn *txn, struct retention *retention, struct arena *arena, uint32_t seg, const char *limit)
+{
+	struct removal *removals = retention->removals;
+	const char *list = "";
+
+	if (!removals->limit || strcmp(removals->limit, limit) != 0 || seg < removals->first ||
+	    seg > removals->last + 1) {
+		memmove(removals + 1, removals, (REMOVALS_MAX - 1) * sizeof *removals);
+		*removals = (struct removal){ seg, seg, limit };
+	}
+	removals->last = MAX(removals->last, seg);
+	for (int i = 0; i < REMOVALS_MAX && removals[i].limit; i++)
+		list = arena_printf(arena, "%s%s[%u,%u,\"%s\"]", list, i ? "," : "", removals[i].first,
+		    removals[i].last, removals[i].limit);
+	list = arena_printf(arena, "{\"v\":1,\"removed\":[%s]}", list);
+	txn_set(txn, node_of_queue(NODE_DONE_ALL, retention->queue->name), ANY_VERSION,
+	    &(struct record){ .kind = REC_BYTES, .bytes = { list, strlen(list) } });
+}
+
+static void
+retention_mark(struct dispatcher *d, struct retention *retention, struct old_results *old, const char *limit)
 {
 	assert(!retention_busy(retention));
 	assert(old->read && !old->removing);
@@ -308,6 +335,7 @@ retention_mark(struct dispatcher *d, struct retention *retention, struct old_res
 	if (!old->version)
 		/* a second write, because the removal mark is a data version of at least 2 */
 		txn_set(txn, parent_znode, 1, &record);
+	record_removal(txn, retention, &d->plan->arena, old->seg, limit);
 	retention->marking = true;
 	retention->removing = old;
 }
@@ -444,6 +472,7 @@ expire_results(struct dispatcher *d, struct retention *retention)
 	count += live;
 	retention->queue->rules->retention.results_bytes = kept_bytes + bytes + count * ZNODE_BYTES;
 	const bool by_age = victim && !victim->removing;
+	const char *limit = by_age ? "age" : "memory";
 	if (!victim && oldest_kept && kept_bytes > bytes + count * ZNODE_BYTES && results_over_budget(d, queue)) {
 		victim = oldest_kept;
 		plan_note(d->plan, NOTE_WARNING,
@@ -458,6 +487,8 @@ expire_results(struct dispatcher *d, struct retention *retention)
 		 * are still waiting for those of the burst.
 		 */
 		victim = oldest_burst && quiet <= count / 2 ? oldest_burst : oldest;
+		if (count > queue->retain_count || bytes > queue->retain_bytes)
+			limit = count > queue->retain_count ? "count" : "bytes";
 		warn_of_early_removal(d, retention, victim, count);
 	}
 	if (!victim)
@@ -466,7 +497,7 @@ expire_results(struct dispatcher *d, struct retention *retention)
 	if (victim->removing)
 		remove_results(d, retention, victim);
 	else
-		retention_mark(d, retention, victim);
+		retention_mark(d, retention, victim, limit);
 }
 
 static void

@@ -47,7 +47,7 @@ enum node_kind {
 	NODE_RETRY_SEG,  /* .../retry/<seg> */
 	NODE_RETRY,      /* .../retry/<seg>/<token> */
 	NODE_MARK,       /* .../retry/<seg>/e.<token>[-<last>].<state>: job members that ended unsuccessfully */
-	NODE_DONE_ALL,   /* R/queues/<queue>/done */
+	NODE_DONE_ALL,   /* R/queues/<queue>/done: data = which limits have removed results */
 	NODE_DONE_SEG,   /* .../done/<seg> */
 	NODE_RESULT,     /* .../done/<seg>/<token> */
 	NODE_LABEL,      /* .../done/<seg>/<token>.<word>: shows a failure, its retry or its dismissal in a listing */

@@ -45,6 +45,7 @@
 	X(schedule_run) \
 	X(schedule_set) \
 	X(task_attach) \
+	X(store_prune) \
 	X(task_cancel) \
 	X(task_dismiss) \
 	X(task_explain) \

@@ -182,6 +182,31 @@ diagnose_stores(struct problem_list *list, const json_t *stores)
 				.cause = get_string(store, "problem") });
 }
 
+/* The store has found these at its last scan, so some of the tasks may have started or ended since. */
+static void
+diagnose_input(struct problem_list *list, const struct tree_snapshot *snapshot, const json_t *queue)
+{
+	const json_t *missing = json_object_get(queue, "missing_input");
+	struct problem problem = { .code = PROBLEM_SCHEDULE_INPUT_MISSING,
+		.queue = get_string(queue, "name"),
+		.cause = "the file store has lost some of its files",
+		.effect = "its runs will fail; repeat its zkq cron set or zkq cron apply" };
+
+	EACH_ITEM (name, json_object_get(missing, "schedules"))
+		if ((problem.subject = json_string_value(name)))
+			problem_add(list, problem);
+	problem.code = PROBLEM_INPUT_MISSING;
+	problem.subject = NULL;
+	problem.effect = "it will fail; cancel it, and submit it with its files again";
+	EACH_ITEM (text, json_object_get(missing, "tasks")) {
+		const bool valid = json_is_string(text) && id_parse(json_string_value(text), &problem.id);
+		const struct task *task = valid ? tree_snapshot_task(snapshot, &problem.id) : NULL;
+
+		if (task && task->phase != TASK_CLAIMED)
+			problem_add(list, problem);
+	}
+}
+
 static int
 check_snapshot(struct diagnosis *diagnosis, struct problem_list *list)
 {
@@ -190,8 +215,12 @@ check_snapshot(struct diagnosis *diagnosis, struct problem_list *list)
 
 	diagnose_daemons(list, tree);
 	diagnose_stores(list, diagnosis->stores);
-	EACH_ITEM (queue, diagnosis->parts.queues)
+	if (!diagnosis->stores && tree->store_list)
+		problem_add_store_down(list); /* tasks still need the store that has been reset */
+	EACH_ITEM (queue, diagnosis->parts.queues) {
 		diagnose_queue(list, tree, queue_find(tree, get_string(queue, "name")));
+		diagnose_input(list, &diagnosis->list.snapshot, queue);
+	}
 	EACH_ITEM (worker, diagnosis->all_workers)
 		if (has_string(worker, "state", "down") && !json_object_get(worker, "drain"))
 			problem_check_down_worker(list, get_string(worker, "name"), get_time(worker, "since"));

@@ -640,6 +640,42 @@ describe_live_task(struct chunk *chunk, struct lookup *lookup)
 				     : condition_start_ms(tree_snapshot_tree(chunk->snapshot), found->task));
 }
 
+/* ---- removed results ---- */
+
+const char *
+describe_absence(struct zkq_call *call, const char *text, const char *usual, json_t *cache)
+{
+	static const char *const limits[][2] = {
+		{ "age", "the queue's time limit; to keep results longer, use 'zkq queue set --keep'" },
+		{ "count", "the queue's limit on the number of results; 'zkq queue set --keep' lifts it" },
+		{ "bytes", "the queue's limit on the size of all results; 'zkq queue set --keep' lifts it" },
+		{ "memory", "the dispatchers' limit --tree-memory; see MEMORY in zkq(7)" },
+	};
+	json_auto_t *known = cache ? json_incref(cache) : json_object();
+	struct task_id id;
+
+	if (!id_parse(text, &id))
+		return usual;
+	if (!json_object_get(known, id.queue)) {
+		const struct zk_reply *done = call_get(call, node_of_queue(NODE_DONE_ALL, id.queue), REC_BYTES);
+
+		call_await(call);
+		json_t *record = parse_json_bytes(done->record.bytes.data, done->record.bytes.len, 0, NULL);
+		put_value(known, id.queue, record ? record : json_null());
+	}
+	EACH_ITEM (range, json_object_get(json_object_get(known, id.queue), "removed")) {
+		const char *limit = json_string_value(json_array_get(range, 2));
+
+		if (!limit || id.seg < json_integer_value(json_array_get(range, 0)) ||
+		    id.seg > json_integer_value(json_array_get(range, 1)))
+			continue;
+		for (size_t i = 0; i < sizeof limits / sizeof *limits; i++)
+			if (strcmp(limit, limits[i][0]) == 0)
+				return arena_printf(&call->arena, "%s because of %s", usual, limits[i][1]);
+	}
+	return usual;
+}
+
 /* ---- rounds ---- */
 
 static void
@@ -702,6 +738,7 @@ inspect_tasks(struct zkq_call *call, const char *const *ids, int count, inspect_
     void *context)
 {
 	struct tree_snapshot snapshot = { 0 };
+	json_auto_t *removals = json_object();
 	int error = ZKQ_OK;
 
 	for (int first = 0; error == ZKQ_OK && first < count; first += CHUNK_SIZE) {
@@ -720,8 +757,9 @@ inspect_tasks(struct zkq_call *call, const char *const *ids, int count, inspect_
 		for (int i = 0; i < size; i++) {
 			json_auto_t *task = chunk.lookups[i].found.object;
 
-			if (!task)
-				task = error_item(call->handle, ids[first + i], ZKQ_ENOENT, NO_TASK_MESSAGE);
+			if (!task && error == ZKQ_OK)
+				task = error_item(call->handle, ids[first + i], ZKQ_ENOENT,
+				    describe_absence(call, ids[first + i], NO_TASK_MESSAGE, removals));
 			if (error == ZKQ_OK)
 				each(context, first + i, task);
 		}
@@ -748,7 +786,13 @@ get_task(struct zkq_call *call, const char *id, json_t **task)
 {
 	*task = NULL;
 	const int error = get_tasks(call, &id, 1, keep_task, task);
-	return error == ZKQ_OK && !*task ? call_fail(call, ZKQ_ENOENT, "%s: " NO_TASK_MESSAGE, id) : error;
+	return error == ZKQ_OK && !*task ? fail_no_task(call, id) : error;
+}
+
+int
+fail_no_task(struct zkq_call *call, const char *id)
+{
+	return call_fail(call, ZKQ_ENOENT, "%s: %s", id, describe_absence(call, id, NO_TASK_MESSAGE, NULL));
 }
 
 int

@@ -49,3 +49,10 @@ typedef void inspect_fn(struct zkq_call *call, const struct found_task *found, v
 /* Like get_tasks(), but reads the whole of every queue, and passes each task that exists to inspect first. */
 int inspect_tasks(struct zkq_call *call, const char *const *ids, int count, inspect_fn *inspect, task_fn *each,
     void *context);
+/*
+ * Returns the message usual for an id that has no result, with the limit that has removed its segment's results if that
+ * is known. The text may be in the arena of the call. cache is an object that saves reads in further calls, or NULL.
+ */
+const char *describe_absence(struct zkq_call *call, const char *id, const char *usual, json_t *cache);
+/* Sets the error of the call to such a message, and returns ZKQ_ENOENT. */
+int fail_no_task(struct zkq_call *call, const char *id);

@@ -7,6 +7,7 @@
  */
 #include "config.h"
 
+#include "lib/reader/get.h"
 #include "lib/reader/resolve.h"
 
 #include <stdlib.h>
@@ -398,7 +399,9 @@ resolve_members(struct resolver *resolver, const char *text, const char *job_id)
 		const int error = id_parse(job_id, &id) ? job_read(resolver->call, &id, job) : ZKQ_ENOENT;
 
 		if (error != ZKQ_OK)
-			return error == ZKQ_ENOENT ? pass_problem(resolver, text, NO_JOB_MESSAGE) : error;
+			return error == ZKQ_ENOENT ? pass_problem(resolver, text,
+							 describe_absence(resolver->call, job_id, NO_JOB_MESSAGE, NULL))
+						   : error;
 	}
 	resolver->implied = !brackets;
 	resolver->members = 0;

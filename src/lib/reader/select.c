@@ -4,6 +4,7 @@
  */
 #include "config.h"
 
+#include "base/words.h"
 #include "lib/reader/select.h"
 
 #include <stdlib.h>
@@ -89,7 +90,10 @@ on_page_task(void *context, int index, json_t *task)
 		put_string(task, "id", selected->text);
 		put_string(json_object_get(task, "error"), "message", selected->problem);
 	} else if (selected->job_id && json_object_get(task, "error")) {
-		put_string(json_object_get(task, "error"), "message", NO_MEMBER_MESSAGE);
+		const char *message = get_string(json_object_get(task, "error"), "message");
+
+		put_format(json_object_get(task, "error"), "message", NO_MEMBER_MESSAGE "%s",
+		    has_prefix(message, NO_TASK_MESSAGE) ? message + strlen(NO_TASK_MESSAGE) : "");
 	}
 	reader->each(reader->context, task);
 }

@@ -20,6 +20,7 @@
 #include "core/util/alloc.h"
 #include "lib/handle/connect.h"
 #include "lib/handle/method.h"
+#include "lib/methods/store/records.h"
 
 struct queue_summary {
 	const struct queue *queue;
@@ -27,8 +28,9 @@ struct queue_summary {
 	int64_t live, held, blocked, delayed, running, results, inbox;
 	const struct task *oldest;
 	int64_t oldest_ctime_ms;
-	const struct task *next; /* the waiting or delayed task that would start first; NULL = none */
-	enum reason reason;      /* why next waits */
+	const struct task *next;      /* the waiting or delayed task that would start first; NULL = none */
+	enum reason reason;           /* why next waits */
+	const struct zk_reply *files; /* the record of the store */
 };
 
 struct queue_list {
@@ -90,6 +92,7 @@ add_queue(struct queue_list *list, const struct queue *queue, const struct snaps
 		for (uint32_t i = 0; i < segment->task_count; i++)
 			if (!segment->tasks[i]->is_job)
 				count_task(counts, segment->tasks[i]);
+	counts->files = call_get(list->call, node_of_queue(NODE_STOREKEYS, queue->name), REC_BYTES);
 	plan_exists(plan, 0, index, node_of_queue(NODE_INBOX, queue->name), false);
 	plan_list(plan, 0, index, node_of_queue(NODE_DONE_ALL, queue->name), false);
 	if (with_age && counts->oldest)
@@ -173,6 +176,7 @@ describe_queue(const struct tree *tree, const struct queue_summary *counts)
 	const char *config = counts->record->json;
 	const enum reason reason = !counts->next && counts->inbox ? waiting_in_inbox(tree) : counts->reason;
 	const int64_t oldest_ms = counts->oldest_ctime_ms ? clock_age(tree, counts->oldest_ctime_ms) : -1;
+	json_auto_t *files = store_record_parse(counts->files);
 	json_t *item = json_object();
 
 	put_string(item, "name", queue->name);
@@ -196,6 +200,9 @@ describe_queue(const struct tree *tree, const struct queue_summary *counts)
 	put_int(item, "max_running", queue->round.limit);
 	put_int(item, "max_stored_bytes",
 	    counts->record->conf.stored_max ? counts->record->conf.stored_max : STORED_DEFAULT_MAX);
+	put_int(item, "stored_bytes", get_count(files, "bytes"));
+	put_string(item, "store_problem", get_string(files, "problem"));
+	json_object_set(item, "missing_input", json_object_get(files, "missing"));
 	put_int(item, "max_waiting", counts->record->conf.waiting_max);
 	put_string(item, "policy",
 	    policy_word(queue->round.policy != POLICY_UNSET ? queue->round.policy : POLICY_DEFAULT));

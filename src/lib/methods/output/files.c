@@ -339,7 +339,7 @@ get_manifest(struct zkq_call *call, const json_t *request)
 		error = get_task(call, complete, &task);
 	}
 	if (error != ZKQ_OK)
-		return error == ZKQ_ENOENT ? call_fail(call, error, "%s: " NO_TASK_MESSAGE, text) : error;
+		return error == ZKQ_ENOENT ? fail_no_task(call, text) : error;
 	if (!describes_result(task))
 		return call_fail(call, ZKQ_ENOENT, "%s: it has not ended yet", text);
 	if (get_count(task, "files_bytes") == 0 || !get_string(task, "worker"))

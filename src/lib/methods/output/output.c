@@ -999,7 +999,7 @@ deliver_output(struct zkq_call *call, const json_t *request, bool unencoded)
 		source = SOURCE_WORKER;
 	}
 	if (output.error == ZKQ_ENOENT)
-		call_fail(call, ZKQ_ENOENT, "%s: " NO_TASK_MESSAGE, output.options.id);
+		fail_no_task(call, output.options.id);
 	if (output.error == ZKQ_OK) {
 		put_string(call->reply, "source", source_words[source]);
 		if (!is_file)

@@ -21,7 +21,8 @@
 #define LAST_DELAY_MS 1000
 #define BUSY_PATIENCE_MS 600000 /* for a store that is overloaded, or whose bucket throttles it */
 #define REUSE_MS 1000 /* a series of calls shares a discovery, and hardly ever tries an instance that has gone */
-#define PATH_SIZE (sizeof "/in//" + QUEUE_NAME_MAX + STORE_DIGEST_SIZE)
+#define VERIFY "?verify=1"
+#define PATH_SIZE (sizeof "/in//" VERIFY + QUEUE_NAME_MAX + STORE_DIGEST_SIZE)
 
 #define FAIL(client, error, ...) (snprintf((client)->why, sizeof(client)->why, __VA_ARGS__), (error))
 
@@ -319,8 +320,8 @@ store_put_piece(struct store_client *client, const char *sha256, const void *dat
 	return store_send(client, &request);
 }
 
-int
-store_get_piece(struct store_client *client, const char *sha256, void *buffer, size_t capacity, size_t *size)
+static int
+read_piece(struct store_client *client, const char *sha256, void *buffer, size_t capacity, size_t *size)
 {
 	char path[PATH_SIZE], actual[STORE_DIGEST_SIZE];
 	struct hasher hasher;
@@ -336,4 +337,19 @@ store_get_piece(struct store_client *client, const char *sha256, void *buffer, s
 	*size = request.received;
 	hasher_finish(&hasher, actual);
 	return strcmp(actual, sha256) == 0 ? ZKQ_OK : fail_plainly(client, ZKQ_EDAMAGED);
+}
+
+int
+store_get_piece(struct store_client *client, const char *sha256, void *buffer, size_t capacity, size_t *size)
+{
+	char path[PATH_SIZE];
+	int error = read_piece(client, sha256, buffer, capacity, size);
+
+	if (error != ZKQ_EDAMAGED)
+		return error;
+	format_piece_path(client, sha256, path);
+	error = store_send(client, &(struct store_request){ .method = "HEAD", .path = strcat(path, VERIFY) });
+	if (error == ZKQ_OK)
+		return read_piece(client, sha256, buffer, capacity, size); /* only the first read was bad */
+	return error == ZKQ_ENOENT ? fail_plainly(client, ZKQ_EDAMAGED) : error;
 }

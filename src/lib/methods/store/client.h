@@ -78,7 +78,10 @@ int store_open(struct store_client *client, const char *path, struct http *http)
 int store_has_piece(struct store_client *client, const char *sha256);
 /* Uploads a piece, without asking first whether it exists. */
 int store_put_piece(struct store_client *client, const char *sha256, const void *data, size_t size);
-/* Downloads a piece of at most capacity bytes, verifies its checksum, and sets *size. */
+/*
+ * Downloads a piece of at most capacity bytes, verifies its checksum, and sets *size. Reports a mismatch to the store,
+ * which then asks the next submissions for all damaged pieces.
+ */
 int store_get_piece(struct store_client *client, const char *sha256, void *buffer, size_t capacity, size_t *size);
 
 /* Sets the error message of the call to "OBJECT: WHY", and returns error. */

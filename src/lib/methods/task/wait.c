@@ -111,8 +111,14 @@ report_missing(struct waiter *waiter)
 	if (rc != RC_OK)
 		return rc == RC_NONODE ? ZKQ_ENOTREE : error_of_rc(rc);
 	waiter->tree_checked = true;
-	EACH_ITEM (item, waiter->missing)
+	json_auto_t *removals = json_object();
+	EACH_ITEM (item, waiter->missing) {
+		json_t *object = json_object_get(item, "error");
+
+		put_format(object, "message", "%s",
+		    describe_absence(call, get_string(item, "id"), get_string(object, "message"), removals));
 		emit_end(waiter, json_incref(item));
+	}
 	json_array_clear(waiter->missing);
 	return ZKQ_OK;
 }

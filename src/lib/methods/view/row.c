@@ -167,6 +167,10 @@ put_step(json_t *row, const struct problem_list *list, const struct problem *pro
 	case PROBLEM_TASK_FAILED:
 		put_retry_step(row, problem);
 		break;
+	case PROBLEM_INPUT_MISSING:
+		PUT_COMMAND(row, "zkq", "show", id);
+		break;
+	case PROBLEM_SCHEDULE_INPUT_MISSING:
 	case PROBLEM_SCHEDULE_INVALID:
 	case PROBLEM_SCHEDULE_OVERDUE:
 		PUT_COMMAND(row, "zkq", "cron", "show", subject, "-Q", problem->queue);

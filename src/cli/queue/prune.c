@@ -1,0 +1,57 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* zkq prune: deletes files from the store. */
+#include "config.h"
+
+#include "base/size.h"
+#include "cli/common/selector.h"
+
+static int64_t unused_ms;
+
+static const struct option_row options[] = {
+	SELECTOR_ROW('Q', "queue", "QUEUE", queue, "only this queue"),
+	{ .name = "unused-for",
+	    .argument = "TIME",
+	    .kind = OPTION_TIME,
+	    .into = &unused_ms,
+	    .preset = "1h",
+	    .help = "keep what was written or asked for within this time" },
+	{ 0 },
+};
+
+static void
+print_queue(const json_t *item)
+{
+	char size[SIZE_TEXT];
+
+	if (settings.quiet)
+		return;
+	printf("%s: deleted %s", get_string(item, "queue"), size_short(get_count(item, "deleted_bytes"), size));
+	if (get_count(item, "recent_bytes"))
+		printf("; kept %s that no task refers to, but that is recent (see --unused-for)",
+		    size_short(get_count(item, "recent_bytes"), size));
+	putchar('\n');
+}
+
+static int
+cmd_prune(int argc, char **argv)
+{
+	json_auto_t *request = json_object();
+	const int code = selector_request(argv, request);
+
+	put_ms(request, "unused_seconds", unused_ms);
+	return code ? code : cli_show("store.prune", json_incref(request), print_queue);
+}
+
+const struct command command_prune = {
+	.name = "prune",
+	.about = "free space in the file store",
+	.usage = "zkq prune [OPTIONS] [ID...]",
+	.everyday = "Options: queue unused-for",
+	.examples = "zkq prune\n"
+		    "zkq prune --queue=render --unused-for=0\n"
+		    "zkq prune last",
+	.notes = "Deletes the files that nothing refers to, and the files and output of the given ended tasks.",
+	.options = options,
+	.states = "done,cancelled,skipped," FAILED_STATES,
+	.run = cmd_prune,
+};

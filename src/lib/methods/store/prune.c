@@ -1,0 +1,123 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * prune.c: the method store.prune. The store does the work, and answers each repetition of the request with its state.
+ */
+#include "config.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/util/alloc.h"
+#include "lib/handle/connect.h"
+#include "lib/handle/method.h"
+#include "lib/methods/store/client.h"
+#include "lib/reader/describe.h"
+#include "lib/reader/select.h"
+
+#define UNUSED_MS (3600 * 1000)
+#define POLL_MS 100
+#define TASKS_MAX 2000 /* their tokens fit into PRUNE_REQUEST_MAX */
+
+struct prune {
+	struct zkq_call *call;
+	json_t *queues; /* for each queue, an array with the tokens of the given tasks */
+	int error;
+};
+
+static void
+add_task(void *context, json_t *task)
+{
+	struct prune *prune = context;
+	const json_t *error = json_object_get(task, "error");
+	struct task_id id;
+
+	if (error || !describes_result(task) || !id_parse(get_string(task, "id"), &id)) {
+		prune->error = call_fail(prune->call, error ? ZKQ_ENOENT : ZKQ_EINVAL, "%s: %s", get_string(task, "id"),
+		    get_string_or(error, "message", "it has not ended; wait for it, or cancel it"));
+		return;
+	}
+	add_string(ensure_array(prune->queues, id.queue), id.token);
+	if (json_array_size(json_object_get(prune->queues, id.queue)) > TASKS_MAX)
+		prune->error = call_fail(prune->call, ZKQ_EINVAL, "more than %d tasks; prune them in parts", TASKS_MAX);
+}
+
+static int
+add_queues(struct prune *prune, const char *only)
+{
+	const struct zk_reply *listing = call_list(prune->call, node_plain(NODE_QUEUES));
+	const int error = call_await_tree(prune->call, listing);
+
+	EACH_CHILD (child, listing, NODE_QUEUE)
+		if (!only && call_sees_queue(prune->call, child->queue))
+			ensure_array(prune->queues, child->queue);
+	if (only)
+		ensure_array(prune->queues, only);
+	return error || json_object_size(prune->queues) ? error : call_fail_no_visible_queue(prune->call);
+}
+
+static int
+prune_queue(struct zkq_call *call, const char *queue, json_t *tokens, int64_t unused_ms)
+{
+	char text[128];
+	/* The time distinguishes this request from an earlier one with the same parameters. */
+	json_auto_t *params = json_pack("{sI sI sO}", "at", (json_int_t)link_wall_ms(), "unused",
+	    (json_int_t)unused_ms / 1000, "tasks", tokens);
+	char *body = xcheck(json_dumps(params, JSON_COMPACT));
+	struct store_request request = { .method = "PUT",
+		.path = arena_printf(&call->arena, "/prune/%s", queue),
+		.body = body,
+		.body_size = strlen(body),
+		.buffer = text,
+		.capacity = sizeof text };
+	struct store_client client;
+	json_t *item = NULL;
+	int error;
+
+	store_client_init(&client, call, queue, STORE_INPUT);
+	while ((error = store_send(&client, &request)) == ZKQ_OK &&
+	    !(item = parse_json_bytes(text, request.received, 0, NULL)) && call_sleep(call, POLL_MS) == ZKQ_OK)
+		;
+	free(body);
+	if (!item)
+		return error ? store_fail(&client, error, arena_printf(&call->arena, "queue %s", queue))
+			     : call_check(call);
+	put_string(item, "queue", queue);
+	call_emit(call, item);
+	return ZKQ_OK;
+}
+
+static int
+run_prune(struct zkq_call *call, const json_t *request)
+{
+	const struct filter filter = filter_parse(request, SELECT_ALL);
+	const bool has_ids = json_object_get(request, "ids") != NULL;
+	const int64_t unused_ms = get_ms(request, "unused_seconds", UNUSED_MS);
+	json_auto_t *queues = json_object();
+	struct prune prune = { call, queues, ZKQ_OK };
+	const char *queue;
+	json_t *tokens;
+	int error = has_ids ? select_objects(call, &filter, false, add_task, &prune)
+			    : add_queues(&prune, get_string(request, "queue"));
+
+	error = error ? error : prune.error;
+	/* The store spares the newest files, so wait until all that exist now are old enough. */
+	if (error == ZKQ_OK && (has_ids || unused_ms < PRUNE_SPARED_S * 1000))
+		error = call_sleep(call, (PRUNE_SPARED_S + 1) * 1000);
+	json_object_foreach (queues, queue, tokens)
+		error = error ? error : prune_queue(call, queue, tokens, unused_ms);
+	return error;
+}
+
+const struct method method_store_prune = {
+	.name = "store.prune",
+	.params =
+	    (const struct param[]){
+		{ "ids", PARAM_STRINGS, .selects = true },
+		{ "queue", PARAM_STRING, .selects = true, .check = check_queue_name },
+		{ "unused_seconds", .type = PARAM_SECONDS },
+		{ 0 },
+	    },
+	.run = run_prune,
+	.items = true,
+	.timeout_ms = -1,
+};
