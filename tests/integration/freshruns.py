@@ -152,6 +152,8 @@ class Project:
         stage = self.stages[label]
         if kind == "top":
             self.settings["top"] = value
+        elif kind == "count" and self.way == "Command" and stage["items"] == "array":
+            pass    # the range is an option of the submission, so no file has it and no edit can change it
         elif kind in ("settings", "directives", "word", "returns", "sent", "needs", "count"):
             stage[kind] = value
         elif kind == "file":
