@@ -379,13 +379,15 @@ distribute_files(const struct pipeline *pipeline, json_t *shared)
 
 /* ---- the job ---- */
 
+/* With one stage, --mutex holds for the whole job. A file can name it in that stage. */
 static int
-check_mutex(const json_t *stack)
+check_mutex(const json_t *stack, size_t count)
 {
 	EACH_ITEM (layer, stack) {
 		const json_t *given = json_object_get(json_object_get(layer, "locations"), "mutex");
 
-		if (given && !get_bool(json_object_get(layer, "cleared"), "mutex"))
+		if (given && (count > 1 || get_string(layer, "file")) &&
+		    !get_bool(json_object_get(layer, "cleared"), "mutex"))
 			return job_options_refuse_mutex(layer);
 	}
 	return 0;
@@ -404,7 +406,7 @@ pipeline_make(const json_t *stack, json_t *shared, json_t *job, json_t *stages, 
 	if (pipeline.count == 0)
 		return layer_fail(parent, "stages", "expected labels with their fields");
 	pipeline.stages = xcalloc(pipeline.count, sizeof *pipeline.stages);
-	int code = check_mutex(stack);
+	int code = check_mutex(stack, pipeline.count);
 	if (code == 0)
 		code = read_stages(&pipeline, stack, given);
 	if (code == 0 && json_is_array(given))
