@@ -18,7 +18,7 @@
 #define ROUND_TRIP_FACTOR 4    /* requests in a round trip: report, leader's read, assignment, listing */
 #define ROUND_TRIP_EXTRA_MS 20 /* allowance for pauses between listings and for scheduling */
 /* Tasks this short cost ZooKeeper more than they cost the worker, unless many share a transaction. */
-#define TINY_TASK_SECONDS 0.01
+#define TINY_TASK_SECONDS 0.05
 #define STREAM_MIN 100      /* consecutive successes before report_is_streaming(); a broken worker is fast, too */
 #define STREAM_EXTRA_MS 300 /* extra prefetch while report_is_streaming(); results are sent after about half of it */
 #define JUMP_MS 60000       /* a larger jump of the servers' clock is accepted only after lasting this long */
