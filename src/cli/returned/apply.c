@@ -273,17 +273,15 @@ static int
 download(struct work *work)
 {
 	const char *id = work->delivery->id;
-	json_auto_t *request = json_pack("{ss s[]}", "id", id, "entries");
+	json_auto_t *request = fetch_request(work->delivery->ended);
 
 	EACH_CHANGE (change, work->delivery)
 		if (writes(change, ENTRY_FILE) && change->entry->size > 0)
-			add_value(json_object_get(request, "entries"), json_integer(change - work->delivery->changes));
+			add_value(ensure_array(request, "entries"), json_integer(change - work->delivery->changes));
 	work->current = work->delivery->changes;
 	advance(work);
 	if (work->left == 0 || work->error)
 		return 0;
-	if (settings.timeout_given)
-		put_ms(request, "timeout_seconds", cli_left());
 	files_reset_progress();
 	for (struct zkq_call *call = cli_start("task.files", json_incref(request), on_data, on_reply, work);
 	     !work->reply; cli_poll(-1, -1)) {

@@ -33,6 +33,7 @@ struct change {
 };
 
 struct delivery {
+	const json_t *ended; /* the task */
 	const char *id;
 	int directory_fd;
 	bool is_nested; /* the directory is below the one that the user has named */

@@ -37,14 +37,24 @@ on_entry(void *manifest, json_t *item)
 	manifest_free_entry(&entry);
 }
 
-int
-fetch_returned(const char *id, struct manifest *returned, bool is_silent)
+json_t *
+fetch_request(const json_t *ended)
 {
-	json_t *request = cli_request("id", id), *reply;
+	json_t *request = cli_request("id", get_string(ended, "id"));
 
+	put_value(request, "task", json_incref((json_t *)ended));
 	if (settings.timeout_given)
 		put_ms(request, "timeout_seconds", cli_left());
-	if (cli_try("task.manifest", request, on_entry, returned, &reply) == ZKQ_OK)
+	return request;
+}
+
+int
+fetch_returned(const json_t *ended, struct manifest *returned, bool is_silent)
+{
+	const char *id = get_string(ended, "id");
+	json_t *reply;
+
+	if (cli_try("task.manifest", fetch_request(ended), on_entry, returned, &reply) == ZKQ_OK)
 		return 0;
 	json_t *error = json_object_get(reply, "error");
 	if (is_silent)

@@ -7,8 +7,10 @@
 
 #include "base/manifest.h"
 
+/* Returns a new request for task.manifest or task.files about a task that has ended. */
+json_t *fetch_request(const json_t *ended);
 /* Reads the manifest of a result. With is_silent, an error is not printed. */
-int fetch_returned(const char *id, struct manifest *returned, bool is_silent);
+int fetch_returned(const json_t *ended, struct manifest *returned, bool is_silent);
 /*
  * Finds what was sent to a task or member, which is from returned_expect(). If this process has packed these files,
  * sets *is_own; otherwise reads their manifest from the definition, which is stored in this queue.

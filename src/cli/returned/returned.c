@@ -82,8 +82,9 @@ static int
 load_result(const json_t *ended, struct delivery *delivery)
 {
 	delivery->id = get_string(ended, "id");
+	delivery->ended = ended;
 	delivery->has_created = has_created;
-	const int code = fetch_returned(delivery->id, &delivery->returned, false);
+	const int code = fetch_returned(ended, &delivery->returned, false);
 
 	delivery->changes = xcalloc(delivery->returned.count + 1, sizeof *delivery->changes);
 	EACH_CHANGE (change, delivery)
@@ -355,7 +356,7 @@ returned_supersede(const json_t *ended)
 {
 	struct manifest returned = { 0 };
 
-	if (fetch_returned(get_string(ended, "id"), &returned, true) == 0)
+	if (fetch_returned(ended, &returned, true) == 0)
 		EACH_ENTRY (entry, &returned)
 			if (entry->history && entry->type != ENTRY_DIRECTORY)
 				add_version(&state.superseded, entry, 0);
@@ -514,7 +515,7 @@ returned_merge(const json_t *ended)
 	/* returned_download() reports a result that cannot be read. */
 	if (!ended)
 		manifest_merge_finish(&state.chosen, &report);
-	else if (fetch_returned(get_string(ended, "id"), &returned, true) == 0)
+	else if (fetch_returned(ended, &returned, true) == 0)
 		manifest_merge_add(&state.chosen, &returned, add_source(get_string(ended, "id")), &report);
 	manifest_free(&returned);
 	return report.status == MANIFEST_OK ? 0 : fail_merge(&report);

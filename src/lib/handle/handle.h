@@ -95,6 +95,7 @@ struct zkq {
 
 	/* methods/store: */
 	struct store_client *last_store; /* a copy of the client that has last found the store, or NULL */
+	struct json_t *last_manifest;    /* methods/output/files.c: a piece of text by its task and name, or NULL */
 	struct json_t *uploads;          /* for each recent input, when its upload began; or NULL */
 
 	/* reader/results.c: */

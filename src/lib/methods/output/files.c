@@ -23,7 +23,8 @@
 #include "lib/reader/select.h"
 
 #define DATA_ITEM_BYTES (128 * 1024) /* a slow consumer has no more than this waiting for it */
-#define MANIFEST_GROWTH 4            /* the memory for a manifest, relative to its text */
+#define REMEMBERED_MAX (64 * 1024)
+#define MANIFEST_GROWTH 4 /* the memory for a manifest, relative to its text */
 
 struct reading {
 	struct zkq_call *call;
@@ -33,6 +34,18 @@ struct reading {
 	char *piece; /* the last one */
 	struct output_items *items;
 };
+
+int
+files_get_task(struct zkq_call *call, const char *id, json_t **task)
+{
+	const json_t *given = json_object_get(call->request, "task");
+
+	if (!has_string(given, "id", id) || !worker_name_ok(get_string_or(given, "worker", "")) ||
+	    !get_string(given, "files_sha256"))
+		return get_task(call, id, task);
+	*task = copy_members(json_object(), given, "id state worker attempt files_bytes files_sha256");
+	return ZKQ_OK;
+}
 
 static const char *
 get_piece(void *context, const char *sha256, size_t *len)
@@ -46,9 +59,21 @@ static const char *
 get_text(void *context, const char *sha256, size_t *len)
 {
 	struct reading *reading = context;
+	json_t **last = &reading->call->handle->last_manifest;
+	const char *key = arena_printf(&reading->call->arena, "%s %s", reading->tree.id, sha256);
+	const json_t *text = get_element(reading->call->request, "entries", 0) ? json_object_get(*last, key) : NULL;
 
-	if (!get_piece(reading, sha256, len))
+	if (text) {
+		*len = json_string_length(text);
+		memcpy(reading->piece, json_string_value(text), *len);
+	} else if (!get_piece(reading, sha256, len)) {
 		return NULL;
+	}
+	json_decref(*last);
+	*last = NULL;
+	/* task.files usually follows task.manifest. */
+	if (!text && *len <= REMEMBERED_MAX)
+		*last = json_pack("{so}", key, json_stringn_nocheck(reading->piece, *len));
 	reading->call->json_bytes += MANIFEST_GROWTH * *len;
 	reading->tree.error = call_check_memory(reading->call);
 	return reading->tree.error == ZKQ_OK ? reading->piece : NULL;
@@ -336,7 +361,7 @@ get_manifest(struct zkq_call *call, const json_t *request)
 	put_string(call->error, "id", text);
 	if (error == ZKQ_OK) {
 		id_write(&id, complete);
-		error = get_task(call, complete, &task);
+		error = files_get_task(call, complete, &task);
 	}
 	if (error != ZKQ_OK)
 		return error == ZKQ_ENOENT ? fail_no_task(call, text) : error;
@@ -349,7 +374,8 @@ get_manifest(struct zkq_call *call, const json_t *request)
 
 const struct method method_task_manifest = {
 	.name = "task.manifest",
-	.params = (const struct param[]){ { "id", PARAM_STRING, .required = true }, { 0 } },
+	.params =
+	    (const struct param[]){ { "id", PARAM_STRING, .required = true }, { "task", .type = PARAM_OBJECT }, { 0 } },
 	.run = get_manifest,
 	.reads = true,
 	.items = true,

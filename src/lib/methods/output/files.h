@@ -8,6 +8,11 @@
 #include "lib/methods/store/client.h"
 
 /*
+ * Like get_task(), but uses the parameter "task" of the call if that describes this result, which saves the requests to
+ * ZooKeeper. It is only the caller's claim, and gives access to nothing that a read key for the queue could not read.
+ */
+int files_get_task(struct zkq_call *call, const char *id, json_t **task);
+/*
  * Passes the files of an ended task, which has files_bytes and a worker, to items. They are a tar archive if entries is
  * NULL, and otherwise the contents of the files at those positions in the manifest. If items has a sink, the length of
  * the archive is emitted first. Blocks store->call, and returns an error of returned.h, or ZKQ_EINVAL after

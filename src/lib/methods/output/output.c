@@ -120,7 +120,7 @@ read_task(struct output *output)
 	const struct arena_mark mark = arena_mark(&output->call->arena);
 
 	json_decref(output->task);
-	set_error(output, get_task(output->call, output->options.id, &output->task));
+	set_error(output, files_get_task(output->call, output->options.id, &output->task));
 	arena_release(&output->call->arena, mark);
 }
 
@@ -1026,7 +1026,7 @@ get_files(struct zkq_call *call, const json_t *request)
 const struct method method_task_files = {
 	.name = "task.files",
 	.params = (const struct param[]){ { "id", PARAM_STRING, .required = true }, { "entries", .type = PARAM_ARRAY },
-	    { 0 } },
+	    { "task", .type = PARAM_OBJECT }, { 0 } },
 	.run = get_files,
 	.reads = true,
 	.items = true,
