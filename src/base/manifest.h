@@ -117,6 +117,8 @@ bool path_is_hidden(const char *path);
 bool path_is_within(const char *path, const char *top);
 /* Returns the new normalized path of a local file in a directory, or NULL unless local_path leads through that. */
 char *path_relative_to(const char *directory, const char *local_path);
+/* Returns a copy of the last component of a path, or "" if that is "..". */
+char *path_last_name(const char *path);
 /*
  * Returns the path that a local file has in a manifest, which the caller frees. A file below the current directory
  * keeps its directories; any other is reduced to its last component. The current directory has the path "".

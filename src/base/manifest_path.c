@@ -77,15 +77,20 @@ path_relative_to(const char *directory, const char *local_path)
 }
 
 char *
+path_last_name(const char *path)
+{
+	char *name = path_normalize(path);
+	const char *last = strcmp(basename(name), "..") == 0 ? "" : basename(name);
+
+	return memmove(name, last, strlen(last) + 1);
+}
+
+char *
 path_in_manifest(const char *local_path)
 {
 	char *name = path_relative_to(".", local_path);
 
-	if (name)
-		return name;
-	name = path_normalize(local_path);
-	const char *last = strcmp(basename(name), "..") == 0 ? "" : basename(name);
-	return memmove(name, last, strlen(last) + 1);
+	return name ? name : path_last_name(local_path);
 }
 
 const char *

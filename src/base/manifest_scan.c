@@ -182,12 +182,7 @@ name_top(const struct scan_path *top, bool *is_external)
 	if (path && !top->name)
 		return path;
 	free(path);
-	if (top->name)
-		return xstrdup(top->name);
-	path = path_normalize(top->path);
-	char *last = xstrdup(strcmp(basename(path), "..") == 0 ? "" : basename(path));
-	free(path);
-	return last;
+	return top->name ? xstrdup(top->name) : path_last_name(top->path);
 }
 
 static void

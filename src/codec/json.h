@@ -67,6 +67,7 @@ struct task_spec {
 	const struct task_input *inputs; /* unpacked in order, before files; a later file replaces an earlier one */
 	int input_count;
 	const char *const *send_each; /* NULL-terminated paths of the files that only this member gets; NULL = none */
+	const char *const *share;     /* NULL-terminated paths of the sent files that are shared; NULL = none */
 	const char *const *excluded;  /* NULL-terminated patterns that the client has not sent; NULL = none */
 	const char *files_digest;     /* identifies the files in all archives, whatever their times; NULL = unknown */
 	bool script;                  /* argv[0] is relative to the scratch directory */

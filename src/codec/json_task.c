@@ -313,6 +313,8 @@ write_selection(struct text *text, const void *record)
 	const struct task_spec *spec = record;
 	const int count = count_strings(spec->send_each);
 
+	if (count_strings(spec->share))
+		text_strings(text, "share", spec->share, count_strings(spec->share));
 	if (count_strings(spec->excluded))
 		text_strings(text, "excluded", spec->excluded, count_strings(spec->excluded));
 	if (count == 0)
@@ -715,6 +717,12 @@ read_selection(struct reader *reader, void *record)
 		spec->send_each = read_strings(reader, plain ? "send_each" : "send_each_base64", base64);
 	if (count_strings(spec->send_each) > SEND_EACH_MAX)
 		reader_fail(reader, "send_each", "at most 64 paths are allowed");
+	if (read_field(reader, "share"))
+		spec->share = read_strings(reader, "share", false);
+	for (int i = 0; i < count_strings(spec->share); i++)
+		if (i == SEND_EACH_MAX || !spec->share[i][0] || spec->share[i][0] == '/' ||
+		    strstr(arena_printf(reader->arena, "/%s/", spec->share[i]), "/../"))
+			reader_fail(reader, "share", "must be at most 64 relative paths of sent files, without '..'");
 	if (read_field(reader, "excluded"))
 		spec->excluded = read_strings(reader, "excluded", false);
 }

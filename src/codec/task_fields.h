@@ -112,6 +112,9 @@
 	    (.write = write_selection, .read = read_selection)) \
 	/* strings: Replaces send_each if a path is not UTF-8. Each element is in Base64. */ \
 	INTERNAL(send_each_base64, (.group = GROUP_FILES, .auxiliary = true), ()) \
+	/* strings: At most 64 relative paths. The sent files within them are read-only, and tasks on one worker \
+	   share them in place of copies. The options of the same name also send these paths. */ \
+	INTERNAL(share, (.group = GROUP_FILES, .auxiliary = true), ()) \
 	/* strings: The patterns of the local files that were not sent, and that returned files do not replace. \
 	   Set by the client that packs the files. */ \
 	INTERNAL(excluded, (.group = GROUP_FILES, .auxiliary = true, .neutral = true), ()) \

@@ -9,8 +9,11 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/fs.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/syscall.h>
@@ -130,6 +133,25 @@ directory_space(int fd, struct directory_space *space)
 	space->inodes_total = disk.f_files;
 	if (space->bytes == 0 || (space->inodes_total > 0 && space->inodes < INODES_MIN))
 		space->bytes = 1;
+}
+
+bool
+directory_clone_file(int from, int to)
+{
+	return ioctl(to, FICLONE, from) == 0;
+}
+
+bool
+directory_can_clone(int fd)
+{
+	static atomic_int answer; /* 0 = unknown */
+	const int file = answer ? -1 : openat(fd, ".", O_RDWR | O_TMPFILE | O_CLOEXEC, 0600);
+
+	if (file >= 0) {
+		answer = directory_clone_file(file, file) ? 1 : -1;
+		close(file);
+	}
+	return answer > 0;
 }
 
 static int

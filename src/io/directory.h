@@ -51,6 +51,10 @@ struct directory_space {
 };
 
 void directory_space(int fd, struct directory_space *space);
+/* Makes the empty file to a reflink of the file from. Returns false with errno. */
+bool directory_clone_file(int from, int to);
+/* Returns whether the file system of the writable directory fd has reflinks. Only the first call tests that. */
+bool directory_can_clone(int fd);
 /* Reads up to size - 1 bytes of the file name below fd and appends a NUL. Returns the length, or -1 with errno. */
 int directory_read(int fd, const char *name, char *buffer, size_t size);
 /* Atomically replaces the file name below fd with text, without fsync. Returns 0, or -1 with errno. */

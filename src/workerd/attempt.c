@@ -507,6 +507,7 @@ static void
 finish_output(struct attempt *attempt)
 {
 	attempt->transfer = NULL;
+	attempt_start_check_shared(attempt);
 	attempt_state_enter(&attempt->state, ATTEMPT_FINISHING);
 	if (stager_client_has_store())
 		task_io_plan_upload(attempt->io, &attempt->outcome);

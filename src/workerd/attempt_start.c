@@ -9,6 +9,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -83,6 +84,15 @@ compares_files(const struct task_spec *spec)
 	return spec->returns && !spec->cwd && (task_has_files(spec) || spec->receive);
 }
 
+/* A task that has changed a shared file has also changed it in the spare directories, which must then not be used. */
+static uint64_t share_generation;
+
+void
+attempt_start_check_shared(const struct attempt *attempt)
+{
+	share_generation += attempt->spec.share && !(attempt->directory && attempt->directory->is_restored);
+}
+
 /* Computes scratch_directory.key. */
 static void
 compute_key(const struct task_spec *spec, char key[SHA256_TEXT_SIZE])
@@ -107,6 +117,8 @@ compute_key(const struct task_spec *spec, char key[SHA256_TEXT_SIZE])
 		if (input->as == INPUT_ARCHIVE)
 			fprintf(out, "%s\n", input->sha256);
 	}
+	for (const char *const *path = spec->share; path && *path; path++)
+		fprintf(out, "%" PRIu64 " %s%c", share_generation, *path, '\0');
 	if (spec->files)
 		fwrite(spec->files, spec->files_len, 1, out);
 	if (ferror(out) || fclose(out) != 0)
@@ -131,6 +143,8 @@ attempt_start_io(struct attempt *attempt, void (*on_event)(void *context, enum t
 		.scratch_path = host->scratch_path,
 		.confinement = &attempt->confinement,
 		.needs_cache = staging_is_needed(spec),
+		.shares_files = spec->share != NULL,
+		.queue = attempt->claim.queue,
 		.needs_stdin = staging_has_stdin(spec),
 		.returns_files = spec->returns != NULL,
 		.compares_files = compares_files(spec),
@@ -233,6 +247,7 @@ attempt_start_packing(struct attempt *attempt, transfer_callback *on_done)
 		    [TRANSFER_FILE] = task_io_setup(attempt->io)->archive_fd,
 		    [TRANSFER_GIVEN] = directory ? directory->given_fd : 0,
 		    [TRANSFER_RECORD] = restores ? directory->record_fd : 0 },
+		.share = attempt->spec.share,
 		.on_done = on_done,
 		.context = attempt,
 		.id = attempt->id,

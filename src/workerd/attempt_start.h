@@ -20,8 +20,11 @@ bool attempt_start_unpacking(struct attempt *attempt, staging_callback *on_event
 bool attempt_start_process(struct attempt *attempt);
 /* Once the outcome has been evaluated: returns whether the scratch directory may be restored for another task. */
 bool attempt_start_may_pass_on(const struct attempt *attempt);
+/* Call this before FINISHING. Unless its shared files were found unchanged, no spare with shared files is used. */
+void attempt_start_check_shared(const struct attempt *attempt);
 /*
- * Likewise: sets attempt->transfer to a transfer that packs the returned files, and then restores the directory or,
- * after a failure, reads the end of the output files. Leaves it NULL if none of this is needed.
+ * Once the outcome has been evaluated: sets attempt->transfer to a transfer that packs the returned files, and then
+ * restores the directory or, after a failure, reads the end of the output files. Leaves it NULL if none of this is
+ * needed.
  */
 void attempt_start_packing(struct attempt *attempt, transfer_callback *on_done);

@@ -20,6 +20,7 @@
 #include "codec/input.h"
 #include "core/util/alloc.h"
 #include "core/util/array.h"
+#include "workerd/kept.h"
 
 /* ---- what the task was given ---- */
 
@@ -195,16 +196,26 @@ static void
 compare_entry(struct manifest_entry *entry, const struct manifest_entry *old, const char *mark, contents_fn *on_data,
     struct manifest_report *report)
 {
-	if (old && old->type == ENTRY_FILE && entry->type == ENTRY_FILE && entry->size == old->size)
-		manifest_read_contents(entry, NULL, on_data, NULL, report);
+	const bool has_old_time =
+	    old && entry->mtime.tv_sec == old->mtime.tv_sec && entry->mtime.tv_nsec == old->mtime.tv_nsec;
+
+	if (old && old->type == ENTRY_FILE && entry->type == ENTRY_FILE && entry->size == old->size) {
+		struct stat file;
+
+		/* A shared file can be huge. As long as it is the kept one, it gets the same trust here. */
+		if (old->flags & ENTRY_SHARED && has_old_time && entry->mode == old->mode &&
+		    lstat(entry->path, &file) == 0 && file.st_nlink > 1)
+			memcpy(entry->checksum, old->checksum, sizeof entry->checksum);
+		else
+			manifest_read_contents(entry, NULL, on_data, NULL, report);
+	}
 	if (!old || !manifest_same(entry, old)) {
 		entry->history = xasprintf("%s%s", old && old->history ? old->history : "", mark);
 		return;
 	}
 	entry->history = xstrdup(old->history);
 	/* The time of a directory changes with its entries, even with temporary ones. */
-	if (entry->type == ENTRY_DIRECTORY || entry->type == ENTRY_DELETED ||
-	    (entry->mtime.tv_sec == old->mtime.tv_sec && entry->mtime.tv_nsec == old->mtime.tv_nsec))
+	if (entry->type == ENTRY_DIRECTORY || entry->type == ENTRY_DELETED || has_old_time)
 		entry->flags |= ENTRY_UNCHANGED | (old->flags & ENTRY_EXTERNAL);
 }
 

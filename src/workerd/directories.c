@@ -396,7 +396,9 @@ clean_logs(void *context)
 	dirs->stale = scratch_remove_stale(dirs->scratch_fd, dirs->inc);
 	/* If space is short, the whole cache goes before any output, because it can be downloaded again. */
 	const bool is_short = dirs->old.free_bytes || dirs->old.free_inodes;
-	const uint64_t freed = cache_trim(dirs->state_fd, is_short ? UINT64_MAX : dirs->conf.min_free_bytes);
+	const uint64_t reserved = is_short ? UINT64_MAX : dirs->conf.min_free_bytes;
+	const uint64_t freed = cache_trim(dirs->state_fd, dirs->conf.cache_bytes, reserved);
+	cache_trim_kept(dirs->scratch_fd, dirs->conf.cache_bytes, reserved); /* these may be on another disk */
 	dirs->old.free_bytes -= MIN(freed, dirs->old.free_bytes);
 	for (const struct queue_age *age = dirs->ages; age; age = age->next)
 		log_cleanup_set_age(dirs->logs_fd, age->queue, age->age_s);
@@ -424,7 +426,7 @@ clean_when_due(struct directories *dirs)
 		return;
 	uint64_t bytes = amount_to_free(space->bytes, space->bytes_total, SPACE_BYTES, wanted > least ? wanted : least);
 	uint64_t inodes = amount_to_free(space->inodes, space->inodes_total, SPACE_INODES, 0);
-	if (!bytes && !inodes && !dirs->ages_changed && dirs->cleaned_ms &&
+	if (!bytes && !inodes && !dirs->ages_changed && !cache_has_new_kept() && dirs->cleaned_ms &&
 	    clock_boot_ms() < dirs->cleaned_ms + CLEAN_EVERY_MS)
 		return;
 	dirs->ages_changed = false;

@@ -17,6 +17,7 @@ struct scratch_directory;
 
 struct directories_conf {
 	const char *state_dir, *work_dir; /* borrowed; work_dir is "" if there is no work directory */
+	uint64_t cache_bytes;             /* the limit for cache.h */
 	uint64_t min_free_bytes;          /* minimum free space in state_dir for accepting tasks; 0 = no minimum */
 	/*
 	 * The owner to give work_dir if the worker runs as root and has to create it. NULL = tasks of several users

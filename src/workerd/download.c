@@ -94,15 +94,39 @@ send_pieces(struct feed *feed, enum object_kind kind, const char *name, const ch
 }
 
 static int
+send_entries(struct feed *feed, const char *name, const struct manifest *manifest)
+{
+	const int error = feed_expect(feed, manifest_size(manifest));
+
+	return error == ZKQ_OK ? feed_send_tree(feed, OBJECT_ARCHIVE, name, manifest) : error;
+}
+
+/* Tasks that start together take turns, so that only the first one writes the files that are kept. */
+static int
+offer_entries(struct feed *feed, const char *name, const char *root, struct manifest *manifest)
+{
+	struct turn turn;
+	bool will_keep = false;
+	int error = feed_await_turn(feed, &turn, arena_printf(&feed->call->arena, "%s/%s", feed->store.space, root), 1);
+
+	if (error == ZKQ_OK)
+		error = feed_offer_tree(feed, name, manifest, &will_keep);
+	if (error == ZKQ_OK && will_keep && (error = send_entries(feed, name, manifest)) == ZKQ_OK)
+		error = feed_offer_tree(feed, name, &(struct manifest){ 0 }, &(bool){ false });
+	feed_end_turn(&turn);
+	return error == ZKQ_OK && !will_keep ? send_entries(feed, name, manifest) : error;
+}
+
+static int
 send_tree(struct feed *feed, const char *name, const char *root, const struct manifest_selection *selection)
 {
 	struct manifest manifest = { 0 };
 	int error = feed_load_tree(feed, name, root, selection, &manifest);
 
-	if (error == ZKQ_OK)
-		error = feed_expect(feed, manifest_size(&manifest));
-	if (error == ZKQ_OK)
-		error = feed_send_tree(feed, OBJECT_ARCHIVE, name, &manifest);
+	if (error == ZKQ_OK && feed->offers && !selection->only_own)
+		error = offer_entries(feed, name, root, &manifest);
+	else if (error == ZKQ_OK)
+		error = send_entries(feed, name, &manifest);
 	manifest_free(&manifest);
 	return error;
 }
@@ -136,6 +160,7 @@ run_download(struct zkq_call *call, const json_t *request)
 	const struct manifest_selection selection = { paths, get_bool(request, "only_own"), &parsed };
 	int error = feed_open(&feed, call, get_string(request, "queue"));
 
+	feed.offers = get_bool(request, "offer");
 	feed.is_member = get_element(request, "send_each", 0) != NULL;
 	if (has_string(request, "job", last_job.id))
 		memcpy(feed.store.space, last_job.space, sizeof last_job.space);
@@ -161,6 +186,7 @@ static const struct param params[] = {
 	{ .name = "queue", .type = PARAM_STRING, .required = true },
 	{ .name = "inputs", .type = PARAM_ARRAY },
 	{ .name = "job", .type = PARAM_STRING },
+	{ .name = "offer", .type = PARAM_BOOLEAN },
 	{ .name = "only_own", .type = PARAM_BOOLEAN },
 	{ .name = "send_each", .type = PARAM_ARRAY },
 	{ .name = "receive", .type = PARAM_STRING },

@@ -22,6 +22,7 @@
 #include "core/util/alloc.h"
 #include "io/directory.h"
 #include "workerd/cache.h"
+#include "workerd/kept.h"
 #include "workerd/options.h"
 #include "workerd/stager.h"
 
@@ -156,13 +157,14 @@ trim_cache(void *context)
 {
 	const struct feed *feed = context;
 
-	cache_trim(feed->files->state_fd, unsent_bytes(feed) + PIECE_MAX + worker_options.min_disk_bytes);
+	cache_trim(feed->files->state_fd, worker_options.cache_bytes,
+	    unsent_bytes(feed) + PIECE_MAX + worker_options.min_disk_bytes);
 }
 
 static void
 make_room(struct feed *feed)
 {
-	if (untrimmed_bytes < TRIM_EVERY_BYTES &&
+	if (untrimmed_bytes < MIN(TRIM_EVERY_BYTES, worker_options.cache_bytes / CACHE_SLACK_PART) &&
 	    measure_free(feed, CACHE_DIRECTORY) > unsent_bytes(feed) + TRIM_EVERY_BYTES + worker_options.min_disk_bytes)
 		return;
 	untrimmed_bytes = 0;
@@ -300,6 +302,27 @@ feed_get_piece(struct feed *feed, const char *sha256, const char **data, size_t 
 
 /* ---- the transfer ---- */
 
+int
+feed_read(struct zkq_call *call, char *data, size_t size)
+{
+	const int fd = ((const struct stager_files *)call->context)->passed_fd;
+	int error = ZKQ_OK;
+
+	while (error == ZKQ_OK && size > 0) {
+		const ssize_t len = recv(fd, data, size, MSG_DONTWAIT);
+
+		if (len > 0) {
+			data += len;
+			size -= (size_t)len;
+		} else if (len < 0 && errno == EAGAIN) {
+			error = call_poll(call, &(struct pollfd){ fd, POLLIN, 0 }, 1, NEVER);
+		} else {
+			error = ZKQ_ECANCELLED;
+		}
+	}
+	return error;
+}
+
 /* Handles the errno of a failed write to the transfer. Returns ZKQ_OK if the write can be repeated. */
 static __attribute__((noinline)) int
 await_transfer(struct feed *feed)
@@ -376,10 +399,9 @@ feed_load_tree(struct feed *feed, const char *name, const char *root, const stru
 	return fail_tree(feed, report.message);
 }
 
-int
-feed_send_tree(struct feed *feed, enum object_kind kind, const char *name, const struct manifest *manifest)
+static int
+send_manifest(struct feed *feed, enum object_kind kind, const char *name, const struct manifest *manifest)
 {
-	struct piece_cache cache = { .get = on_piece_needed, .context = feed };
 	size_t len;
 	char *text = manifest_format(manifest, &len);
 	int error = feed_begin(feed, kind, name, len);
@@ -387,6 +409,35 @@ feed_send_tree(struct feed *feed, enum object_kind kind, const char *name, const
 	if (error == ZKQ_OK)
 		error = write_all(feed, text, len);
 	free(text);
+	return error;
+}
+
+int
+feed_offer_tree(struct feed *feed, const char *name, struct manifest *manifest, bool *will_keep)
+{
+	char *answers = xcalloc(manifest->count + 1, 1);
+	int error = send_manifest(feed, OBJECT_OFFER, name, manifest);
+	size_t count = 0;
+
+	if (error == ZKQ_OK)
+		error = feed_read(feed->call, answers, manifest->count + 1);
+	*will_keep = memchr(answers, KEPT_MISSING, manifest->count) != NULL;
+	for (size_t i = 0; i < manifest->count; i++)
+		if (answers[i] == KEPT_PROVIDED)
+			manifest_free_entry(&manifest->entries[i]);
+		else
+			manifest->entries[count++] = manifest->entries[i];
+	manifest->count = count;
+	free(answers);
+	return error;
+}
+
+int
+feed_send_tree(struct feed *feed, enum object_kind kind, const char *name, const struct manifest *manifest)
+{
+	struct piece_cache cache = { .get = on_piece_needed, .context = feed };
+	int error = send_manifest(feed, kind, name, manifest);
+
 	EACH_ENTRY (entry, manifest) {
 		for (size_t i = 0; error == ZKQ_OK && i < entry->extent_count; i++) {
 			const char *data = piece_cache_get(&cache, &entry->extents[i]);

@@ -32,6 +32,7 @@ struct feed {
 	uint64_t total_bytes;          /* of all objects, as far as they are known; see feed_expect() */
 	struct piece_origin origin;    /* for the next objects */
 	struct transfer_object object; /* the current one; its size is what remains to be sent */
+	bool offers;                   /* the transfer has a directory of kept files */
 	bool is_member; /* the next members need the same pieces, so small ones are also kept in memory */
 
 	/* Private: */
@@ -62,11 +63,18 @@ int feed_begin(struct feed *feed, enum object_kind kind, const char *name, uint6
 int feed_get_piece(struct feed *feed, const char *sha256, const char **data, size_t *len);
 /* Sends the next bytes of the object. */
 int feed_write(struct feed *feed, const char *data, size_t len);
+/* Reads from the transfer of any call of the stager. */
+int feed_read(struct zkq_call *call, char *data, size_t size);
 /* Like manifest_load(). name is for messages. */
 int feed_load_tree(struct feed *feed, const char *name, const char *root, const struct manifest_selection *selection,
     struct manifest *manifest);
 /* Sends a tree as an object: the text of the manifest, and then the contents of its files. */
 int feed_send_tree(struct feed *feed, enum object_kind kind, const char *name, const struct manifest *manifest);
+/*
+ * Offers a tree to the transfer, and removes the files that it has provided itself (kept.h). Sets *will_keep if it is
+ * going to keep others. The answer also shows that it has unpacked all earlier objects.
+ */
+int feed_offer_tree(struct feed *feed, const char *name, struct manifest *manifest, bool *will_keep);
 /*
  * Waits until fewer than limit earlier turns have this name, which is borrowed. Call feed_end_turn() even after an
  * error.

@@ -201,6 +201,7 @@ worker_health_open(void)
 		.state_dir = worker_options.state_dir,
 		.work_dir = worker_options.work_dir,
 		.work_owner = root && worker_options.work_dir[0] ? find_only_user() : NULL,
+		.cache_bytes = worker_options.cache_bytes,
 		.min_free_bytes = worker_options.min_disk_bytes,
 		.seen = on_directories_checked,
 		.renewed = on_renewed,

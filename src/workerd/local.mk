@@ -16,6 +16,7 @@ librunner_a_SOURCES = \
 	%D%/environment.c %D%/environment.h \
 	%D%/gpus.c %D%/gpus.h \
 	%D%/health_command.c %D%/health_command.h \
+	%D%/kept.c %D%/kept.h \
 	%D%/log_server.c %D%/log_server.h \
 	%D%/message.c %D%/message.h \
 	%D%/pack.c %D%/pack.h \

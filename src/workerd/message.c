@@ -295,6 +295,7 @@ walk_spec(struct walk *walk, struct task_spec *task)
 	walk_blob(walk, &task->files, &task->files_len);
 	walk_inputs(walk, task);
 	walk_strings(walk, &task->send_each);
+	walk_strings(walk, &task->share);
 	walk_flag(walk, &task->script);
 	walk_strings(walk, &task->returns);
 	walk_string(walk, &task->receive);

@@ -26,6 +26,7 @@ struct worker_options {
 	int64_t drain_deadline_ms; /* time from a stop request until running tasks are stopped; < 0 = none */
 	int64_t idle_exit_ms;      /* exit after this long without a task; 0 = never */
 	double max_load;           /* maximum load average per CPU; 0 = no limit */
+	uint64_t cache_bytes;
 	uint64_t min_memory_bytes, min_disk_bytes; /* free memory and disk space required to accept tasks */
 	const char *health_command;                /* NULL = none */
 	char state_dir[1024], work_dir[1024];      /* work_dir "" = the home directory of the task's user */

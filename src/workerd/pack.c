@@ -19,6 +19,7 @@
 #include "io/clock.h"
 #include "io/directory.h"
 #include "workerd/changes.h"
+#include "workerd/kept.h"
 #include "workerd/piece_file.h"
 
 #define UNASKED_MAX (64 * 1024) /* asking whether the store has a smaller piece costs more than sending it */
@@ -187,8 +188,9 @@ pack_files(const struct pack_conf *conf, struct transfer_report *report)
 	/* An earlier try may have left a part of a copy. */
 	if (ftruncate(conf->file_fd, 0) != 0 || lseek(conf->file_fd, 0, SEEK_SET) != 0)
 		fail_writing(&report->files);
-	else if (changes_load_given(&given, conf->given_fd, &report->files) &&
-	    !(has_stager && save_tree(conf, &given, true, report)))
+	else if (changes_load_given(&given, conf->given_fd, &report->files))
+		kept_mark_shared(&given, conf->share);
+	if (report->files.status == MANIFEST_OK && !(has_stager && save_tree(conf, &given, true, report)))
 		save_tree(conf, &given, false, report);
 	if (report->files.status != MANIFEST_OK)
 		(void)!ftruncate(conf->file_fd, 0); /* if this fails, the space is freed with the task's output */

@@ -14,6 +14,7 @@
 struct pack_conf {
 	const char *id;
 	char *const *patterns; /* NULL-terminated */
+	char *const *share;    /* likewise, the shared paths */
 	int given_fd;          /* see changes_load_given() */
 	int stager_fd;         /* used only if it is a socket */
 	int file_fd;

@@ -21,6 +21,7 @@
 #include "core/util/alloc.h"
 #include "io/directory.h"
 #include "workerd/changes.h"
+#include "workerd/kept.h"
 
 #define TICK_POLLS 20                 /* of 1 ms; the kernel's coarse clock advances every 10 ms or less */
 #define COMPARED_BYTES_MAX (64 << 20) /* comparing more would delay the result noticeably */
@@ -30,6 +31,7 @@
 
 struct stamp {
 	struct stat file;
+	bool is_shared;                    /* other tasks change its ctime when they link it */
 	char attributes[SHA256_TEXT_SIZE]; /* of a directory: the digest of its flags, ACLs and extended attributes */
 };
 
@@ -125,16 +127,16 @@ probe_file_system(int fd, uint64_t bytes)
 
 /* The files of one member must leave no trace in the directories of all, and those of the next must fit into them. */
 static bool
-is_independent(const struct manifest *kept, const struct manifest *placed)
+is_independent(const struct manifest *common, const struct manifest *placed)
 {
 	bool has_own = false;
 
 	EACH_ENTRY (entry, placed) {
-		if (entry->flags & ENTRY_MEMBER && manifest_find(kept, entry->path))
+		if (entry->flags & ENTRY_MEMBER && manifest_find(common, entry->path))
 			return false;
 		has_own |= entry->flags & ENTRY_MEMBER;
 	}
-	EACH_ENTRY (entry, kept)
+	EACH_ENTRY (entry, common)
 		if (has_own && entry->type == ENTRY_DIRECTORY && (entry->mode & S_IRWXU) != S_IRWXU)
 			return false;
 	return true;
@@ -143,32 +145,39 @@ is_independent(const struct manifest *kept, const struct manifest *placed)
 bool
 reuse_save(const struct manifest *placed, int fd)
 {
-	struct manifest kept = { 0 };
+	struct manifest common = { 0 };
+	uint64_t private_bytes = 0;
 	size_t len;
 
 	EACH_ENTRY (entry, placed)
 		if (!(entry->flags & ENTRY_MEMBER))
-			manifest_add(&kept, entry);
-	changes_describe(&kept);
-	const size_t size = sizeof(struct snapshot) + kept.count * sizeof(struct stamp);
+			manifest_add(&common, entry);
+	changes_describe(&common);
+	const size_t size = sizeof(struct snapshot) + common.count * sizeof(struct stamp);
 	struct snapshot *record = xcalloc(1, size);
-	char *text = manifest_format(&kept, &len);
-	bool saved = is_independent(&kept, placed) && take_stamp(".", &record->top);
+	char *text = manifest_format(&common, &len);
+	bool saved = is_independent(&common, placed) && take_stamp(".", &record->top);
 
-	record->count = kept.count;
-	for (size_t i = 0; saved && i < kept.count; i++)
-		saved = kept.entries[i].type == ENTRY_DELETED || take_stamp(kept.entries[i].path, &record->stamps[i]);
+	record->count = common.count;
+	for (size_t i = 0; saved && i < common.count; i++) {
+		const struct manifest_entry *entry = &common.entries[i];
+		struct stamp *stamp = &record->stamps[i];
+
+		saved = entry->type == ENTRY_DELETED || take_stamp(entry->path, stamp);
+		stamp->is_shared = entry->flags & ENTRY_SHARED && stamp->file.st_nlink > 1;
+		private_bytes += stamp->is_shared ? 0 : entry->size;
+	}
 	saved = saved && pwrite(fd, record, size, 0) == (ssize_t)size &&
-	    pwrite(fd, text, len, (off_t)size) == (ssize_t)len && probe_file_system(fd, manifest_size(&kept));
+	    pwrite(fd, text, len, (off_t)size) == (ssize_t)len && probe_file_system(fd, private_bytes);
 	free(text);
 	free(record);
-	manifest_free(&kept);
+	manifest_free(&common);
 	return saved;
 }
 
 /* Returns the new record, or NULL. */
 static struct snapshot *
-load_record(int fd, struct manifest *kept)
+load_record(int fd, struct manifest *common)
 {
 	const off_t size = lseek(fd, 0, SEEK_END);
 
@@ -179,9 +188,9 @@ load_record(int fd, struct manifest *kept)
 	    record->count <= ((size_t)size - sizeof *record) / sizeof(struct stamp)) {
 		const char *text = (const char *)(record->stamps + record->count);
 
-		if (manifest_parse(kept, text, (size_t)((char *)record + size - text),
+		if (manifest_parse(common, text, (size_t)((char *)record + size - text),
 			&(struct manifest_report){ 0 }) &&
-		    kept->count == record->count)
+		    common->count == record->count)
 			return record;
 	}
 	free(record);
@@ -189,9 +198,9 @@ load_record(int fd, struct manifest *kept)
 }
 
 bool
-reuse_load(struct manifest *kept, int fd)
+reuse_load(struct manifest *common, int fd)
 {
-	struct snapshot *record = load_record(fd, kept);
+	struct snapshot *record = load_record(fd, common);
 	const bool loaded = record != NULL;
 
 	free(record);
@@ -202,7 +211,7 @@ reuse_load(struct manifest *kept, int fd)
 
 struct restoring {
 	struct snapshot *record;
-	struct manifest kept;
+	struct manifest common;
 	size_t missing; /* the entries that have not been found yet */
 };
 
@@ -228,18 +237,21 @@ static bool restore_directory(struct restoring *, int parent, const char *name, 
 static bool
 restore_child(struct restoring *restoring, int parent, const char *name, const char *path)
 {
-	const struct manifest_entry *entry = manifest_find(&restoring->kept, path);
+	const struct manifest_entry *entry = manifest_find(&restoring->common, path);
 	struct stat file;
 
 	if (!entry || entry->type == ENTRY_DELETED)
 		return unlinkat(parent, name, 0) == 0 ||
 		    (errno == EISDIR && directory_remove_contents(path) && unlinkat(parent, name, AT_REMOVEDIR) == 0);
-	const struct stamp *stamp = &restoring->record->stamps[entry - restoring->kept.entries];
+	const struct stamp *stamp = &restoring->record->stamps[entry - restoring->common.entries];
 	restoring->missing--;
 	if (entry->type == ENTRY_DIRECTORY)
 		return restore_directory(restoring, parent, name, path, stamp);
 	if (fstatat(parent, name, &file, AT_SYMLINK_NOFOLLOW) != 0 || !is_same_inode(&file, &stamp->file))
 		return false;
+	if (stamp->is_shared)
+		return file.st_mode == stamp->file.st_mode && file.st_size == stamp->file.st_size &&
+		    is_same_time(file.st_mtim, stamp->file.st_mtim);
 	return is_same_time(file.st_ctim, stamp->file.st_ctim) &&
 	    (!restoring->record->compares_contents || has_contents(entry));
 }
@@ -293,14 +305,14 @@ reuse_restore(int fd)
 {
 	struct restoring restoring = { 0 };
 
-	restoring.record = load_record(fd, &restoring.kept);
-	EACH_ENTRY (entry, &restoring.kept)
+	restoring.record = load_record(fd, &restoring.common);
+	EACH_ENTRY (entry, &restoring.common)
 		restoring.missing += entry->type != ENTRY_DELETED;
 	alarm(RESTORE_SECONDS + (unsigned)(restoring.missing / RESTORED_PER_SECOND));
 	const bool restored = restoring.record &&
 	    restore_directory(&restoring, AT_FDCWD, ".", "", &restoring.record->top) && restoring.missing == 0;
 	alarm(0);
-	manifest_free(&restoring.kept);
+	manifest_free(&restoring.common);
 	free(restoring.record);
 	return restored;
 }

@@ -18,7 +18,7 @@
  */
 bool reuse_save(const struct manifest *placed, int fd);
 /* Reads the recorded entries into an empty manifest, which the caller frees. Returns false if that fails. */
-bool reuse_load(struct manifest *kept, int fd);
+bool reuse_load(struct manifest *common, int fd);
 /*
  * Removes whatever the record lacks, and restores the modes and times of the directories. Returns false if anything
  * else has changed. If this takes too long, SIGALRM ends the process.

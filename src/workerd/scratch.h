@@ -30,11 +30,11 @@ struct timer;
 /* The scratch directory of a task. It belongs to the runner's loop, except while a function below blocks on it. */
 struct scratch_directory {
 	char key[SHA256_TEXT_SIZE]; /* identifies the job and the files that all its members get; "" = never reused */
-	bool is_reused;            /* an earlier task has left those files in it */
-	bool is_recorded;          /* record_fd describes them */
-	bool is_restored;          /* it has only those files again, so it can be a spare */
-	uint64_t bytes;            /* of its files, as a transfer has reported them */
-	int given_fd, record_fd;   /* files without names, for changes.h and reuse.h; -1 = none */
+	bool is_reused;             /* an earlier task has left those files in it */
+	bool is_recorded;           /* record_fd describes them */
+	bool is_restored;           /* it has only those files again, so it can be a spare */
+	uint64_t bytes;             /* of its files, as a transfer has reported them */
+	int given_fd, record_fd;    /* files without names, for changes.h and reuse.h; -1 = none */
 
 	/* Private: */
 	int scratch_fd;

@@ -16,6 +16,7 @@
 #include "codec/input.h"
 #include "core/util/alloc.h"
 #include "workerd/attempt_outcome.h"
+#include "workerd/cache.h"
 #include "workerd/scratch.h"
 #include "workerd/stager_client.h"
 #include "workerd/task_io.h"
@@ -117,7 +118,9 @@ on_unpacked(void *context, const struct transfer_report *report)
 
 	staging->transfer = NULL;
 	staging->report = *report;
-	if (directory) {
+	if (report->has_kept)
+		cache_note_kept();
+	if (directory && !directory->is_reused) {
 		directory->is_recorded = report->reusable;
 		directory->bytes = report->unpacked_bytes;
 	}
@@ -176,6 +179,7 @@ build_params(const struct attempt *attempt)
 
 	put_string(params, "queue", attempt->claim.queue);
 	put_string(params, "job", spec->job_id);
+	put_bool(params, "offer", task_io_setup(attempt->io)->kept_directory != NULL);
 	put_bool(params, "only_own", is_reused(attempt));
 	put_string(params, "receive", is_reused(attempt) ? NULL : spec->receive);
 	put_string(params, "script", spec->receive && spec->script ? spec->argv[0] : NULL);
@@ -227,12 +231,14 @@ staging_start(struct attempt *attempt, mode_t umask, staging_callback *on_event)
 		.fds = { [TRANSFER_FILE] = setup->stdin_fd,
 		    [TRANSFER_GIVEN] = directory ? directory->given_fd : 0,
 		    [TRANSFER_RECORD] = directory ? directory->record_fd : 0 },
+		.share = attempt->spec.share,
 		.on_done = on_unpacked,
 		.context = staging,
 		.archive = attempt->spec.files,
 		.archive_len = attempt->spec.files_len,
 		.send_each = attempt->spec.send_each,
 		.is_reused = is_reused(attempt),
+		.kept_directory = setup->kept_directory,
 		.umask = umask,
 	};
 

@@ -15,6 +15,7 @@
 #include <string.h>
 #include <sys/eventfd.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "codec/path.h"
@@ -202,6 +203,15 @@ prepare_input(struct task_io *io)
 {
 	if (io->conf.needs_cache && !cache_create(io->conf.scratch_fd, io->owner ? io->owner->uid : (uid_t)-1))
 		return false;
+	if (io->conf.needs_cache && (io->conf.shares_files || directory_can_clone(io->conf.scratch_fd))) {
+		const char *name = scratch_name(&io->arena, &io->confinement, 0,
+		    arena_printf(&io->arena, ".%s" CACHE_KEPT_SUFFIX, io->conf.queue));
+
+		io->setup.kept_directory = path_of(io, name);
+		if ((mkdirat(io->conf.scratch_fd, name, 0700) != 0 && errno != EEXIST) ||
+		    fchownat(io->conf.scratch_fd, name, io->uid, io->gid, AT_SYMLINK_NOFOLLOW) != 0)
+			return false;
+	}
 	return !io->conf.needs_stdin ||
 	    scratch_create_unnamed(io->conf.scratch_fd,
 		scratch_name(&io->arena, &io->confinement, io->task_number, ".unnamed"), io->uid, io->gid,
@@ -457,6 +467,7 @@ task_io_open(struct event_base *base, const struct task_io_conf *conf)
 	io->runner_base = base;
 	arena_reset(&io->arena);
 	io->confinement = confinement_copy(&io->arena, conf->confinement);
+	io->conf.queue = arena_string(&io->arena, conf->queue);
 	snprintf(io->id, sizeof io->id, "%s", conf->id);
 	if (conf->user)
 		io->owner_copy = conf->user->owner;

@@ -42,6 +42,8 @@ struct task_io_conf {
 	/* The scratch directory to open, or NULL. task_io_open() takes ownership, even if it fails. */
 	struct scratch_directory *directory;
 	bool needs_cache;    /* create the stager's cache (cache.h) */
+	bool shares_files;   /* create the directory of kept files (kept.h), even without reflinks */
+	const char *queue;   /* copied */
 	bool needs_stdin;    /* create a file for standard input */
 	bool returns_files;  /* create the file for a copy of the files that the task returns */
 	bool compares_files; /* create a file for the list of the files that it is given */
@@ -62,6 +64,7 @@ struct task_io_setup {
 	const char *const *secret_variables;    /* "NAME=VALUE", ending with NULL; NULL without secrets */
 	const char *message_file, *result_file; /* absolute paths */
 	const char *directory;                  /* the path of the scratch directory, or NULL */
+	const char *kept_directory;             /* likewise for kept.h */
 	int archive_fd; /* for a copy of the files that the task returns, or -1; open until TASK_IO_FINISHED */
 	int stdin_fd;   /* likewise, an empty file without a name for standard input */
 };

@@ -39,6 +39,7 @@
 #include "io/timer.h"
 #include "workerd/changes.h"
 #include "workerd/confinement.h"
+#include "workerd/kept.h"
 #include "workerd/pack.h"
 #include "workerd/reuse.h"
 
@@ -60,16 +61,17 @@ struct request {
 	enum transfer_kind kind;
 	bool has_fd[TRANSFER_FDS], is_reused;
 	mode_t umask;
-	size_t archive_len, string_count;
+	size_t archive_len, list_count, share_count;
 };
 
 enum request_string {
 	STRING_DIRECTORY,
 	STRING_SCRATCH,
+	STRING_KEPT,
 	STRING_ID,
 	STRING_STDOUT,
 	STRING_STDERR,
-	STRING_LIST, /* the patterns, or the paths of send_each */
+	STRING_LIST, /* the patterns, or the paths of send_each; the shared paths follow */
 };
 
 struct reply {
@@ -89,7 +91,8 @@ static struct {
 	int fd;
 	off_t size; /* of the request, and therefore the offset of the reply */
 	struct request *request;
-	char **strings;
+	char **strings, **share;
+	int kept_fd;
 	int fds[TRANSFER_FDS]; /* -1 = none */
 	char *buffer;          /* of receive_bytes() */
 	struct reply reply;
@@ -151,14 +154,35 @@ receive_tree(const struct transfer_object *object, struct manifest *manifest, st
 static void
 place_tree(struct manifest *manifest, int directory_fd, struct manifest *placed, struct manifest_report *report)
 {
+	kept_mark_shared(manifest, current.share);
 	manifest_unpack(manifest, directory_fd, &feed_source, report);
 	EACH_ENTRY (entry, manifest) {
+		if (!report->status && !entry->data)
+			current.reply.report.has_kept |= kept_add(current.kept_fd, entry);
 		free(entry->data);
 		entry->data = NULL;
 	}
 	if (report->status == MANIFEST_OK)
 		manifest_overlay(placed, manifest);
 	manifest_free(manifest);
+}
+
+/* Provides the offered files that are kept, and adds them to placed. The stager then sends the other entries. */
+static void
+answer_offer(struct manifest *offer, struct manifest *placed)
+{
+	struct manifest provided = { 0 };
+	char *answers = xcalloc(offer->count + 1, 1);
+
+	kept_mark_shared(offer, current.share);
+	for (size_t i = 0; i < offer->count; i++)
+		if ((answers[i] = (char)kept_provide(current.kept_fd, &offer->entries[i])) == KEPT_PROVIDED)
+			manifest_add(&provided, &offer->entries[i]);
+	/* The stager notices a failure. */
+	send(current.fds[TRANSFER_FEED], answers, offer->count + 1, 0);
+	manifest_overlay(placed, &provided);
+	manifest_free(&provided);
+	free(answers);
 }
 
 static void
@@ -172,6 +196,10 @@ unpack_object(const struct transfer_object *object, int directory_fd, struct man
 	} else if (object->kind == OBJECT_FILE) {
 		unlink(object->name);
 		copy_object(object, open(object->name, O_WRONLY | O_CREAT | O_EXCL, 0666), report);
+	} else if (object->kind == OBJECT_OFFER) {
+		if (receive_tree(object, &manifest, report))
+			answer_offer(&manifest, placed);
+		manifest_free(&manifest);
 	} else {
 		receive_tree(object, &manifest, report);
 		place_tree(&manifest, directory_fd, placed, report);
@@ -223,6 +251,7 @@ unpack(struct transfer_report *result)
 	struct transfer_object object;
 	bool more = false;
 
+	current.kept_fd = open(current.strings[STRING_KEPT], O_PATH | O_DIRECTORY);
 	if (current.request->is_reused && !reuse_load(&placed, fds[TRANSFER_RECORD]))
 		manifest_fail(report, MANIFEST_FAILED, "cannot read the list of the files that it is given");
 	while (!report->status && (more = next_object(&object)) && object.kind != OBJECT_RECEIVED)
@@ -240,10 +269,12 @@ unpack(struct transfer_report *result)
 		result->reusable = current.request->is_reused || reuse_save(&placed, fds[TRANSFER_RECORD]);
 	if (!report->status && fds[TRANSFER_GIVEN] >= 0)
 		changes_save_given(&placed, fds[TRANSFER_GIVEN], report);
-	result->unpacked_bytes = manifest_size(&placed);
+	result->unpacked_bytes = current.request->is_reused ? 0 : manifest_size(&placed);
 	manifest_free(&placed);
 	manifest_free(&received);
 	close(directory_fd);
+	if (current.kept_fd >= 0)
+		close(current.kept_fd);
 }
 
 /* The state comes last, because the runner may read the reply at any time. */
@@ -297,6 +328,7 @@ collect(struct transfer_report *report)
 	if (strings[STRING_LIST])
 		pack_files(&(struct pack_conf){ .id = strings[STRING_ID],
 			       .patterns = strings + STRING_LIST,
+			       .share = current.share,
 			       .given_fd = current.fds[TRANSFER_GIVEN],
 			       .stager_fd = current.fds[TRANSFER_FEED],
 			       .file_fd = current.fds[TRANSFER_FILE],
@@ -342,9 +374,12 @@ receive_request(void)
 	for (int i = 0; i < TRANSFER_FDS; i++)
 		current.fds[i] = request->has_fd[i] ? *next_fd++ : -1;
 	char *string = (char *)(request + 1) + request->archive_len;
-	current.strings = xcalloc(request->string_count + 1, sizeof *current.strings);
-	for (size_t i = 0; i < request->string_count; i++, string += strlen(string) + 1)
+	const size_t first_shared = STRING_LIST + request->list_count + 1;
+	current.strings = xcalloc(first_shared + request->share_count + 1, sizeof *current.strings);
+	current.share = current.strings + first_shared;
+	for (size_t i = 0; i < first_shared + request->share_count; i++, string += strlen(string) + 1)
 		current.strings[i] = string;
+	current.share[-1] = NULL;
 	return true;
 }
 
@@ -663,7 +698,6 @@ build_request(const struct transfer_conf *conf, int fds[DESCRIPTORS_MAX], size_t
 	request.is_reused = conf->is_reused;
 	request.umask = conf->umask;
 	request.archive_len = conf->archive_len;
-	request.string_count = STRING_LIST;
 	for (int i = 0; i < TRANSFER_FDS; i++)
 		if ((request.has_fd[i] = conf->fds[i] > 0))
 			fds[count++] = conf->fds[i];
@@ -672,10 +706,14 @@ build_request(const struct transfer_conf *conf, int fds[DESCRIPTORS_MAX], size_t
 		fwrite(conf->archive, conf->archive_len, 1, out);
 	write_string(out, conf->directory);
 	write_string(out, conf->scratch_directory);
+	write_string(out, conf->kept_directory);
 	write_string(out, conf->id);
 	write_string(out, conf->output_files[0]);
 	write_string(out, conf->output_files[1]);
-	for (; list && *list; list++, request.string_count++)
+	for (; list && *list; list++, request.list_count++)
+		write_string(out, *list);
+	write_string(out, NULL);
+	for (list = conf->share; list && *list; list++, request.share_count++)
 		write_string(out, *list);
 	if (ferror(out) || fclose(out) != 0)
 		out_of_memory();

@@ -29,6 +29,7 @@ enum object_kind {
 	OBJECT_ARCHIVE = INPUT_ARCHIVE,
 	OBJECT_STDIN = INPUT_STDIN,
 	OBJECT_FILE = INPUT_FILE,
+	OBJECT_OFFER,    /* only the manifest of a tree, to which the transfer answers; see kept.h */
 	OBJECT_RECEIVED, /* a tree that another task has returned; these come last */
 };
 
@@ -47,8 +48,9 @@ struct transfer_report {
 	char warning[256];            /* about the returned files, or "" */
 	char tail[TAIL_OTHER_BYTES];  /* the end of the concatenated output files, not masked */
 	size_t tail_len;
-	uint64_t unpacked_bytes; /* the size of the files in the directory */
+	uint64_t unpacked_bytes; /* the size of the files in a new directory */
 	uint8_t reusable;        /* not 0 if the record has been written, or if the directory has been restored to it */
+	uint8_t has_kept;        /* not 0 if files have been added to those of kept.h */
 	bool out_of_memory;      /* the helper has exceeded the task's memory limit */
 };
 
@@ -79,7 +81,8 @@ struct transfer_conf {
 	const char *queue;
 	const struct confinement *confinement; /* the task's; its cgroup is not used */
 	const char *directory;
-	int fds[TRANSFER_FDS]; /* <= 0 = none; the caller keeps ownership */
+	int fds[TRANSFER_FDS];    /* <= 0 = none; the caller keeps ownership */
+	const char *const *share; /* the field of the task */
 	transfer_callback *on_done;
 	void *context;
 
@@ -88,6 +91,7 @@ struct transfer_conf {
 	size_t archive_len;
 	const char *const *send_each; /* selects the files of the member in the archive */
 	bool is_reused;               /* the directory has the recorded files, so only the member's own are added */
+	const char *kept_directory;   /* see kept.h; may be NULL */
 	mode_t umask;
 
 	/* For TRANSFER_COLLECT: */

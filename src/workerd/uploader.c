@@ -25,6 +25,7 @@
 #include "io/log_cleanup.h"
 #include "lib/handle/method.h"
 #include "lib/methods/store/client.h"
+#include "workerd/feed.h"
 #include "workerd/piece_file.h"
 #include "workerd/stager.h"
 #include "workerd/uploads.h"
@@ -73,28 +74,6 @@ find_queue(const char *queue)
 
 /* ---- pieces from a transfer ---- */
 
-/* Returns ZKQ_ECANCELLED if the transfer has ended. */
-static int
-read_transfer(struct zkq_call *call, char *data, size_t size)
-{
-	const int fd = ((const struct stager_files *)call->context)->passed_fd;
-	int error = ZKQ_OK;
-
-	while (error == ZKQ_OK && size > 0) {
-		const ssize_t len = recv(fd, data, size, MSG_DONTWAIT);
-
-		if (len > 0) {
-			data += len;
-			size -= (size_t)len;
-		} else if (len < 0 && errno == EAGAIN) {
-			error = call_poll(call, &(struct pollfd){ fd, POLLIN, 0 }, 1, NEVER);
-		} else {
-			error = ZKQ_ECANCELLED;
-		}
-	}
-	return error;
-}
-
 static int
 forward_piece(struct store_client *store, const struct piece *piece)
 {
@@ -109,7 +88,7 @@ forward_piece(struct store_client *store, const struct piece *piece)
 	char *data = xmalloc(piece->size);
 	forwarded++;
 	call_set_timeout(call, SILENCE_MS);
-	error = read_transfer(call, data, piece->size);
+	error = feed_read(call, data, piece->size);
 	call_set_timeout(call, -1);
 	if (error == ZKQ_OK)
 		error = store_put_piece(store, piece->sha256, data, piece->size);
@@ -133,7 +112,7 @@ forward_pieces(struct zkq_call *call, const json_t *request)
 	store.on_progress = NULL;
 	store.patience_ms = 0; /* until a piece has arrived, a copy on the disk loses nothing */
 	call_set_timeout(call, -1);
-	while ((error = read_transfer(call, header, sizeof header)) == ZKQ_OK && piece_file_parse(header, &piece)) {
+	while ((error = feed_read(call, header, sizeof header)) == ZKQ_OK && piece_file_parse(header, &piece)) {
 		error = piece.size ? forward_piece(&store, &piece) : store_has_piece(&store, piece.sha256);
 		if (error != ZKQ_OK && (error != ZKQ_ENOENT || piece.size))
 			return store_fail(&store, error, "the worker keeps its files for now");

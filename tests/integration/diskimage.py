@@ -7,14 +7,14 @@ import unittest
 
 from conditions import succeeds
 
-SIZE = 256 << 20    # of a sparse file
+SIZE = 320 << 20    # of a sparse file; XFS needs 300 MiB
 
 
-def mount(directory):
+def mount(directory, kind="ext4"):
     """Mounts a new file system on the directory. Returns False if that is not possible here."""
     with tempfile.NamedTemporaryFile(prefix="zkq-image-") as image:
         image.truncate(SIZE)
-        return succeeds("mkfs.ext4", "-q", image.name) and succeeds("mount", "-o", "loop", image.name, directory)
+        return succeeds("mkfs." + kind, "-q", image.name) and succeeds("mount", "-o", "loop", image.name, directory)
 
 
 def freeze(directory):
@@ -28,11 +28,11 @@ def thaw(directory):
 
 
 @contextlib.contextmanager
-def mounted():
+def mounted(kind="ext4"):
     """Yields the mount point of a new file system, or skips the test."""
     with tempfile.TemporaryDirectory(prefix="zkq-disk-") as directory:
-        if not mount(directory):
-            raise unittest.SkipTest("needs mkfs.ext4 and permission to mount a loop device (root)")
+        if not mount(directory, kind):
+            raise unittest.SkipTest("needs mkfs.%s and permission to mount a loop device (root)" % kind)
         try:
             yield directory
         finally:

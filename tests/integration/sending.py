@@ -9,6 +9,8 @@ import socket
 import subprocess
 import unittest
 
+import conditions
+import diskimage
 import files
 import stories
 
@@ -150,3 +152,84 @@ class Stored(Cases, unittest.TestCase):
                 piece.write(b"damage")
             os.kill(transfer, signal.SIGCONT)
             self.assertIn(self.shell("cksum <data"), self.cluster.result(task, 120)["tail"])
+
+
+class Kept(unittest.TestCase):
+    """Files that tasks get without a copy: those of --share, and reflinks."""
+
+    # Tasks print this for the file "ref": its inode, mode and checksum.
+    SHOW = "echo $(stat -c '%i %a' ref) $(cksum <ref)"
+
+    def start(self, *options):
+        cluster = self.cluster = stories.Cluster().__enter__()
+        self.addCleanup(cluster.__exit__, None, None, None)
+        os.chmod(cluster.folder, 0o755)
+        has_nobody = conditions.succeeds("setpriv", "--reuid=65534", *cluster.program("zkq"), "--version")
+        cluster.dispatcher("d1")
+        self.worker = cluster.worker("w1", 4, queues="default,other", extra=["--user=nobody"] * has_nobody + list(options))
+        cluster.ready(1)
+        cluster.store()
+        self.client = files.Client(cluster, "client")
+
+    def write_reference(self, seed, size=2 << 20):
+        self.client.write("ref", random.Random(seed).randbytes(size))
+        return subprocess.run("cksum <ref", shell=True, cwd=self.client.directory, capture_output=True, text=True, check=True).stdout.strip()
+
+    def show(self, *options, then=":"):
+        """Returns the set of what the tasks have seen."""
+        done = self.client.zkq("run", *options, "--shell", self.SHOW + "; " + then)
+        return {tuple(line.split(" ", 2)) for line in done.stdout.splitlines()}
+
+    @stories.sanitized
+    def test_share(self):
+        self.start()
+        client, checksum = self.client, self.write_reference(1)
+        (inode, *seen), = self.show("--share=ref", "--array=1-8")
+        self.assertEqual(seen, ["444", checksum])
+        client.write("p.yaml", "stages:\n  one: {share: [ref], shell: \"%s\"}\n" % self.SHOW)
+        client.write("job.sh", "#!/bin/sh\n#ZKQ --share=ref\n" + self.SHOW)
+        for command in ["--file=p.yaml"], ["./job.sh"], ["--share=" + client.path("ref"), "--return=.", "--shell", self.SHOW]:
+            self.assertEqual(client.zkq("run", *command).stdout.split(" ", 2), [inode, "444", checksum + "\n"])
+        self.assertTrue(os.stat(client.path("ref")).st_mode & 0o200)
+        client.zkq("queue", "create", "other")
+        for options in ["--share=ref", "-Qother"], ["--send=ref"]:
+            self.assertNotIn(inode, [one[0] for one in self.show(*options)])
+        for change in "chmod u+w ref", "chmod u+w ref; echo >>ref; chmod u-w ref", "chmod u+w ref; echo 1<>ref; chmod u-w ref":
+            seen = self.show("--share=ref", "--array=1-3", "--max-running=1", then=change)
+            self.assertEqual({one[1:] for one in seen}, {("444", checksum)}, change)
+        self.assertIn("use send", client.zkq("run", "--share={}", "--array=1", "true", code=125).stderr)
+
+    def test_retry_and_schedule_share_too(self):
+        self.start()
+        client = self.client
+        self.write_reference(1)
+        client.zkq("run", "--share=ref", "--shell", self.SHOW + "; false", code=1)
+        checksum = self.write_reference(2)
+        self.assertIn(" 444 " + checksum, client.zkq("retry", "--reread", "--follow", "last", code=1).stdout)
+        client.zkq("cron", "set", "nightly", "--at=@yearly", "--share=ref", "--shell", self.SHOW)
+        client.zkq("cron", "export", "all.yaml")
+        self.assertIn("0 of 1 schedules changed", client.zkq("cron", "apply", "all.yaml").stderr)
+        self.assertIn(" 444 " + checksum, client.zkq("cron", "run", "--follow", "nightly").stdout)
+
+    def test_disk_space_is_limited(self):
+        self.start("--cache-size=5M")
+        for seed in range(5):
+            self.write_reference(seed)
+            self.show("--share=ref")
+
+        def measure(pattern):
+            return sum(os.path.getsize(path) for path in glob.glob(self.worker.state_dir + pattern))
+
+        self.assertLessEqual(measure("/cache/*"), (5 + 2) << 20)
+        self.cluster.wait(lambda: 0 < measure("/scratch/*.kept/*") <= 5 << 20, 60, "old shared files are removed")
+
+    def test_reflinks(self):
+        with diskimage.mounted("xfs") as disk:
+            self.start("--state-dir=" + disk)
+            checksum = self.write_reference(1, 16 << 20)
+            free = []
+            for options in [], ["--array=1-8"]:
+                lines = self.client.zkq("run", "--send=ref", *options, "--shell", self.SHOW + " $(stat -fc '%a %S' .); echo 1<>ref").stdout
+                self.assertEqual({" ".join(line.split()[1:4]) for line in lines.splitlines()}, {"644 " + checksum})
+                free.append(min(int(line.split()[4]) * int(line.split()[-1]) for line in lines.splitlines()))
+            self.assertLess(free[0] - free[1], 16 << 20)

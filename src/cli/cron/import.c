@@ -308,7 +308,7 @@ import_crontab(FILE *in, const char *name)
 static int
 read_options(void)
 {
-	static const char *const per_line[] = { "shell", "script", "send", "stdin", "idempotency-key" };
+	static const char *const per_line[] = { "shell", "script", "send", "share", "stdin", "idempotency-key" };
 	static char placeholder[] = "true", *command[] = { placeholder, NULL };
 
 	for (size_t i = 0; i < sizeof per_line / sizeof *per_line; i++)

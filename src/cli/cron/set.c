@@ -115,7 +115,7 @@ changes_inputs(void)
 {
 	return options_given("send") || options_given("array") || options_given("each") || options_given("colsep") ||
 	    options_given("null") || options_given("all-workers") || options_given("env-file") ||
-	    options_given("exclude") || options_given("ignore-directives");
+	    options_given("share") || options_given("exclude") || options_given("ignore-directives");
 }
 
 /*
@@ -135,6 +135,8 @@ keep_origin(const json_t *given, struct definition *definition)
 		delete_members(local, LAYER_COMMANDS " args commands file ignore-directives");
 	if (options_given("send"))
 		json_object_del(local, "send");
+	if (options_given("share"))
+		json_object_del(local, "share");
 	if (options_given("exclude"))
 		json_object_del(local, "exclude");
 	if (json_object_get(local, "each") && !options_given("colsep") && !options_given("null")) {

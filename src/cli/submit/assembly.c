@@ -159,7 +159,7 @@ assembly_complete(struct assembly *assembly, bool needs_command)
 	else if (code == 0 && needs_command && !stack_find(assembly->stack, "json"))
 		code = cli_usage("a command is missing");
 	json_auto_t *merged = stack_merge(assembly->stack, 0);
-	if (code == 0 && !stack_find(assembly->stack, "send"))
+	if (code == 0 && !stack_find(assembly->stack, "send share"))
 		code = check_program(layer, merged);
 	if (code == 0)
 		code = script_check_command(merged, get_string(merged, "cwd"), assembly->stack);
@@ -172,6 +172,22 @@ assembly_complete(struct assembly *assembly, bool needs_command)
 
 /* ---- files ---- */
 
+static int
+add_paths(json_t *files, const json_t *layer, const char *option)
+{
+	EACH_ITEM (path, layer_values(layer, option)) {
+		const char *text = json_string_value(path);
+		const int code = strchr(text, '{') ? 0 : layer_check_path(layer, option, text);
+
+		if (code)
+			return code;
+		json_t *file =
+		    add_value(files, json_pack("{sO sb}", "path", path, "share", strcmp(option, "share") == 0));
+		copy_members(file, layer, "directory confined");
+	}
+	return 0;
+}
+
 json_t *
 assembly_list_sent(const struct assembly *assembly, int *code)
 {
@@ -179,13 +195,8 @@ assembly_list_sent(const struct assembly *assembly, int *code)
 	json_t *files = ensure_array(sent, "files"), *excluded = ensure_array(sent, "exclude");
 
 	EACH_ITEM (layer, assembly->stack) {
-		EACH_ITEM (path, layer_values(layer, "send")) {
-			const char *text = json_string_value(path);
-
-			if (!strchr(text, '{') && (*code = layer_check_path(layer, "send", text)))
-				return NULL;
-			copy_members(add_value(files, json_pack("{sO}", "path", path)), layer, "directory confined");
-		}
+		if ((*code = add_paths(files, layer, "send")) || (*code = add_paths(files, layer, "share")))
+			return NULL;
 		EACH_ITEM (pattern, layer_values(layer, "exclude")) {
 			const char *text = json_string_value(pattern);
 

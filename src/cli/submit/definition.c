@@ -46,7 +46,7 @@ static int
 load_line_scripts(const struct definition *definition, struct assembly *assembly, json_t *tasks)
 {
 	json_auto_t *defaults = stack_merge(assembly->stack, 0);
-	const bool had_files = assembly->script || stack_find(assembly->stack, "send");
+	const bool had_files = assembly->script || stack_find(assembly->stack, "send share");
 	struct script **scripts = assembly->script ? &assembly->script->next : &assembly->script;
 	int code = 0;
 
@@ -287,6 +287,8 @@ read_command_line(json_t *layer, char **operands)
 		reader = *name;
 	}
 	EACH_ITEM (path, layer_values(layer, "send"))
+		local_permit(json_string_value(path));
+	EACH_ITEM (path, layer_values(layer, "share"))
 		local_permit(json_string_value(path));
 	permit_name(json_object_get(layer_fields(layer), "return"));
 	return 0;

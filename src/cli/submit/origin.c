@@ -16,7 +16,8 @@
 #include "cli/submit/job_options.h"
 #include "cli/submit/task_options.h"
 
-const char *const origin_path_options[] = { "script", "stdin", "env-file", "send", "each", "commands", "file", NULL };
+const char *const origin_path_options[] = { "script", "stdin", "env-file", "send", "share", "each", "commands", "file",
+	NULL };
 
 /* Returns NULL unless the option is a part of an origin. */
 static const struct option_row *
@@ -109,7 +110,7 @@ origin_combine(const json_t *stored, const json_t *given)
 	put_value(layer, "fields", json_deep_copy(fields));
 	json_object_foreach (json_object_get(given, "local"), name, values)
 		EACH_ITEM (value, values)
-			if (!has_word("send exclude", name) ||
+			if (!has_word("send share exclude", name) ||
 			    !contains_string(layer_values(layer, name), json_string_value(value)))
 				layer_add_local(layer, name, json_string_value(value), true);
 	return layer;

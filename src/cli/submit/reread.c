@@ -77,7 +77,7 @@ reread_record(const struct definition *definition)
 	if (is_piped)
 		json_object_del(local, "stdin");
 	if (!definition->job && json_array_size(definition->sources) == 0 && !json_object_get(local, "send") &&
-	    !json_object_get(local, "stdin") && !json_object_get(local, "env-file"))
+	    !json_object_get(local, "share") && !json_object_get(local, "stdin") && !json_object_get(local, "env-file"))
 		return;
 	/* Input from a pipe becomes an option. A single task has it anyway, but a job loses it when it succeeds. */
 	if (is_piped) {

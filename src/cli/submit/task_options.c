@@ -647,6 +647,8 @@ const struct option_row task_options[] = {
 	    .help = "send this script and run it; '-' is standard input" },
 	{ .name = "send", .directive = DIRECTIVE_READS, .argument = "FILE", .kind = OPTION_LIST,
 	    .help = "send a file or directory; {} is a member's own" },
+	{ .name = "share", .directive = DIRECTIVE_READS, .argument = "FILE", .kind = OPTION_LIST,
+	    .help = "like --send, but read-only, so that the tasks on a worker need only one copy" },
 	{ .name = "exclude", .directive = DIRECTIVE_ALLOWED, .argument = "GLOB", .kind = OPTION_LIST,
 	    .help = "leave the files that match GLOB out of sent directories" },
 	{ .name = "ignore-directives", .kind = OPTION_FLAG,

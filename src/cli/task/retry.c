@@ -132,7 +132,8 @@ sends_files(const json_t *item)
 static const char *
 find_file_option(void)
 {
-	static const char *const names[] = { "file", "each", "script", "send", "exclude", "ignore-directives", NULL };
+	static const char *const names[] = { "file", "each", "script", "send", "share", "exclude", "ignore-directives",
+		NULL };
 
 	for (const char *const *name = names; *name; name++)
 		if (options_given(*name))

@@ -21,7 +21,7 @@
 #define DERIVED_MEMBERS \
 	"v by at sig lineage schedule job_files job_size argv argv_base64 script script_returns " \
 	"intermediate shell shell_base64 shell_args expand_variables " \
-	"stdin stdin_base64 warn_before send_each excluded " FILE_MEMBERS
+	"stdin stdin_base64 warn_before send_each share excluded " FILE_MEMBERS
 
 /* Returns a copy in which numbers are strings, and an array of one element is that element. */
 static json_t *
@@ -135,6 +135,8 @@ describe_task(const json_t *task, json_t *mapping)
 			json_object_set(rest, key, value);
 	if (json_object_get(task, "send_each"))
 		put_value(mapping, "send", task_value_to_yaml(NULL, json_object_get(task, "send_each")));
+	if (json_object_get(task, "share"))
+		put_value(mapping, "share", task_value_to_yaml(NULL, json_object_get(task, "share")));
 	if (json_object_get(task, "excluded"))
 		put_value(mapping, "exclude", task_value_to_yaml(NULL, json_object_get(task, "excluded")));
 	if (json_object_size(files))

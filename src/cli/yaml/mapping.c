@@ -316,6 +316,7 @@ enter_local_directory(json_t *layer)
 	char *path = layer_path(layer, text);
 	set_directory(layer, path);
 	put_bool(ensure_object(layer, "cleared"), "send", true);
+	put_bool(ensure_object(layer, "cleared"), "share", true);
 	free(path);
 	return 0;
 }

@@ -72,7 +72,7 @@ select_fields(const json_t *task, const json_t *shared)
 
 	json_object_foreach (normal, name, value) {
 		const struct field_rules *rules = definition_find_field(name);
-		const bool is_data = rules && !has_prefix(name, "send_each") &&
+		const bool is_data = rules && !has_prefix(name, "send_each") && strcmp(name, "share") != 0 &&
 		    (rules->group == GROUP_FILES || rules->group == GROUP_STDIN ||
 			rules == &definition_fields[KEY_inputs]);
 

@@ -104,3 +104,9 @@ def test_file_that_changes_is_refused(tmp_path):
     (tmp_path / "data").write_bytes(b"x" * (2 << 20))
     with pytest.raises(zkq.Invalid, match="changed while"):
         list(pieces)
+
+
+def test_shared_files_are_read_only(client, tmp_path):
+    (tmp_path / "ref").write_bytes(random.Random(1).randbytes(100_000))
+    os.chmod("ref", 0o644)
+    assert client.run(["stat", "-c%a %h", "ref"], share=[tmp_path / "ref"]).output() == b"444 2\n"

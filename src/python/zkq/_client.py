@@ -118,6 +118,7 @@ class Client:
             key      an idempotency key: submitting it again returns the first task
             input    the standard input, as str or bytes
             send     local files and directories to place in the task's working directory
+            share    like send, but read-only, so that the tasks on a worker need only one copy
             files    the same, as a mapping from names to contents
             returns  patterns of the files that Task.files() and Task.download() return
         """

@@ -32,9 +32,10 @@ LIST_FIELDS = {"secrets", "return", "receive", "receive_each", "retry_on", "no_r
                "after_any", "after_fail"}
 DURATION_FIELDS = {"time_limit", "kill_grace", "pause_limit", "warn_before", "retry_delay", "retry_max_delay",
                    "start_in"}
-CONTENT_FIELDS = {"stdin", "stdin_base64", "files_digest", "files_base64", "send_each", "send_each_base64", "excluded"}
+CONTENT_FIELDS = {"stdin", "stdin_base64", "files_digest", "files_base64", "send_each", "send_each_base64", "share",
+                  "excluded"}
 # END fields
-LISTS = LIST_FIELDS | {"exclude", "from", "ids", "send", "states"}
+LISTS = LIST_FIELDS | {"exclude", "from", "ids", "send", "share", "states"}
 DATA_FIELDS = CONTENT_FIELDS | {"idempotency_key", "inputs", "send"}
 SECONDS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
 NUMBER = r"(\d+(?:\.\d+)?)"
@@ -128,8 +129,8 @@ def _add_command(task: Json, command: Any, defaults: Json) -> list[str]:
     script = _script.find(os.fsdecode(argv[0]), task.get("cwd", defaults.get("cwd"))) if argv else None
     if script:
         # The archive of a member replaces that of the job's defaults.
-        if not {"send", "files"} & task.keys():
-            task.update(send=defaults.get("send", []), files=defaults.get("files", {}))
+        if not {"send", "share", "files"} & task.keys():
+            task.update({name: defaults.get(name, []) for name in ("send", "share")}, files=defaults.get("files", {}))
             task.setdefault("exclude", defaults.get("exclude", []))
         task["send"] = [*task.get("send", []), script]
         task["script"] = True
@@ -148,7 +149,7 @@ def make_task(options: Mapping[str, Any], defaults: Mapping[str, Any] | None = N
     If the options have input or files, the result must pass through _upload.upload_input().
     """
     task = to_request(options)
-    inherited = to_request({name: (defaults or {}).get(name) for name in ("cwd", "exclude", "files", "send")})
+    inherited = to_request({name: (defaults or {}).get(name) for name in ("cwd", "exclude", "files", "send", "share")})
     for name in ALTERNATIVES.keys() & task.keys():
         raise TypeError(f"there is no option {name}; {ALTERNATIVES[name]}")
     argv = _add_command(task, task.pop("command"), inherited) if "command" in task else []
@@ -173,7 +174,8 @@ def make_task(options: Mapping[str, Any], defaults: Mapping[str, Any] | None = N
         task["array"] = _format_indexes(task["array"])
     script = os.path.normpath(argv[0]) if argv and task.get("script") else None
     members = _list_members(task) if any("{" in path for path in task.get("send", [])) else []
-    files = Files(task.pop("send", []), task.pop("files", {}), script, exclude=task.pop("exclude", []), members=members)
+    files = Files(task.pop("send", []), task.pop("files", {}), script, exclude=task.pop("exclude", []), members=members,
+                  share=task.pop("share", []))
     text = os.fsdecode(raw[:INPUT_MAX]) if isinstance(raw, bytes) else ""
     _script.check(argv, task.get("cwd", inherited.get("cwd")), text, files)
     if files.description:
@@ -216,7 +218,8 @@ def make_graph(tasks: Iterable[Mapping[str, Any]], options: Mapping[str, Any], o
     members = [make_task({"shell": shell, **task}, {"cwd": origin.get("defaults", {}).get("cwd"), **options})
                for task in tasks]
     defaults = {**origin.get("defaults", {}), **make_task(options)}
-    data = [name for name in ("send", "exclude", "files", "input", "stdin", "stdin_base64") if name in options]
+    data = [name for name in ("send", "share", "exclude", "files", "input", "stdin", "stdin_base64")
+            if name in options]
     for name in origin.get("data", ()):
         if name not in data:
             raise Invalid(f"the job was submitted with the option {name}, which is not stored; add it to defaults")

@@ -72,9 +72,9 @@ class Executor(concurrent.futures.Executor):
         for stream in "stdout", "stderr":
             if not re.search(r"\{id\}|%j|^/dev/null$", str(options.get(stream, os.devnull)).replace("%%", "_")):
                 raise ValueError(f"{stream}: all calls would overwrite the same file; put {{id}} into its name")
-        send = [os.path.abspath(path) for path in options.pop("send", [])]
+        send, share = ([os.path.abspath(path) for path in options.pop(name, [])] for name in ("send", "share"))
         self._file_options = FileOptions(
-            send, options.pop("files", {}), os.getcwd() if send else ".", options.pop("exclude", []))
+            send, options.pop("files", {}), os.getcwd() if send or share else ".", options.pop("exclude", []), share)
         modules: set[str] = set()
         setup = pickle_objects([functools.partial(initializer, *initargs)], modules, True) if initializer else None
         self._snapshot = Snapshot(modules, self._file_options)  # reports a missing file early

@@ -51,6 +51,7 @@ class FileOptions(NamedTuple):
     files: Mapping[str, str | bytes]
     directory: str  # to which the names on the worker are relative
     exclude: list[str]
+    share: list[str]  # absolute paths
 
 
 class Bundle:
@@ -65,7 +66,9 @@ class Bundle:
             file.seek(0)
             data = memoryview(file.read() if is_small else mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ))
         self.pieces = [data[start : start + size] for start, size in spans]
-        self.digest, self.size = files.fields["files_digest"], files.size
+        fields = files.fields
+        self.digest, self.size = fields["files_digest"], files.size
+        self.share = {"share": fields["share"]} if "share" in fields else {}  # for a task with the stored pieces
 
 
 class Imported(NamedTuple):
@@ -107,7 +110,7 @@ class Snapshot:
 
     def __init__(self, modules: set[str], options: FileOptions, old: Snapshot | None = None) -> None:
         """The bundle of old is reused if it has the same contents."""
-        sent, contents, directory, exclude = options
+        sent, contents, directory, exclude, share = options
         began = time.time_ns()
         self.modules, self._search_path = modules, list(sys.path)
         self._sources: dict[str, Path] = {}
@@ -122,7 +125,7 @@ class Snapshot:
             log.warning("%s has changed since it was imported; workers use the imported version until you reload it "
                         "with importlib.reload()", path)
         self._contents[_runner.LOCAL_NAMES_FILE] = "\n".join(self.local_paths)
-        files = Files(sent, self._contents, directory=directory, exclude=exclude)
+        files = Files(sent, self._contents, directory=directory, exclude=exclude, share=share)
         for name, path in sorted(self._sources.items()):
             files.add_missing(name, self.edited[path].source if path in self.edited else str(path))
         self._watched += files.list_paths()

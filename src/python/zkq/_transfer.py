@@ -55,6 +55,7 @@ class Sender:
                 pieces, name = map(bytes, bundle.pieces), "Python modules"
                 self.uploaded[bundle] = await _upload.put_tree(self._client, self._queue, pieces, name, bundle.size)
             inputs.append(self.uploaded[bundle])
+            task.update(bundle.share)
         if data := self.compress(parts):
             task["stdin_base64"] = encode(data)
         else:

@@ -88,14 +88,20 @@ class Files:
     def __init__(
         self, paths: list[str], contents: Mapping[str, str | bytes], script: str | None = None, directory: str = ".",
         exclude: Sequence[str] = (), members: Sequence[tuple[int, str | list[str] | None]] = (),
+        share: Sequence[str] = (),
     ) -> None:
         """script is the name of the file that the task executes. The names of paths are relative to directory.
 
         members has the index and the item of each member of an array.
         """
+        if any(TEMPLATE.search(path) for path in share):
+            raise Invalid("share: the path must have no replacement string; use send for the files of a member")
+        paths = [*paths, *share]
         self.description = ", ".join([*paths, *contents])
         templates = [path for path in paths if members and TEMPLATE.search(path)]
-        self._fields = {name: list(value) for name, value in [("send_each", templates), ("excluded", exclude)] if value}
+        shared = [_archive.name_of(path, directory) for path in share]
+        fields = [("send_each", templates), ("share", shared), ("excluded", exclude)]
+        self._fields = {name: list(value) for name, value in fields if value}
         self._script, self._exclude = script, exclude
         self._entries: dict[str, Entry] = {}
         tops = [(_archive.name_of(path, directory), path, False) for path in paths if path not in templates]

@@ -49,7 +49,7 @@ LOG_LINES = 200
 # Its shutdown can raise further errors, so this many different ones are shown.
 ERRORS_MAX = 4
 # With these options, the user has chosen the working directory of the task.
-DIRECTORY_OPTIONS = {"cwd", "files", "receive", "returns", "send"}
+DIRECTORY_OPTIONS = {"cwd", "files", "receive", "returns", "send", "share"}
 LAUNCHER = "zkq_dask_worker.py"  # the name of _dask_worker.py on the worker
 
 log = logging.getLogger("zkq.dask")
@@ -81,8 +81,8 @@ class _LocalModules:
         """Return the options of a job with one archive that has the modules, and the files of "send" and "files"."""
         task = to_request(options)
         files = {**task.pop("files", {}), LAUNCHER: Path(_dask_worker.__file__).read_bytes()}
-        sent = [os.path.abspath(path) for path in task.pop("send", [])]
-        own = FileOptions(sent, files, os.getcwd(), task.pop("exclude", []))
+        sent, shared = ([os.path.abspath(path) for path in task.pop(name, [])] for name in ("send", "share"))
+        own = FileOptions(sent, files, os.getcwd(), task.pop("exclude", []), shared)
         modules = {name.partition(".")[0] for name in list(sys.modules)} - {"zkq"}
         if not self._snapshot or not self._snapshot.covers(modules):
             self._snapshot = Snapshot(modules, own, self._snapshot)
@@ -99,8 +99,8 @@ class _LocalModules:
                 names = ", ".join(self._snapshot.packages + own.send)
                 log.warning("cannot send %s, so Dask workers need a shared file system: %s", names, error)
             self._warned = True
-            return {**task, "send": own.send, "exclude": own.exclude, "files": files}
-        return {**task, "inputs": [*task.get("inputs", []), archive]}
+            return {**task, "send": own.send, "share": own.share, "exclude": own.exclude, "files": files}
+        return {**task, **bundle.share, "inputs": [*task.get("inputs", []), archive]}
 
     @staticmethod
     def _describe(snapshot: Snapshot) -> str:

@@ -20,6 +20,7 @@
 #include "core/model/numbers.h"
 #include "core/util/alloc.h"
 #include "core/util/array.h"
+#include "core/util/utf8.h"
 #include "lib/handle/connect.h"
 #include "lib/handle/method.h"
 
@@ -253,6 +254,24 @@ add_template(struct packing *packing, struct scan_path path, const json_t *membe
 	return ZKQ_OK;
 }
 
+/* Adds the name that a path has in the manifest to the field "share". */
+static int
+add_shared(struct packing *packing, const struct scan_path *path)
+{
+	char *name = path_relative_to(path->directory ? path->directory : ".", path->path);
+
+	if (!name)
+		name = path_last_name(path->path);
+	const bool ok = utf8_ok(name, strlen(name)) && !is_template(path->path);
+	if (ok && !contains_string(json_object_get(packing->task, "share"), name))
+		add_string(ensure_array(packing->task, "share"), name[0] ? name : ".");
+	free(name);
+	return ok
+	    ? ZKQ_OK
+	    : call_fail(packing->call, ZKQ_EINVAL,
+		  "share: the path must be UTF-8 and have no replacement string; use send for the files of a member");
+}
+
 /* Adds an element of the parameter "files". roots keeps the arrays of roots that the paths refer to. */
 static int
 add_source(struct packing *packing, const json_t *file, json_t *roots)
@@ -274,6 +293,8 @@ add_source(struct packing *packing, const json_t *file, json_t *roots)
 	if (!path.path == !data || (data && !path.name) || (path.name && !path.name[0]))
 		return call_fail(packing->call, ZKQ_EREQUEST,
 		    "files: expected a path, or a relative name with a path or data");
+	if (!path.name && get_bool(file, "share") && add_shared(packing, &path) != ZKQ_OK)
+		return ZKQ_EINVAL;
 	if (!path.name && is_template(path.path) && (get_string(member, "array") || get_element(member, "items", 0)))
 		return add_template(packing, path, member, roots);
 	if (!path.name && is_template(path.path) && path.path[0] != '/' &&
@@ -386,7 +407,7 @@ attach_files(struct upload *upload, const json_t *files, json_t *task)
 	int error = ZKQ_OK;
 
 	inputs_move(task, INPUT_ARCHIVE, NULL);
-	delete_members(task, "send_each excluded");
+	delete_members(task, "send_each share excluded");
 	if (json_array_size(exclude))
 		put_value(task, "excluded", json_incref(exclude));
 	EACH_ITEM (file, files)
