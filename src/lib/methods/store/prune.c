@@ -78,6 +78,8 @@ prune_queue(struct zkq_call *call, const char *queue, json_t *tokens, int64_t un
 	    !(item = parse_json_bytes(text, request.received, 0, NULL)) && call_sleep(call, POLL_MS) == ZKQ_OK)
 		;
 	free(body);
+	if (error == ZKQ_ENOQUEUE || (error && call->handle->broken))
+		return error; /* the standard message has more details */
 	if (!item)
 		return error ? store_fail(&client, error, arena_printf(&call->arena, "queue %s", queue))
 			     : call_check(call);
