@@ -30,7 +30,7 @@
 #define EACH_COMMAND(X) \
 	X(submit) X(run) X(status) X(show) X(explain) X(logs) X(get) \
 	X(wait) X(cancel) X(update) X(hold) X(release) X(migrate) \
-	X(cron_set) X(cron_list) X(cron_show) X(cron_run) X(cron_pause) \
+	X(cron_set) X(cron_list) X(cron_show) X(cron_run) X(cron_cancel) X(cron_pause) \
 	X(cron_resume) X(cron_remove) X(cron_apply) X(cron_export) X(cron_import) \
 	X(retry) X(dismiss) \
 	X(results) X(notify) \

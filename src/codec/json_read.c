@@ -312,14 +312,9 @@ int64_t
 read_time(struct reader *reader, const char *key)
 {
 	const char *text = read_string(reader, key);
-	char whole[25];
 	int64_t wall_ms = 0;
 
-	if (text && strlen(text) == 20 && text[19] == 'Z') { /* accept a time without milliseconds */
-		snprintf(whole, sizeof whole, "%.19s.000Z", text);
-		text = whole;
-	}
-	if (text && !time_parse(text, &wall_ms))
+	if (text && !time_parse_any(text, &wall_ms))
 		reader_fail(reader, key, "must be a time such as 2026-11-20T08:31:02.114Z");
 	return wall_ms;
 }

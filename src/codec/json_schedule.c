@@ -2,11 +2,14 @@
 /*
  * json_schedule.c: JSON for schedules and their cursors, which record the leader's progress; see zkq-znodes(7).
  */
+#include <ctype.h>
 #include <jansson.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "codec/json.h"
 #include "codec/json_fields.h"
+#include "codec/path.h"
 #include "core/model/job.h"
 #include "core/model/numbers.h"
 #include "core/util/keywords.h"
@@ -120,13 +123,130 @@ const struct field schedule_fields[] = { FIELD(rec_schedule, "times", times, .re
 	WORD(rec_schedule, "overlap", overlap, overlap_name, OVERLAPS - 1,
 	    .phrase = "must be skip, allow, queue or replace"),
 	WORD(rec_schedule, "catch_up", catch_up, catch_up_name, CATCH_UPS - 1, .phrase = "must be last, all or none"),
-	DURATION(rec_schedule, "start_within", start_within_ms), OWN(write_template, read_template),
-	FIELD(rec_schedule, "removed", removed), TIME(rec_schedule, "created", created_ms),
-	FIELD(rec_schedule, "by", by), TIME(rec_schedule, "at", at_wall_ms), END };
+	DURATION(rec_schedule, "start_within", start_within_ms),
+	FIELD(rec_schedule, "follows", follows, .ok = worker_name_ok, .phrase = "must be the name of a schedule"),
+	OWN(write_template, read_template), FIELD(rec_schedule, "removed", removed),
+	TIME(rec_schedule, "created", created_ms), FIELD(rec_schedule, "by", by), TIME(rec_schedule, "at", at_wall_ms),
+	END };
 
-static const struct field scheduled_time_fields[] = { TIME(rec_run, "at", at_ms), FIELD(rec_run, "id", id),
-	FIELD(rec_run, "detail", why),
-	WORD(rec_run, "reason_code", reason, no_task_code, NO_TASK_REASONS - 1, .lenient = true), END };
+/* ---- cursors ---- */
+
+static bool
+is_id(const char *text)
+{
+	struct task_id id;
+
+	return id_parse(text, &id);
+}
+
+static const char *
+final_state_name(unsigned value)
+{
+	return value >= STATE_DONE ? task_state_word(value) : NULL;
+}
+
+static const struct field run_fields[] = { TIME(rec_run, "at", at_ms),
+	FIELD(rec_run, "id", id, .ok = is_id, .phrase = "must be a task id"), FIELD(rec_run, "detail", why),
+	WORD(rec_run, "reason_code", reason, no_task_code, NO_TASK_REASONS - 1, .lenient = true),
+	WORD(rec_run, "state", state, final_state_name, STATES - 1, .lenient = true),
+	WORD(rec_run, "origin", origin, run_origin_word, RUN_ORIGINS - 1, .lenient = true),
+	TIME(rec_run, "ended", ended_ms), FIELD(rec_run, "open", open), END };
+
+static const struct field try_fields[] = { { ROW(rec_try, "id", FIELD_ID, id) }, TIME(rec_try, "at", at_ms),
+	WORD(rec_try, "origin", origin, run_origin_word, RUN_ORIGINS - 1, .lenient = true),
+	FIELD(rec_try, "by_user", by_user), FIELD(rec_try, "backfill", backfill), END };
+
+static const struct field detailed_run_fields[] = { LIST(rec_cursor, "last", runs, run_count, run_fields), END };
+
+/*
+ * The rows without details are one string, "older". Each is a letter for its outcome, in upper case if it is an open
+ * failure. The seconds since the previous row, or since 1970, precede the letter if they differ from the last interval.
+ */
+static const char state_letters[STATES] = { [STATE_WAITING] = 'u',
+	[STATE_DONE] = 'd',
+	[STATE_FAILED] = 'f',
+	[STATE_TIMEOUT] = 't',
+	[STATE_CANCELLED] = 'c',
+	[STATE_LOST] = 'l',
+	[STATE_EXPIRED] = 'e',
+	[STATE_SKIPPED] = 's' };
+static const char reason_letters[NO_TASK_REASONS] = { [NO_TASK_LATE] = 'm',
+	[NO_TASK_OVERLAP] = 'o',
+	[NO_TASK_PAUSED] = 'p',
+	[NO_TASK_QUEUE_FULL] = 'q',
+	[NO_TASK_INVALID] = 'i',
+	[NO_TASK_CLOCK] = 'b',
+	[NO_TASK_WAITING] = 'w',
+	[NO_TASK_SUPERSEDED] = 'g' };
+
+static void
+write_runs(struct text *text, const void *record)
+{
+	const struct rec_cursor *cursor = record;
+	struct rec_cursor detailed = { .runs = arena_alloc(text->arena,
+					   ((size_t)cursor->run_count + 1) * sizeof *cursor->runs) };
+	struct text older = { .arena = text->arena };
+	int64_t previous_s = 0, interval_s = -1;
+
+	for (int i = 0; i < cursor->run_count; i++) {
+		const struct rec_run *run = &cursor->runs[i];
+		const char letter = run->reason ? reason_letters[run->reason] : state_letters[run->state];
+
+		if (run->id || run->why) {
+			detailed.runs[detailed.run_count++] = *run;
+			continue;
+		}
+		if (run->at_ms / 1000 - previous_s != interval_s) {
+			interval_s = run->at_ms / 1000 - previous_s;
+			text_append(&older, arena_printf(text->arena, "%lld", (long long)interval_s));
+		}
+		previous_s += interval_s;
+		text_raw(&older, &(char){ run->open ? (char)toupper(letter) : letter }, 1);
+	}
+	text_string(text, "older", older.data);
+	fields_write(text, detailed_run_fields, &detailed);
+}
+
+static int
+compare_runs(const void *a, const void *b)
+{
+	const struct rec_run *one = a, *other = b;
+
+	return one->at_ms < other->at_ms ? -1 : one->at_ms > other->at_ms;
+}
+
+static void
+read_runs(struct reader *reader, void *record)
+{
+	const int64_t last_s = 253402300799; /* the end of the year 9999 */
+	const char *older = read_string(reader, "older");
+	struct rec_cursor *cursor = record, detailed = { 0 };
+	int64_t at_s = 0, interval_s = 0;
+
+	fields_read(reader, detailed_run_fields, &detailed);
+	cursor->runs = arena_alloc(reader->arena,
+	    ((size_t)detailed.run_count + (older ? strlen(older) : 0) + 1) * sizeof *cursor->runs);
+	for (cursor->run_count = 0; cursor->run_count < detailed.run_count; cursor->run_count++)
+		cursor->runs[cursor->run_count] = detailed.runs[cursor->run_count];
+	for (char *next = (char *)older; next && *next; next++) {
+		if (isdigit((unsigned char)*next))
+			interval_s = strtoll(next, &next, 10);
+		if (!*next || interval_s > last_s - at_s) {
+			reader_fail(reader, "older", "invalid");
+			return;
+		}
+		const int letter = tolower((unsigned char)*next);
+		const char *state = memchr(state_letters, letter, STATES),
+			   *reason = memchr(reason_letters, letter, NO_TASK_REASONS);
+
+		at_s += interval_s;
+		cursor->runs[cursor->run_count++] = (struct rec_run){ .at_ms = at_s * 1000,
+			.state = state ? (enum task_state)(state - state_letters) : STATE_WAITING,
+			.reason = reason ? (enum no_task_reason)(reason - reason_letters) : NO_TASK_NONE,
+			.open = letter != (unsigned char)*next };
+	}
+	qsort(cursor->runs, (size_t)cursor->run_count, sizeof *cursor->runs, compare_runs);
+}
 
 static void
 write_last_created(struct text *text, const void *record)
@@ -135,8 +255,6 @@ write_last_created(struct text *text, const void *record)
 
 	if (cursor->id.token[0])
 		text_id(text, "id", &cursor->id);
-	if (cursor->before.token[0])
-		text_id(text, "before", &cursor->before);
 }
 
 static void
@@ -144,8 +262,6 @@ read_last_created(struct reader *reader, void *record)
 {
 	if (read_field(reader, "id"))
 		read_id(reader, "id", &((struct rec_cursor *)record)->id);
-	if (read_field(reader, "before"))
-		read_id(reader, "before", &((struct rec_cursor *)record)->before);
 }
 
 const struct field cursor_fields[] = { TIME(rec_cursor, "at", at_ms), FIELD(rec_cursor, "times", times),
@@ -153,4 +269,6 @@ const struct field cursor_fields[] = { TIME(rec_cursor, "at", at_ms), FIELD(rec_
 	TIME(rec_cursor, "done", done_ms), TIME(rec_cursor, "paused", paused_ms),
 	FIELD(rec_cursor, "created", created, .always = true), FIELD(rec_cursor, "skipped", skipped, .always = true),
 	FIELD(rec_cursor, "missed", missed, .always = true), FIELD(rec_cursor, "missed_since", missed_since),
-	LIST(rec_cursor, "last", last, last_count, scheduled_time_fields), END };
+	TIME(rec_cursor, "since", since_ms), TIME(rec_cursor, "forgotten", forgotten_ms),
+	TIME(rec_cursor, "dismissed", dismissed_ms), LIST(rec_cursor, "live", live, live_count, try_fields),
+	OWN(write_runs, read_runs), END };

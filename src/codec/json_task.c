@@ -127,6 +127,23 @@ umask_ok(const char *text)
 }
 
 static bool
+scheduled_time_ok(const char *text)
+{
+	int64_t wall_ms;
+
+	return time_parse_any(text, &wall_ms);
+}
+
+static bool
+date_ok(const char *text)
+{
+	char time[25];
+
+	return strlen(text) == strlen("2026-12-24") && snprintf(time, sizeof time, "%sT00:00:00Z", text) > 0 &&
+	    scheduled_time_ok(time);
+}
+
+static bool
 restart_ok(const char *text)
 {
 	return strcmp(text, "always") == 0;
@@ -1335,6 +1352,7 @@ decode_parsed_task(struct arena *arena, const char *data, size_t len, json_t *pa
 	spec.hooks.description = ok ? spec.description : NULL;
 	spec.hooks.notification = spec.hook_of && (!ok || is_notification(arena, &spec));
 	spec.hooks.schedule = spec.schedule && worker_name_ok(spec.schedule) ? spec.schedule : NULL;
+	spec.hooks.scheduled_time = ok ? spec.scheduled_time : NULL;
 	task->hooks = hooks_copy(arena, &spec.hooks);
 	if (task->invalid)
 		return;
@@ -1398,6 +1416,7 @@ apply_changes(json_t *object, const struct rec_task *task)
 	}
 	jansson_set(object, "schedule", json_string(task->schedule));
 	jansson_set(object, "scheduled_time", json_string(scheduled_time));
+	jansson_set(object, "date", json_string(task->date));
 	jansson_set(object, "missed", json_integer(task->missed));
 }
 

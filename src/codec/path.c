@@ -19,6 +19,7 @@
 #include "codec/time.h"
 #include "core/model/numbers.h"
 #include "core/model/problem.h"
+#include "core/model/turn.h"
 
 static const char *const verb_words[VERBS] = {
 	[VERB_KILL] = "kill",
@@ -285,6 +286,7 @@ static const struct condition_word {
 	enum {
 		NO_ARGUMENT,
 		A_WORKER,
+		A_TURN,
 		A_TIME,
 		A_TASK,
 		A_RANGE_LIST,
@@ -302,13 +304,21 @@ static const struct condition_word {
 	[CONDITION_AFTER_ANY] = { "after-any.", A_TASK },
 	[CONDITION_AFTER_FAIL] = { "after-fail.", A_TASK },
 	[CONDITION_KEEP] = { "keep.", A_SEGMENT_RANGE },
-	[CONDITION_TURN] = { "turn.", A_WORKER }, /* a schedule name has the same syntax */
+	[CONDITION_TURN] = { "turn.", A_TURN },
 	[CONDITION_NEEDS] = { "needs.", A_RANGE_LIST },
 	[CONDITION_NEEDS_ANY] = { "needs-any.", A_RANGE_LIST },
 	[CONDITION_FINAL] = { "final", NO_ARGUMENT },
 	[CONDITION_MAX_RUNNING] = { "max-running.", A_COUNT },
 	[CONDITION_MAX_FAILS] = { "max-fails.", A_COUNT },
 };
+
+bool
+turn_ok(const char *text)
+{
+	struct turn turn;
+
+	return turn_parse(text, &turn) && worker_name_ok(turn.schedule);
+}
 
 bool
 needs_ok(const char *text)
@@ -326,6 +336,8 @@ argument_ok(const struct condition_word *word, const char *text, int64_t *time_m
 	switch (word->argument) {
 	case A_WORKER:
 		return worker_ok(text, strlen(text));
+	case A_TURN:
+		return turn_ok(text);
 	case A_TIME:
 		return time_parse(text, time_ms);
 	case A_TASK:
@@ -368,9 +380,7 @@ write_condition(struct out *out, const struct node *node)
 static const char *
 schedule_suffix(enum node_kind kind)
 {
-	if (kind == NODE_SCHEDULE_PAUSE)
-		return ".paused";
-	return kind == NODE_SCHEDULE_RUNS ? ".runs" : "";
+	return kind == NODE_SCHEDULE_PAUSE ? ".paused" : "";
 }
 
 static void
@@ -940,7 +950,6 @@ static const struct {
 	[NODE_SCHEDULES] = { NODE_QUEUE, "schedules", NULL, NULL },
 	[NODE_SCHEDULE] = { NODE_SCHEDULES, NULL, write_schedule, read_schedule },
 	[NODE_SCHEDULE_PAUSE] = { NODE_SCHEDULES, NULL, write_schedule, read_schedule },
-	[NODE_SCHEDULE_RUNS] = { NODE_SCHEDULES, NULL, write_schedule, read_schedule },
 	[NODE_CURSORS] = { NODE_QUEUE, "cursors", NULL, NULL },
 	[NODE_CURSOR] = { NODE_CURSORS, NULL, write_schedule, read_schedule },
 	[NODE_SIGNING_KEY] = { NODE_QUEUE, "signing-key", NULL, NULL },

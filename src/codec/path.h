@@ -66,3 +66,5 @@ bool fence_parse(const char *text, struct fence *fence);
  */
 bool connect_string_split(const char *connect, const char *root, char *hosts, size_t hosts_size, char *whole_root,
     size_t root_size);
+/* Returns whether text is the valid argument of a CONDITION_TURN. */
+bool turn_ok(const char *text);

@@ -368,12 +368,17 @@
 	/* string: The schedule that created the task. */ \
 	INTERNAL(schedule, (BOOKKEEPING, .also_job = true), (MEMBER(FIELD_STRING, schedule))) \
 	/* string: The scheduled time of the run. */ \
-	INTERNAL(scheduled_time, (.fixed = true, .also_job = true), (MEMBER(FIELD_STRING, scheduled_time))) \
+	INTERNAL(scheduled_time, (.fixed = true, .also_job = true), (MEMBER(FIELD_STRING, scheduled_time), \
+	    .ok = scheduled_time_ok, .phrase = "must be a time in UTC, such as 2026-12-24T01:30:00Z")) \
+	/* string: The day for which the task runs, such as 2026-12-24. A schedule sets it for each run. */ \
+	CUSTOM(date, (.fixed = true, .also_job = true), TEXT, add_date, \
+	    (MEMBER(FIELD_STRING, date), .ok = date_ok, .phrase = "must be a day, such as 2026-12-24"), \
+	    .name = "date", .argument = "WHEN", \
+	    .help = "set $ZKQ_DATE and $ZKQ_INSTANT as a schedule would: 2026-12-22, yesterday") \
 	/* integer: The runs that the schedule has missed since it last created a task. */ \
 	INTERNAL(missed, (BOOKKEEPING, .also_job = true), (MEMBER(FIELD_INT64, missed))) \
-	/* string: In the retry of a run, the schedule whose overlap policy it obeys. */ \
-	INTERNAL(turn, (BOOKKEEPING), (MEMBER(FIELD_STRING, when.turn), .ok = worker_name_ok, \
-	    .phrase = "must be the name of a schedule")) \
+	/* string: In a manual run or the retry of a run, the condition with which it waits for its turn. */ \
+	INTERNAL(turn, (BOOKKEEPING), (MEMBER(FIELD_STRING, when.turn), .ok = turn_ok, .phrase = "invalid")) \
 	/* string: The signature that zkq adds to the stored task. A submitted value is ignored. */ \
 	INTERNAL(sig, (BOOKKEEPING), (.read = read_signature))
 

@@ -880,6 +880,20 @@ template_expand_variables(struct arena *arena, struct task_spec *spec, const cha
 	return spec->expand_variables ? expand_variables(arena, spec, others, false) : NULL;
 }
 
+size_t
+template_time_variables(struct arena *arena, const struct task_spec *spec, const char **list)
+{
+	size_t count = 0;
+
+	if (spec->date)
+		list[count++] = arena_printf(arena, "ZKQ_DATE=%s", spec->date);
+	if (spec->scheduled_time)
+		list[count++] = arena_printf(arena, "ZKQ_INSTANT=%s", spec->scheduled_time);
+	else if (spec->date)
+		list[count++] = arena_printf(arena, "ZKQ_INSTANT=%sT00:00:00Z", spec->date);
+	return count;
+}
+
 void
 template_predict_variables(struct arena *arena, struct task_spec *spec, const char *const *others)
 {
@@ -888,11 +902,10 @@ template_predict_variables(struct arena *arena, struct task_spec *spec, const ch
 
 	if (!spec->expand_variables)
 		return;
-	const char **known = memcpy(arena_alloc(arena, (count + 4) * sizeof *known), others, count * sizeof *known);
+	const char **known = memcpy(arena_alloc(arena, (count + 5) * sizeof *known), others, count * sizeof *known);
 	if (spec->has_index)
 		known[end++] = arena_printf(arena, "ZKQ_INDEX=%d", spec->index);
-	if (spec->scheduled_time)
-		known[end++] = arena_printf(arena, "ZKQ_INSTANT=%s", spec->scheduled_time);
+	end += template_time_variables(arena, spec, &known[end]);
 	if (spec->when.on)
 		known[end++] = arena_printf(arena, "ZKQ_WORKER=%s", spec->when.on);
 	expand_variables(arena, spec, known, true);

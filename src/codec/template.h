@@ -40,3 +40,5 @@ void template_predict_variables(struct arena *arena, struct task_spec *spec, con
  * New strings are in arena. Returns NULL, or why they would not reach the command as arguments.
  */
 const char *template_append_arguments(struct arena *arena, struct task_spec *spec, const char *const *arguments);
+/* Writes ZKQ_DATE and ZKQ_INSTANT to list, as far as the task has them, and returns their number. */
+size_t template_time_variables(struct arena *arena, const struct task_spec *spec, const char **list);

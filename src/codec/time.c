@@ -4,6 +4,9 @@
  */
 #include "codec/time.h"
 
+#include <stdio.h>
+#include <string.h>
+
 #include "core/time/date.h"
 
 #define DAY_MS 86400000LL
@@ -77,4 +80,16 @@ time_parse(const char *text, int64_t *wall_ms)
 		return false;
 	*wall_ms = date_days(year, month, day) * DAY_MS + hour * 3600000LL + minute * 60000LL + second * 1000LL + ms;
 	return true;
+}
+
+bool
+time_parse_any(const char *text, int64_t *wall_ms)
+{
+	char whole[25];
+
+	if (strlen(text) == 20 && text[19] == 'Z') {
+		snprintf(whole, sizeof whole, "%.19s.000Z", text);
+		text = whole;
+	}
+	return time_parse(text, wall_ms);
 }

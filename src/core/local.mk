@@ -44,6 +44,7 @@ libcore_a_SOURCES = \
 	%D%/leader/segment_roll.c %D%/leader/segment_roll.h \
 	%D%/leader/status.c \
 	%D%/leader/sweep.c %D%/leader/sweep.h \
+	%D%/leader/tries.c %D%/leader/tries.h \
 	%D%/leader/txn.c %D%/leader/txn.h \
 	%D%/leader/update.c \
 	%D%/limits.h \
@@ -65,6 +66,7 @@ libcore_a_SOURCES = \
 	%D%/model/retry.c %D%/model/retry.h \
 	%D%/model/start_rule.c %D%/model/start_rule.h \
 	%D%/model/task_end.c %D%/model/task_end.h \
+	%D%/model/turn.c %D%/model/turn.h \
 	%D%/observer.h \
 	%D%/placement/hash_ring.c %D%/placement/hash_ring.h \
 	%D%/placement/location.c %D%/placement/location.h \
@@ -89,6 +91,7 @@ libcore_a_SOURCES = \
 	%D%/time/calendar.c %D%/time/calendar.h \
 	%D%/time/cron_expr.c %D%/time/cron_expr.h \
 	%D%/time/date.c %D%/time/date.h \
+	%D%/time/run_table.c %D%/time/run_table.h \
 	%D%/time/schedule.c %D%/time/schedule.h \
 	%D%/time/schedule_run.c %D%/time/schedule_run.h \
 	%D%/time/zone.c %D%/time/zone.h \

@@ -84,6 +84,8 @@ libclient_a_SOURCES = \
 	%D%/methods/schedule/list.c %D%/methods/schedule/list.h \
 	%D%/methods/schedule/merge.c %D%/methods/schedule/merge.h \
 	%D%/methods/schedule/record.c %D%/methods/schedule/record.h \
+	%D%/methods/schedule/run.c %D%/methods/schedule/run.h \
+	%D%/methods/schedule/table.c %D%/methods/schedule/table.h \
 	%D%/methods/schedule/workers.c %D%/methods/schedule/workers.h \
 	%D%/methods/schedule/zones.c %D%/methods/schedule/zones.h \
 	%D%/methods/store/attach.c %D%/methods/store/attach.h \
@@ -97,7 +99,6 @@ libclient_a_SOURCES = \
 	%D%/methods/task/dismiss.c %D%/methods/task/dismiss.h \
 	%D%/methods/task/explain.c \
 	%D%/methods/task/get_selected.c \
-	%D%/methods/task/manual_runs.c %D%/methods/task/manual_runs.h \
 	%D%/methods/task/prepare.c \
 	%D%/methods/task/receive.c %D%/methods/task/receive.h \
 	%D%/methods/task/request.c \

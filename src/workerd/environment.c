@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "codec/path.h"
+#include "codec/template.h"
 #include "io/process_mark.h"
 #include "workerd/task_io.h"
 #include "workerd/users.h"
@@ -25,7 +26,7 @@
 static const char *const inherited[] = { "PATH", "LANG", "TZ", "HOME", "USER", "LOGNAME", "SHELL" };
 #define FIRST_USER_VARIABLE 3 /* index of the first inherited variable that is taken from the task's user */
 #define INHERITED_COUNT (sizeof inherited / sizeof *inherited)
-#define OWN_COUNT (22 + RESOURCES_MAX)
+#define OWN_COUNT (23 + RESOURCES_MAX)
 
 static bool
 same_name(const char *entry, const char *name)
@@ -120,9 +121,9 @@ environment_build(struct arena *arena, const struct node *claim, const struct gr
 		list[count++] = arena_printf(arena, "ZKQ_JOB_FAILED=%d", claim->job_failed);
 	if (spec->schedule) {
 		list[count++] = arena_printf(arena, "ZKQ_SCHEDULE=%s", spec->schedule);
-		list[count++] = arena_printf(arena, "ZKQ_INSTANT=%s", spec->scheduled_time ? spec->scheduled_time : "");
 		list[count++] = arena_printf(arena, "ZKQ_MISSED=%lld", (long long)spec->missed);
 	}
+	count += template_time_variables(arena, spec, &list[count]);
 	if (spec->hook_of && spec->hook_state) {
 		list[count++] = arena_printf(arena, "ZKQ_HOOK_ID=%s", spec->hook_of);
 		list[count++] = arena_printf(arena, "ZKQ_HOOK_NAME=%s", spec->hook_name ? spec->hook_name : "");

@@ -306,6 +306,7 @@ walk_spec(struct walk *walk, struct task_spec *task)
 	walk_string(walk, &task->when.on);
 	walk_string(walk, &task->schedule);
 	walk_string(walk, &task->scheduled_time);
+	walk_string(walk, &task->date);
 	FIELD(walk, task->missed);
 	walk_flag(walk, &task->has_index);
 	FIELD(walk, task->index);

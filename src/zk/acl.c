@@ -84,7 +84,6 @@ static const struct {
 	[NODE_SCHEDULES]      = { QUEUE,   { 0,           C | D | R | W, R } },
 	[NODE_SCHEDULE]       = { QUEUE,   { 0,           R | W,         R } },
 	[NODE_SCHEDULE_PAUSE] = { QUEUE,   { 0,           R | W,         R } },
-	[NODE_SCHEDULE_RUNS]  = { QUEUE,   { 0,           R | W,         R } },
 	[NODE_CURSORS]        = { QUEUE,   { 0,           R,             R } },
 	[NODE_CURSOR]         = { QUEUE,   { 0,           R,             R } },
 	[NODE_HOOKS]          = { QUEUE,   { C,           R,             R } },

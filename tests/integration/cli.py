@@ -105,8 +105,9 @@ def attempts(count):
 def schedules_fixture(late=False):
     """Returns the znodes of an invalid, a paused and an active schedule. late: the active one has missed a run."""
     cursor = {"created": 31, "skipped": 1, "last": [
-        {"at": "2026-11-20T07:11:00.000Z", "detail": "the task before has not ended"},
-        {"at": "2026-11-20T07:11:07.000Z", "id": "default.1.aaaaaaaaaaaa"}]}
+        {"at": "2026-11-20T07:11:00.000Z", "detail": "the task before has not ended", "reason_code": "Overlap"},
+        {"at": "2026-11-20T07:11:07.000Z", "id": "default.1.aaaaaaaaaaaa"}],
+              "live": [{"at": "2026-11-20T07:11:07.000Z", "id": "default.1.aaaaaaaaaaaa"}]}
     if late:
         cursor["at"] = "2024-06-01T00:00:00.000Z"
     return {QUEUE + "/schedules/hand": {},
@@ -827,7 +828,7 @@ def listing():
            out_has="To list ended tasks: zkq status --all\n")
     expect("status: no match", run(["status", "--failed"], leaders=1, tasks=""), 0, out_has="No tasks match.\n")
     fields(["status", "--count=1"], "exit,ID", "EXIT  ID\n   -  default.1.hhhhhhhhhhhh\n",
-           "id, name, queue, state, try, age, time, cpu, mem, where, worker")
+           "id, name, queue, state, scheduled, try, age, time, cpu, mem, where, worker")
     fields(["status", "default.1.bbbbbbbbbbbb"], "exit,output", "EXIT  OUTPUT\n   2  no such table: users\n",
            "id, name")
     fields(["results", "default.1.bbbbbbbbbbbb", "default.1.aaaaaaaaaaaa"], "name,exit,id",
@@ -1254,7 +1255,8 @@ def schedules():
            " (scheduled runs only)\n"
            "Last      Fri 2026-11-20 08:11:07  default.1.aaaaaaaaaaaa  DONE\n"
            "          Fri 2026-11-20 08:11  no task: the task before has not ended\n"
-           "See also  'zkq status -Q default --schedule nightly', which includes older runs\n")
+           "Missing   1 time: zkq cron run nightly -Q default --date 2026-11-20T08:11..2026-11-20T08:11\n"
+           "See also  'zkq status -Q default --schedule nightly', which lists every try\n")
     # The cursor does not know yet that the last task is done.
     expect("cron show: overdue", cron(["cron", "show", "nightly"], "overdue=1"), 0,
            out_has="State     overdue: last succeeded ")

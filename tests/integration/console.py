@@ -138,7 +138,7 @@ class Console(unittest.TestCase):
 
     def test_five_problems(self):
         """The overview names each prepared problem with its cause and a command, and the remedies remove problems."""
-        expected = {"import-orders": ("orders_2026_12", "zkq retry .*import-orders"),
+        expected = {"import-orders": ("orders_2026_12", r"zkq retry etl\.\S+$"),
                     "cert-renew": ("missed", "zkq cron run .*cert-renew"),
                     "gpu-train": ("gpu", r"zkq cancel default\."),
                     "hb07": ("read-only", "zkq worker .*hb07"),

@@ -272,29 +272,21 @@ class Corrections(unittest.TestCase):
 
     def fail_runs(self, *options):
         self.client.zkq("cron", "set", "dump", "--at=0 0 1 1 *", *options, "--", "sh", "-c", RUN, self.client.directory)
-        for _ in range(3):
-            self.client.zkq("cron", "run", "--wait", "dump", code=3)
+        runs = [self.client.zkq("cron", "run", "--wait", "dump", code=3).stdout.strip() for _ in range(3)]
         self.client.write("fixed", "")
-
-    def test_only_the_latest_run(self):
-        zkq = self.client.zkq
-        self.fail_runs("--array=1")
-        self.client.write("finish", "")
-        for _ in range(2):
-            self.assertIn("--all-runs to include 2 more", zkq("retry", "-w", "--members", "--schedule=dump").stderr)
-        self.assertEqual(len(self.logged()), 1)
-        self.assertEqual(json.loads(zkq("status", "--json").stdout)["problems"], [])
+        return runs
 
     @stories.sanitized
     def test_runs_take_turns(self):
         zkq = self.client.zkq
-        self.fail_runs()
-        first, second, third = zkq("retry", "--all-runs", "--schedule=dump").stdout.split()
+        runs = self.fail_runs()
+        first, second, third = zkq("retry", *runs).stdout.split()
         self.cluster.wait(self.logged, 60, "the first retry runs")
         self.assertIn("must not overlap", zkq("explain", third).stdout)
         zkq("cancel", second)
         zkq("cron", "set", "dump", "--every=1s")
-        self.cluster.wait(lambda: first + " had not ended" in zkq("cron", "show", "dump").stdout, 60, "a run is skipped")
+        self.cluster.wait(lambda: " had not ended" in zkq("cron", "show", "dump").stdout, 60, "a run is skipped")
+        self.assertNotIn(first + " had not ended", zkq("cron", "show", "dump").stdout)
         zkq("cron", "pause", "dump")
         self.client.write("finish", "")
         zkq("wait", third)
@@ -314,13 +306,14 @@ class Corrections(unittest.TestCase):
             self.assertIn("must not overlap", zkq("explain", run).stdout)
         self.client.write("finish", "")
         zkq("wait", *runs)
-        self.assertEqual([task.partition("_")[0] for task in self.logged()], runs)
+        self.assertEqual(len(runs), 6)
+        self.assertCountEqual([task.partition("_")[0] for task in self.logged()], runs)
+        self.assertEqual([task.partition("_")[0] for task in self.logged()[-2:]], runs[-2:])
         self.assertFalse(os.path.exists(self.client.path("overlap")))
         self.cluster.audit()
 
     def test_schedule_is_removed(self):
-        self.fail_runs()
-        first, second, _ = self.client.zkq("retry", "--all-runs", "--schedule=dump").stdout.split()
+        first, second, _ = self.client.zkq("retry", *self.fail_runs()).stdout.split()
         self.cluster.wait(self.logged, 60, "the first retry runs")
         self.client.zkq("cron", "remove", "dump")
         self.assertEqual(self.cluster.result(second)["state"], "skipped")

@@ -209,9 +209,11 @@ class Office:
                 if "task" in result:
                     result["task"] = clitree.signed(task_id, {**result["task"], "schedule": name, "scheduled_time": iso(due)}, key)
                 znodes[self.cluster.result_path(task_id)] = result
-                runs.append({"at": iso(due), "id": task_id})
+                runs.append({"at": iso(due), "id": task_id, "state": result["state"], "ended": result["ended"],
+                             "open": age < failures})
             znodes["%s/queues/%s/cursors/%s" % (ROOT, queue, name)] = {
-                **runs[-1], "times": times, "zone": "UTC", "created": len(runs), "skipped": 0, "missed": 0, "last": runs}
+                "at": runs[-1]["at"], "id": runs[-1]["id"], "times": times, "zone": "UTC", "created": len(runs), "skipped": 0,
+                "missed": 0, "done": max(run["ended"] for run in runs if not run["open"]), "last": runs}
             create_znodes(self.cluster, znodes)
             self.ids[name] = runs[-1]["id"]
 

@@ -113,6 +113,7 @@ EXTRA_DIST += \
 	%D%/retries.py \
 	%D%/rolling.py \
 	%D%/run \
+	%D%/runs.py \
 	%D%/samples.py \
 	%D%/scaling.py \
 	%D%/secret.py \

@@ -201,7 +201,7 @@ class Problems(unittest.TestCase):
                 zkq(cluster, "cron", "set", name, "--at=@yearly", "--name=backup", *fail_with("down"))
                 cluster.zkq("wait", zkq(cluster, "cron", "run", name).strip())
             self.assertEqual(["%(title)s: %(detail)s" % row for row in status_problems(cluster)],
-                             ["The last run of west and 1 other failed: exit 2: error: down; 2 tasks; also east"])
+                             ["A run of west and 1 other failed: exit 2: error: down; 2 tasks; also east"])
 
     def test_dismissal_in_a_job_that_has_not_failed(self):
         with Cluster() as cluster:

@@ -20,7 +20,8 @@ VALUE = "%s"
 # The objects that the operands of each command name.
 OPERANDS = {
     "admin fsck": [], "admin init": [], "admin key": ["spare"], "cancel": ["WAITING"], "cron apply": ["none.yaml"],
-    "cron export": [], "cron pause": ["nightly"], "cron remove": ["spare"], "cron resume": ["nightly"], "cron run": ["nightly"],
+    "cron cancel": ["nightly"], "cron export": [], "cron pause": ["nightly"], "cron remove": ["spare"],
+    "cron resume": ["nightly"], "cron run": ["nightly"],
     "cron set": ["nightly", "true"], "cron show": ["nightly"], "dismiss": ["FAILED"], "doctor": [], "explain": ["WAITING"],
     "get": ["DONE"], "hold": ["WAITING"], "limit remove": ["db"], "limit set": ["db", "3"], "logs": ["DONE"],
     "migrate": ["WAITING"], "queue create": ["created"], "queue pause": ["spare"], "queue remove": ["spare"],
@@ -28,7 +29,7 @@ OPERANDS = {
     "retry": ["FAILED"], "run": [], "show": ["DONE"], "status": ["DONE"], "submit": [], "update": ["WAITING"], "wait": ["DONE"],
     "worker drain": ["gone"], "worker list": [], "worker remove": ["gone"], "worker resume": ["gone"], "worker show": ["w1"]}
 OPTION_VALUES = {"-Q": "default", "--queue": "default", "-W": "w1", "-j": "2", "--schedule": "nightly", "--from": "stage",
-                 "--zk": "127.0.0.1:1", "--reason": "repair"}
+                 "--zk": "127.0.0.1:1", "--reason": "repair", "--date": "2026-01-01"}
 # Commands whose verb is a variable, and what it can be.
 VERBS = {"zkq": ["cancel", "hold", "release", "retry"], "zkq cron": ["pause", "resume", "run"],
          "zkq queue": ["pause", "resume"], "zkq worker": ["drain", "resume"]}
@@ -110,7 +111,7 @@ class Proposals(unittest.TestCase):
                 with self.subTest(file=path.name, command=(name, *words)):
                     self.assertIn(name, OPERANDS, "a new kind of proposal")
                     operands, arguments = [ids.get(each, each) for each in OPERANDS[name]], []
-                    for word in words:
+                    for word in (word.replace(VALUE + ".." + VALUE, VALUE) for word in words):
                         if arguments and takes_value(name, arguments[-1]) and re.fullmatch("%s|[A-Z]+", word):
                             word = OPTION_VALUES[arguments[-1]]
                         elif re.fullmatch("%s|[A-Z]+", word):

@@ -125,12 +125,12 @@ class Resubmit(unittest.TestCase):
             self.assertIn("to produce them again, add --from=", cluster.zkq("retry", job).stderr)
 
             pathlib.Path(fixed).touch()
-            self.assertEqual(len(cluster.zkq("retry", "--schedule=dump").stdout.split()), 1)
+            self.assertEqual(len(cluster.zkq("retry", "--wait", runs[1]).stdout.split()), 1)
             cluster.wait(lambda: not cluster.record(cluster.result_path(runs[1])), 30, "the retried run is removed")
             done = cluster.zkq("retry", "--schedule=dump")
             self.assertEqual((done.returncode, done.stdout), (0, ""))
-            self.assertIn("--all-runs to include 1 more", done.stderr)
-            self.assertEqual(len(cluster.zkq("retry", "--all-runs", "--schedule=dump").stdout.split()), 1)
+            self.assertIn("1 not retried, because a later run", done.stderr)
+            self.assertEqual(len(cluster.zkq("retry", runs[0]).stdout.split()), 1)
 
     def test_open_failures_outlast_other_results(self):
         """They survive a change of the leader and an import, and expire once they are retried or dismissed."""

@@ -101,6 +101,7 @@ SAMPLES = {
 # The local files that the samples name.
 FILES = {"a.env": "A=$file\n", "c.env": "C=file\n", "a.txt": "first\n", "b.txt": "second\n"}
 WITHOUT_SAMPLES = {
+    "date": "a schedule refuses it; runs.py tries it",
     "idempotency-key": "identifies a submission, and is not stored with the task",
     "receive-each": "needs two arrays; freshruns.py generates it",
 }

@@ -145,9 +145,10 @@ class Workday:
         times = "0 0 * * *" if kind.period_s == DAY else "0 */%d * * *" % (kind.period_s // HOUR)
         zkq(self.cluster, "cron", "set", kind.name, "--queue=" + kind.queue, "--at=" + times, "--tz=UTC", "--",
             *self.random_command(1, "1"))
-        runs = [{"at": iso(run.start), "id": run.id} for run in self.runs if run.kind == kind]
+        runs = [{"at": iso(run.start), "id": run.id, "state": self.cluster.result(run.id)["state"]}
+                for run in self.runs if run.kind == kind]
         create_znodes(self.cluster, {"%s/queues/%s/cursors/%s" % (ROOT, kind.queue, kind.name): {
-            **runs[-1], "times": times, "zone": "UTC", "created": len(runs), "skipped": 0, "missed": 0,
+            "at": runs[-1]["at"], "times": times, "zone": "UTC", "created": len(runs), "skipped": 0, "missed": 0,
             "last": runs[-RUNS_KEPT:]}})
 
     def write_history(self):

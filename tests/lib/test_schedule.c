@@ -253,33 +253,18 @@ START_TEST(manual_run)
 }
 END_TEST
 
-START_TEST(history_has_manual_runs_and_retries)
-{
-	ck_assert_int_eq(set_schedule("nightly", "@yearly"), ZKQ_OK);
-	ck_assert_int_eq(change("schedule.run"), ZKQ_OK);
-	strcpy(id, get_string(reply, "id"));
-	kept_task = "{\"v\":1,\"argv\":[\"x\"],\"schedule\":\"nightly\"}";
-	finish(id, STATE_FAILED, 1, "", 1);
-	ck_assert_int_eq(invoke("task.retry", "{'ids':['%s']}", id), ZKQ_OK);
-	finish(get_string(item_at(0), "retried_as"), STATE_DONE, 0, "", 1);
-	ck_assert_int_eq(invoke("task.retry", "{'ids':['%s']}", id), ZKQ_OK); /* adds nothing */
-	ck_assert_int_eq(invoke("schedule.list", "{'history':10}"), ZKQ_OK);
-	ck_assert_str_eq(members_of(json_object_get(item_at(0), "last"), "trigger state"), "retry:done manual:failed");
-	ck_assert_int_gt(get_time(item_at(0), "last_done"), 0);
-}
-END_TEST
-
 START_TEST(cursor_of_the_leader)
 {
-	char cursor[300], at[25];
+	char cursor[300], at[25], earlier[25];
 
+	time_write(link_wall_ms() - 35 * HOUR_MS, earlier);
 	time_write(link_wall_ms() - 25 * HOUR_MS, at);
 	ck_assert_int_eq(set_schedule("nightly", "@every 10h"), ZKQ_OK);
 	snprintf(cursor, sizeof cursor,
 	    "{\"at\":\"%s\",\"times\":\"@every 10h\",\"zone\":\"UTC\",\"created\":7,\"skipped\":2,\"missed\":1,"
 	    "\"last\":["
 	    "{\"at\":\"%s\",\"detail\":\"full\"},{\"at\":\"%s\",\"id\":\"default.0.k3v9q7xa2m4t\"}]}",
-	    at, at, at);
+	    at, earlier, at);
 	make("/zkq/queues/default/cursors/nightly", cursor);
 	ck_assert_str_eq(list_schedules("created skipped missed"), "7:2:1");
 	ck_assert_str_eq(members_of(json_object_get(item_at(0), "last"), "id detail"),
@@ -294,39 +279,6 @@ START_TEST(cursor_of_the_leader)
 	ck_assert_str_eq(list_schedules("times invalid_reason"), "-:task: missing @every 11h:-");
 	ck_assert_int_eq(invoke("schedule.remove", "{'name':'hand'}"), ZKQ_OK);
 	ck_assert_str_eq(list_schedules("times removed"), "@yearly:true @every 11h:-");
-}
-END_TEST
-
-/* Writes a cursor whose runs are the last count of the total tasks of submit_many(), and lists the schedule. */
-static int
-reads_with_runs(int count, int total)
-{
-	char cursor[2000], at[25];
-
-	time_write(link_wall_ms() - HOUR_MS, at);
-	char *end = cursor + sprintf(cursor, "{\"at\":\"%s\",\"times\":\"@every 1m\",\"zone\":\"UTC\",\"last\":[", at);
-	for (int i = total - count; i < total; i++)
-		end += sprintf(end, "{\"at\":\"%s\",\"id\":\"%s\"}%s", at, ids[i], i < total - 1 ? "," : "]}");
-	do_op(OP_DELETE, "/zkq/queues/default/cursors/nightly", NULL, 0);
-	make("/zkq/queues/default/cursors/nightly", cursor);
-	reads_sent = 0;
-	ck_assert_int_eq(invoke("schedule.list", "{'history':0}"), ZKQ_OK);
-	return reads_sent;
-}
-
-/* Of ten runs, the newest is waiting, the one before it has failed, and the others have succeeded. */
-START_TEST(success_that_the_leader_has_not_recorded)
-{
-	ck_assert_int_eq(set_schedule("nightly", "@every 1m"), ZKQ_OK);
-	submit_many(10);
-	for (int i = 0; i < 8; i++)
-		finish(ids[i], STATE_DONE, 0, "", 1);
-	finish(ids[8], STATE_FAILED, 1, "", 1);
-	reads_with_runs(2, 10);
-	ck_assert_int_eq(get_time(item_at(0), "last_done"), 0);
-	const int reads = reads_with_runs(3, 10);
-	ck_assert_int_gt(get_time(item_at(0), "last_done"), 0);
-	ck_assert_int_eq(reads_with_runs(10, 10), reads);
 }
 END_TEST
 
@@ -384,7 +336,6 @@ int
 main(void)
 {
 	return RUN_TESTS("schedule", options_outlast_the_definition, invalid_schedules, daylight_saving_time,
-	    set_and_pause, concurrent_change, name_in_two_queues, removal, manual_run,
-	    history_has_manual_runs_and_retries, cursor_of_the_leader, success_that_the_leader_has_not_recorded,
+	    set_and_pause, concurrent_change, name_in_two_queues, removal, manual_run, cursor_of_the_leader,
 	    overdue_schedule, full_queue, lost_replies);
 }

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "core/time/run_table.h"
 #include "tests/lib/fixture.h"
 #include "web/layout.h"
 
@@ -92,30 +93,33 @@ make_schedule(const char *name, const char *runs)
 {
 	static int number;
 	const int count = (int)strlen(runs);
-	struct rec_run last[10];
-	char ids_of_runs[10][ZKQ_ID_SIZE];
+	struct arena arena = { 0 };
+	struct rec_cursor table = run_table_copy(&arena, &(struct rec_cursor){ .times = "@every 1h" });
 
 	ck_assert_int_eq(invoke("schedule.set", "{'name':'%s','times':'@every 1h','task':{'argv':['true']}}", name),
 	    ZKQ_OK);
 	for (int i = 0; i < count; i++) {
-		last[i] = (struct rec_run){ .at_ms = link_wall_ms() / 1000 * 1000 - (count - i) * 60 * MINUTE_MS,
-			.why = "late",
-			.reason = runs[i] == 'm' ? NO_TASK_LATE : NO_TASK_OVERLAP };
-		if (runs[i] == 'm' || runs[i] == 's')
+		struct rec_try try = { .id = { "default" },
+			.at_ms = link_wall_ms() / 1000 * 1000 - (count - i) * 60 * MINUTE_MS };
+		const enum task_state state = runs[i] == 'd' ? STATE_DONE : STATE_FAILED;
+
+		table.at_ms = try.at_ms;
+		if (runs[i] == 'm' || runs[i] == 's') {
+			run_table_add_no_task(&arena, &table, try.at_ms,
+			    runs[i] == 'm' ? NO_TASK_LATE : NO_TASK_OVERLAP, "late");
 			continue;
-		number++;
-		if (runs[i] == 'n')
-			last[i].at_ms += 60 * MINUTE_MS;
-		else
-			make_result(number, name, runs[i] == 'd' ? STATE_DONE : STATE_FAILED, (count - i) * 60 - 1);
-		snprintf(ids_of_runs[i], ZKQ_ID_SIZE, "default.0.%012d", number);
-		last[i] = (struct rec_run){ .at_ms = last[i].at_ms, .id = ids_of_runs[i] };
+		}
+		snprintf(try.id.token, sizeof try.id.token, "%012d", ++number);
+		run_table_start_try(&arena, &table, &try);
+		if (runs[i] != 'n')
+			make_result(number, name, state, (count - i) * 60 - 1);
+		/* The leader has not recorded the outcome of the last run yet. */
+		if (i < count - 1)
+			run_table_end_try(&arena, &table, try.id.token, state, try.at_ms + MINUTE_MS);
 	}
 	const struct node node = node_schedule(NODE_CURSOR, "default", name);
-	make_record(&node,
-	    &(struct record){ .kind = REC_CURSOR,
-		.cursor = {
-		    .at_ms = last[count - 1].at_ms, .times = "@every 1h", .last = last, .last_count = count } });
+	make_record(&node, &(struct record){ .kind = REC_CURSOR, .cursor = table });
+	arena_free(&arena);
 }
 
 START_TEST(daemons_are_missing)
@@ -200,10 +204,6 @@ START_TEST(schedules_are_judged_by_their_last_runs)
 		start_daemons();
 		make_schedule("import", cases[i].runs);
 		ck_assert_str_eq(rows("problems", "code action.count"), cases[i].problem);
-		/* A retry, or a run by hand, is not in the cursor. */
-		ck_assert_int_eq(invoke("schedule.run", "{'name':'import'}"), ZKQ_OK);
-		finish(get_string(reply, "id"), STATE_DONE, 0, "", 1);
-		ck_assert_str_eq(problems(), "");
 	}
 }
 END_TEST
@@ -226,7 +226,7 @@ START_TEST(brief_schedules)
 	make_schedule("a", "dd");
 	make_schedule("b", "dsfm");
 	ck_assert_int_eq(invoke("schedule.list", "{'brief':true,'count':1}"), ZKQ_OK);
-	ck_assert_str_eq(items_as("name problem.code usual_seconds"), "b:ScheduleMissed:30");
+	ck_assert_str_eq(items_as("name problem.code usual_seconds"), "b:ScheduleFailed:30");
 	ck_assert_int_eq(get_int(reply, "next_offset", 0), 1);
 	const json_t *runs = json_object_get(item_at(0), "runs");
 	ck_assert_ptr_nonnull(strstr(text_of(json_array_get(runs, 0)), ",30,60,'done','default.0."));

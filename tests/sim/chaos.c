@@ -9,6 +9,7 @@
 #include "core/time/schedule_run.h"
 #include "library/library.h"
 
+#define SCHEDULE_POLL_US 200000 /* the leader notices the end of a run, and then its outcome */
 #define SCAN_EVERY_US (20 * SECOND_US)
 #define LOOK_EVERY_US SECOND_US
 /* After the last fault: sessions and leases of the dead end, tasks are tried again, and for each task that is left
@@ -245,8 +246,8 @@ instant_us(const struct cluster_conf *conf)
 {
 	const int64_t request_us = 2 * conf->ensemble.latency_us + conf->ensemble.commit_us + conf->ensemble.lag_us;
 
-	return INSTANT_REQUESTS * request_us + SCHEDULE_RUN_TURN_MS * 1000 +
-	    DRAIN_FACTOR * (conf->task_max_us + TASK_COST_US) + 20 * conf->task_max_us * conf->long_ppm / 1000000;
+	return INSTANT_REQUESTS * request_us + SCHEDULE_POLL_US + DRAIN_FACTOR * (conf->task_max_us + TASK_COST_US) +
+	    20 * conf->task_max_us * conf->long_ppm / 1000000;
 }
 
 /* Liveness: nobody is restarted any more, and all that was accepted ends in time. */

@@ -79,6 +79,15 @@ waits_for(const struct txn *txn, const char *token)
 	return false;
 }
 
+static bool
+was_waiting(const struct rec_cursor *cursor, int64_t at_ms)
+{
+	for (int i = 0; i < cursor->run_count; i++)
+		if (cursor->runs[i].at_ms == at_ms)
+			return cursor->runs[i].reason == NO_TASK_WAITING;
+	return false;
+}
+
 static void
 look_at_cursor(struct invariant *invariant, const struct tree *tree, const char *root, const struct txn *txn,
     const struct change *change, bool jumped)
@@ -102,17 +111,20 @@ look_at_cursor(struct invariant *invariant, const struct tree *tree, const char 
 	old = old ? old : &none;
 	const int64_t made = new->created - old->created, skipped = new->skipped - old->skipped,
 		      missed = new->missed - old->missed;
-	if (made < 0 || made > 1 || skipped < 0 || missed < 0 || tasks != made) {
+	/* A run that has waited for another schedule counts as skipped until it gets its task. */
+	if (made < 0 || made > 1 || skipped < -made || missed < 0 || tasks != made) {
 		invariant_break(invariant, "%s: %lld made, %lld skipped, %lld missed, and %d tasks created",
 		    change->path, (long long)made, (long long)skipped, (long long)missed, tasks);
 		return;
 	}
 	if (made && (!strstr(task->path, new->id.token) || !strstr(task->blob->data, "\"schedule\":")))
 		invariant_break(invariant, "%s names another task than %s", change->path, task->path);
-	if (made && !strstr(schedule->blob->data, "\"overlap\":\"allow\"") &&
-	    ((is_in_tasks(tree, root, &old->id) && !waits_for(txn, old->id.token)) ||
-		(is_in_tasks(tree, root, &old->before) && !waits_for(txn, old->before.token))))
-		invariant_break(invariant, "%s makes another task although the last one has not ended", change->path);
+	for (int i = 0; made && i < old->live_count && !strstr(schedule->blob->data, "\"overlap\":\"allow\""); i++)
+		if (is_in_tasks(tree, root, &old->live[i].id) && !waits_for(txn, old->live[i].id.token))
+			invariant_break(invariant, "%s makes another task although the last one has not ended",
+			    change->path);
+	if (skipped < 0 && !was_waiting(old, new->live[new->live_count - 1].at_ms))
+		invariant_break(invariant, "%s makes a second task for one scheduled time", change->path);
 	if (jumped && (new->at_ms < from_ms || schedule->stat.ctime_ms > from_ms))
 		return; /* set back, or to the creation of the schedule, which seemed to be in the future before */
 	if (is_every(new->times) &&

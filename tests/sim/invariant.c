@@ -1499,7 +1499,7 @@ look_at_change(struct invariant *invariant, const struct change *change, const s
 		if (node.condition.kind == CONDITION_ON)
 			strcpy(task_touch(invariant, &node)->on, create ? node.condition.text : "");
 		if (node.condition.kind == CONDITION_TURN && create) {
-			strcpy(task_touch(invariant, &node)->turn, node.condition.text);
+			sscanf(node.condition.text, "%64[^.]", task_touch(invariant, &node)->turn);
 			task_touch(invariant, &node)->turn_zxid = txn->zxid;
 		}
 		if (node.condition.kind == CONDITION_DRAIN)

@@ -55,6 +55,7 @@ check_LIBRARIES += %D%/libprograms.a
 	%D%/library/reads.c \
 	%D%/library/requests.c \
 	%D%/library/retry.c \
+	%D%/library/runs.c \
 	%D%/library/schedules.c \
 	%D%/library/session.c \
 	%D%/library/submit.c \

@@ -180,7 +180,6 @@ node_word(enum node_kind kind)
 		[NODE_CURSORS] = "cursors",
 		[NODE_CURSOR] = "cursor",
 		[NODE_SCHEDULE_PAUSE] = "schedule-pause",
-		[NODE_SCHEDULE_RUNS] = "schedule-runs",
 	};
 
 	return words[kind] ? words[kind] : "?";

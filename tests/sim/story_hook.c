@@ -358,7 +358,7 @@ START_TEST(failing_schedule_is_reported_once_to_each_target)
 	ck_assert_int_eq(count_tasks("mailto:a", "\"ended\""), 1);
 	ck_assert_int_eq(count_events("mailto:b"), 1);
 	person_schedule(cluster, "s", SCHEDULE(NOTIFY));
-	story_run_ms(story, 60000);
+	story_run_ms(story, 65000); /* until the middle between two runs */
 	ck_assert(has_recovery() && !has_records());
 	ck_assert_int_eq(count_events("mailto:b"), 1);
 	end_schedule();

@@ -231,7 +231,7 @@ START_TEST(waiting_run_ends_before_its_predecessor)
 	until_made(1);
 	story_run_ms(story, 42000);
 	ck_assert_int_eq(cursor().created, 5);
-	ck_assert(cursor().before.token[0]);
+	ck_assert_int_eq(cursor().live_count, 2);
 	end();
 }
 END_TEST
@@ -311,7 +311,7 @@ START_TEST(replace_task_with_pending_request)
 	cluster->conf.task_min_us = cluster->conf.task_max_us = 100 * SECOND_US;
 	until_made(1);
 	story_run_ms(story, 2000);
-	snprintf(id, sizeof id, "%s", cursor().last[0].id);
+	snprintf(id, sizeof id, "%s", cursor().runs[0].id);
 	person_ask(cluster, id, "{\"hold\":true}");
 	story_run_ms(story, 33000);
 	ck_assert(cursor().created == 4 && !cursor().skipped);
@@ -361,6 +361,39 @@ START_TEST(pause_discards_missed_runs)
 	story_run_ms(story, 2000);
 	ck_assert_int_ge(cursor().skipped, 5);
 	person_delete(cluster, SIM_ROOT "/queues/default/schedules/s.paused");
+	end();
+}
+END_TEST
+
+static struct rec_cursor
+follower(void)
+{
+	return instants_cursor(ensemble_tree(story_cluster(story)->ensemble), SIM_ROOT, "f");
+}
+
+/*
+ * The followed schedule fails twice. The follower's two runs wait without a task, also across a change of the leader,
+ * and stay gaps when its third run starts.
+ */
+START_TEST(follower_waits_and_leaves_gaps)
+{
+	begin(EVERY_10_S "}");
+	struct cluster *cluster = story_cluster(story);
+
+	cluster->conf.fail_ppm = 1000000;
+	person_schedule(cluster, "f", EVERY_10_S ",\"follows\":\"s\"}");
+	until_made(2);
+	struct actor *leader = cluster_leader(cluster);
+	actor_kill(leader);
+	actor_start(leader);
+	story_run_ms(story, 8000);
+	ck_assert(follower().run_count == 2 && follower().created == 0);
+	ck_assert(follower().runs[0].reason == NO_TASK_WAITING && follower().runs[1].reason == NO_TASK_WAITING);
+	cluster->conf.fail_ppm = 0;
+	story_run_ms(story, 8000);
+	ck_assert(follower().runs[0].reason == NO_TASK_SUPERSEDED && follower().runs[1].reason == NO_TASK_SUPERSEDED);
+	ck_assert(follower().runs[2].state == STATE_DONE && follower().created == 1 && follower().skipped == 2);
+	person_schedule(cluster, "f", EVERY_10_S ",\"removed\":true}");
 	end();
 }
 END_TEST
@@ -619,6 +652,7 @@ story_schedule(void)
 	tcase_add_test(tcase, replace_task_with_pending_request);
 	tcase_add_test(tcase, replacement_does_not_expire_during_kill_grace);
 	tcase_add_test(tcase, pause_discards_missed_runs);
+	tcase_add_test(tcase, follower_waits_and_leaves_gaps);
 	tcase_add_test(tcase, last_success_is_recorded);
 	tcase_add_test(tcase, overdue_only_when_tasks_hang);
 	tcase_add_test(tcase, server_clock_jumps_by_a_day);

@@ -51,6 +51,7 @@ UNIT_TESTS = \
 	%D%/test_restore \
 	%D%/test_retry \
 	%D%/test_round \
+	%D%/test_run_table \
 	%D%/test_runner \
 	%D%/test_sandbox \
 	%D%/test_schedule_run \

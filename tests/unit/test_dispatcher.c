@@ -2092,7 +2092,7 @@ cursor_of(const char *name)
 	arena_free(&arena);
 	ck_assert_msg(record_decode(&arena, REC_CURSOR, text, strlen(text), &record, &why), "%s: %s", text, why);
 	struct rec_cursor cursor = record.cursor;
-	cursor.last = NULL;
+	cursor.runs = NULL;
 	return cursor;
 }
 
@@ -2124,7 +2124,7 @@ START_TEST(test_schedule)
 	char name[128];
 	snprintf(name, sizeof name, "%.*s", (int)strcspn(names, " "), names);
 	const char *says = strstr(data_of(QUEUE "/tasks/0/%s", name), ",\"schedule\":\"a\",\"scheduled_time\":\"20");
-	ck_assert(says && strstr(says, "Z\",\"missed\":0,\"sig\":"));
+	ck_assert(says && strstr(says, "Z\",\"date\":\"20") && strstr(says, "\",\"missed\":0,\"sig\":"));
 	/* Changed: an instant that nobody takes note of is skipped while the last task waits. */
 	set_schedule("a", true, EVERY_2_S(""));
 	run_ms(4000);

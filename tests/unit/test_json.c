@@ -767,9 +767,9 @@ END_TEST
 START_TEST(schedules)
 {
 	static const struct rec_exception exceptions[] = { { NOW, NOW + 3600000, 0 } };
-	static const struct rec_run last[] = { { NOW - 60000, NULL, "nightly.4.k3v9q7xa2m4t still runs",
-						   NO_TASK_OVERLAP },
-		{ NOW, "default.4.k3v9q7xa2m4t", NULL, NO_TASK_NONE } };
+	static struct rec_run last[] = { { NOW - 60000, .why = "default.4.k3v9q7xa2m4t still runs",
+					     .reason = NO_TASK_OVERLAP },
+		{ NOW, .id = "default.4.k3v9q7xa2m4t" } };
 	struct record again,
 	    schedule = { .kind = REC_SCHEDULE,
 		    .schedule = { .times = "30 2 * * *",
@@ -788,8 +788,8 @@ START_TEST(schedules)
 		    .id = { "default", 4, "k3v9q7xa2m4t" },
 		    .created = 7,
 		    .skipped = 1,
-		    .last = last,
-		    .last_count = 2 } };
+		    .runs = last,
+		    .run_count = 2 } };
 	const char *why;
 
 	round_trip(&schedule, &again,
@@ -802,8 +802,8 @@ START_TEST(schedules)
 	ck_assert_int_eq(again.schedule.task.priority, PRIORITY_DEFAULT);
 	round_trip(&cursor, &again, NULL);
 	EQ(again.cursor.id.token, "k3v9q7xa2m4t");
-	EQ(again.cursor.last[0].why, last[0].why);
-	EQ(again.cursor.last[1].id, last[1].id);
+	EQ(again.cursor.runs[0].why, last[0].why);
+	EQ(again.cursor.runs[1].id, last[1].id);
 	static const char *const bad[] = { "{\"times\":\"@daily\"}", "{\"task\":{\"argv\":[\"true\"]}}",
 		"{\"times\":\"@daily\",\"task\":{\"argv\":[]}}",
 		"{\"times\":\"@daily\",\"task\":{\"argv\":[\"true\"]},\"overlap\":\"no\"}" };
@@ -844,13 +844,13 @@ START_TEST(task_gets_another_time_limit)
 	ck_assert_uint_eq(len, strlen("{\"argv\":[\"a\"],\"future\":[1,2.5]}"));
 	record.task.schedule = "s";
 	record.task.scheduled_ms = NOW / 1000 * 1000;
+	record.task.date = "2026-11-20";
 	record.task.missed = 2;
 	const char *json = record_encode(&arena, &record, &len), *why;
 	struct task_spec spec;
 	EQ(json,
 	    "{\"argv\":[\"a\"],\"future\":[1,2.5],\"schedule\":\"s\",\"scheduled_time\":\"2026-11-20T08:31:02Z\","
-	    "\"missed\":"
-	    "2}");
+	    "\"date\":\"2026-11-20\",\"missed\":2}");
 	ck_assert(task_decode(&arena, json, len, &spec, &why) && spec.missed == 2);
 	EQ(spec.schedule, "s");
 	EQ(spec.scheduled_time, "2026-11-20T08:31:02Z");

@@ -110,7 +110,6 @@ static const struct {
 	{ "/zkq/queues/render/done/4/k3v9q7xa2m4t.failed" },
 	{ "/zkq/queues/render/done/4/k3v9q7xa2m4t_17.recovered" },
 	{ "/zkq/queues/render/done/4/k3v9q7xa2m4tx3.dismissed" },
-	{ "/zkq/queues/render/schedules/nightly.runs" },
 	{ "/zkq/limits" },
 	{ "/zkq/limits/db" },
 	{ "/zkq/queues/q/logkeys/W-1_a.files" },

@@ -47,6 +47,7 @@ look_at(int64_t now_s)
 	schedule_run_decide(&arena, &facts, &decided);
 	if (!decided.changed)
 		return;
+	run_table_trim(&decided.cursor);
 	cursor = decided.cursor;
 	facts.cursor = &cursor;
 }
@@ -60,7 +61,7 @@ look_at(int64_t now_s)
 		ck_assert_int_eq(decided.cursor.skipped, s); \
 		ck_assert_int_eq(decided.cursor.missed, x); \
 	} while (0)
-#define LAST decided.cursor.last[decided.cursor.last_count - 1]
+#define LAST decided.cursor.runs[decided.cursor.run_count - 1]
 
 START_TEST(test_consecutive_runs)
 {
@@ -85,11 +86,11 @@ START_TEST(test_consecutive_runs)
 	facts.started = true;
 	look_at(40);
 	CAME_TO(40, 40, 50, 2, 2, 0);
-	ck_assert_str_eq(decided.cursor.before.token, "k3v9q7xa2m4t");
+	ck_assert_str_eq(decided.after->token, "k3v9q7xa2m4t");
 	schedule.overlap = OVERLAP_ALLOW;
 	look_at(50);
 	CAME_TO(50, 50, 60, 3, 2, 0);
-	ck_assert_str_eq(decided.cursor.before.token, "");
+	ck_assert_ptr_null(decided.after);
 	facts.paused_ms = 50001;
 	look_at(72);
 	CAME_TO(0, 70, 80, 3, 4, 0);
@@ -118,7 +119,7 @@ START_TEST(test_catch_up)
 	CAME_TO(50, 50, 60, 3, 0, 2);
 	facts.live_task = &facts.next;
 	look_at(76);
-	ck_assert(decided.waits_until_ms == 80000 && !decided.changed); /* for its turn */
+	ck_assert(decided.next_ms == 80000 && !decided.changed); /* for its turn */
 	facts.live_task = NULL;
 	look_at(81);
 	CAME_TO(60, 60, 70, 4, 0, 2);
@@ -126,7 +127,7 @@ START_TEST(test_catch_up)
 	CAME_TO(70, 70, 80, 5, 0, 2);
 	facts.live_task = &facts.next;
 	look_at(91);
-	ck_assert(decided.waits_until_ms && !decided.changed); /* 80 and 90 have joined the backlog */
+	ck_assert(decided.next_ms == 100000 && !decided.changed); /* 80 and 90 have joined the backlog */
 	facts.live_task = NULL;
 	schedule.catch_up = CATCH_UP_NONE;
 	look_at(185);
@@ -147,13 +148,13 @@ START_TEST(test_backlog)
 	look_at(10);
 	facts.live_task = &facts.next; /* the task from before the outage */
 	look_at(25);
-	ck_assert(decided.waits_until_ms == 30000 && !decided.created_run_ms && !cursor.skipped);
+	ck_assert(decided.next_ms == 30000 && !decided.created_run_ms && !cursor.skipped);
 	facts.live_task = NULL;
 	look_at(28);
 	CAME_TO(20, 20, 30, 2, 0, 0);
 	facts.live_task = &facts.next; /* the last late task */
 	look_at(30);
-	ck_assert(decided.waits_until_ms == 40000 && !decided.created_run_ms && !cursor.skipped);
+	ck_assert(decided.next_ms == 40000 && !decided.created_run_ms && !cursor.skipped);
 	facts.live_task = NULL;
 	look_at(33);
 	CAME_TO(30, 30, 40, 3, 0, 0);
@@ -208,10 +209,10 @@ START_TEST(test_replace_in_backlog)
 	CAME_TO(20, 20, 30, 2, 0, 0);
 	facts.live_task = &facts.next;
 	look_at(46);
-	ck_assert(decided.waits_until_ms == 50000 && !decided.changed);
+	ck_assert(decided.next_ms == 50000 && !decided.changed);
 	look_at(50);
 	CAME_TO(30, 30, 40, 3, 0, 0);
-	ck_assert(cursor.before.token[0]);
+	ck_assert_ptr_nonnull(decided.after);
 }
 END_TEST
 
@@ -291,17 +292,16 @@ START_TEST(test_each_run_is_counted_once)
 		look_at(now_s);
 		ck_assert_int_eq(cursor.created + cursor.skipped + cursor.missed, cursor.at_ms / 10000);
 		ck_assert_int_le(cursor.at_ms, now_s * 1000);
-		ck_assert(decided.next_ms > cursor.at_ms &&
-		    decided.next_ms <= (decided.waits_until_ms ? now_s * 1000 : cursor.at_ms) + 10000);
+		ck_assert(decided.next_ms > cursor.at_ms && decided.next_ms <= now_s * 1000 + 10000);
 		ck_assert(!decided.created_run_ms || (decided.created_run_ms > last_s * 1000 && !facts.error));
 		ck_assert(!decided.created_run_ms || !facts.paused_ms || decided.created_run_ms <= facts.paused_ms);
 		last_s = decided.created_run_ms ? decided.created_run_ms / 1000 : last_s;
-		ck_assert_int_le(cursor.last_count, RUNS_KEPT);
-		struct rec_cursor copy;
+		ck_assert_int_le(cursor.run_count, RUN_TIMES_KEPT + 1);
 		struct arena other = { 0 };
-		schedule_run_copy(&other, &cursor, &copy); /* nothing of it belongs to an earlier one */
+		const struct rec_cursor copy =
+		    run_table_copy(&other, &cursor); /* nothing of it belongs to an earlier one */
 		arena_free(&arena);
-		schedule_run_copy(&arena, &copy, &cursor);
+		cursor = run_table_copy(&arena, &copy);
 		arena_free(&other);
 	}
 }

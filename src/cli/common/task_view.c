@@ -27,6 +27,7 @@ const struct table_column task_columns[TASK_COLUMNS] = {
 	{ .title = "NAME", .field = "name", .max = 40, .least = 24, .whole = true },
 	{ .title = "QUEUE", .field = "queue", .drop = 1 },
 	{ .title = "STATE", .field = "state" },
+	[SCHEDULED_COLUMN] = { .title = "SCHEDULED", .field = "scheduled", .drop = 6, .optional = true },
 	{ .title = "TRY", .field = "try", .right = true, .drop = 2 },
 	{ .title = "AGE", .field = "age", .right = true },
 	{ .title = "TIME", .field = "time", .right = true, .drop = 5 },
@@ -371,6 +372,7 @@ task_add_row(struct table *table, const json_t *task)
 {
 	const int64_t submitted_ms = get_time(task, "submitted"), ended_ms = get_time(task, "ended");
 	const int64_t started_ms = get_time(task, get_string(task, "started") ? "started" : "claimed");
+	const int64_t scheduled_ms = get_time(task, "scheduled_time");
 	char outcome[TASK_TEXT_SIZE], text[TASK_COLUMNS][32], cpu[32], memory[32];
 	size_t len;
 	char *line = task_last_line(task), *message = get_bytes(task, "message", &len);
@@ -388,6 +390,7 @@ task_add_row(struct table *table, const json_t *task)
 		get_string(task, "name"),
 		get_string(task, "queue"),
 		task_state_title(task, text[0]),
+		scheduled_ms ? cli_format_time(scheduled_ms, text[10]) : NULL,
 		format_integer(task, "attempt", text[1]),
 		cli_format_age(ended_ms ? ended_ms : submitted_ms, text[2]),
 		format_run_time(task, started_ms, text[3]),

@@ -358,6 +358,41 @@ read_top_level(const char *path, bool dry_run, json_t **top)
 	return mapping_read_top(root, path, "schedules", &kind, top);
 }
 
+/*
+ * Moves each step behind that of the schedule which it follows, so that no cycle exists in between either. Refuses a
+ * cycle that would remain. existing has the items of schedule.list.
+ */
+static int
+order_steps(const json_t *top, const json_t *existing, json_t *plan)
+{
+	json_auto_t *pending = json_copy(plan), *follows = json_object();
+
+	EACH_ITEM (step, plan) {
+		const char *name = get_string(step, "name");
+		const json_t *request = json_object_get(step, "request");
+
+		put_string(follows, name,
+		    get_string_or(request || prune ? request : json_object_get(existing, name), "follows", ""));
+	}
+	json_array_clear(plan);
+	for (size_t before = SIZE_MAX; json_array_size(plan) != before;) {
+		before = json_array_size(plan);
+		EACH_ITEM (step, pending) {
+			const char *followed = get_string(follows, get_string(step, "name"));
+
+			if (!followed || get_string(follows, followed))
+				continue;
+			json_object_del(follows, get_string(step, "name"));
+			json_array_append(plan, step);
+		}
+	}
+	if (json_object_size(follows) == 0)
+		return 0;
+	return layer_fail(top, "schedules",
+	    "%s could never run, because schedules follow each other in a cycle; remove one 'follows'",
+	    json_object_iter_key(json_object_iter(follows)));
+}
+
 int
 apply_plan(const char *path, bool dry_run, json_t *plan)
 {
@@ -377,7 +412,7 @@ apply_plan(const char *path, bool dry_run, json_t *plan)
 		if (code == 0)
 			code = plan_schedule(top, name, json_object_get(existing, name),
 			    add_value(plan, cli_request("name", name)));
-	return code;
+	return code ? code : order_steps(top, existing, plan);
 }
 
 /* ---- changing ---- */
@@ -422,6 +457,7 @@ execute_step(const json_t *step, bool check_workers)
 	}
 	if (get_string(reply, "no_worker"))
 		cli_message("warning: no worker can run the tasks of %s now: %s", name, get_string(reply, "no_worker"));
+	cron_warn_of_missing(name, reply);
 	if (get_bool(reply, "paused") && !settings.quiet)
 		cli_message("%s: the schedule stays paused", name);
 	if (!get_bool(reply, "has_leader") && !settings.quiet)

@@ -64,12 +64,16 @@ const struct option_row cron_options[] = {
 	    .min = 1,
 	    .max = 1000000000000,
 	    .help = "do not start a task more than TIME late" },
+	{ .name = "follows",
+	    .argument = "SCHEDULE",
+	    .kind = OPTION_TEXT,
+	    .help = "start each run after the latest run of this schedule has succeeded" },
 	{ 0 },
 };
 
 const struct option_hint cron_hints[] = {
 	{ "after after-any after-fail dependency",
-	    "a schedule cannot wait for a task or another schedule; run the steps as a pipeline, with --file" },
+	    "--follows makes a schedule wait for another one; --file runs several steps as a pipeline" },
 	{ "start-by", "--start-within limits how late a task of a schedule may start" },
 	{ "hold", "'zkq cron pause' stops a schedule from creating tasks" },
 	{ 0 },
@@ -107,6 +111,7 @@ cron_add_options(const json_t *stack, json_t *request)
 	put_string(request, "zone", stack_text(stack, "tz"));
 	put_string(request, "overlap", stack_text(stack, "overlap"));
 	put_string(request, "catch_up", stack_text(stack, "catch-up"));
+	put_string(request, "follows", stack_text(stack, "follows"));
 	if (start_within_ms)
 		put_ms(request, "start_within_seconds", start_within_ms);
 	free(translated);
@@ -207,4 +212,13 @@ cron_clock_here(int64_t wall_ms, char text[CRON_TEXT])
 
 	(settings.utc ? gmtime_r : localtime_r)(&seconds, &tm);
 	return format_clock(&tm, text);
+}
+
+void
+cron_warn_of_missing(const char *name, const json_t *reply)
+{
+	if (get_string(reply, "missing_schedule") && !settings.json)
+		cli_message("warning: %s follows %s, which is not a schedule of "
+			    "the queue %s; its runs wait until you create that",
+		    name, get_string(reply, "missing_schedule"), get_string(reply, "queue"));
 }

@@ -8,8 +8,6 @@
 #include "cli/submit/definition.h"
 
 #define CRON_TEXT 40
-/* The number of past runs that a schedule records. */
-#define CRON_HISTORY 20
 #define CRON_SCHEDULES_MAX 1000 /* the library's limit for one queue */
 
 /* The value of --queue for commands that describe no task; NULL = any. */
@@ -55,3 +53,5 @@ const char *cron_clock(const char *time, char text[CRON_TEXT]);
 const char *cron_clock_here(int64_t wall_ms, char text[CRON_TEXT]);
 /* Records that a schedule, as it is stored now, is the user's own; see returned/permit.h. */
 void cron_save_permit(const char *name);
+/* Prints a warning if a reply of schedule.set shows that the followed schedule does not exist. */
+void cron_warn_of_missing(const char *name, const json_t *reply);

@@ -16,6 +16,7 @@
 /* A run is reported as late only after this time, because the leader needs a moment to create its task. */
 #define LATE_MS 60000
 #define NOTE_SIZE 256
+#define ALL_ROWS 10000 /* the most that the library accepts */
 
 static int upcoming;
 
@@ -74,6 +75,8 @@ describe_problem(const json_t *schedule, char note[NOTE_SIZE])
 	else if (get_bool(schedule, "paused"))
 		snprintf(note, NOTE_SIZE, "paused%s%s%s%s%s", reason ? " \"" : "", reason ? reason : "",
 		    reason ? "\"" : "", by ? " " : "", by ? by : "");
+	else if (get_string(schedule, "missing_schedule"))
+		snprintf(note, NOTE_SIZE, "follows %s, which does not exist", get_string(schedule, "missing_schedule"));
 	else if (catching_up && !overdue)
 		snprintf(note, NOTE_SIZE, "catching up on late runs, one at a time");
 	else if (next_ms && next_ms + LATE_MS < cli_wall() && !catching_up)
@@ -97,13 +100,19 @@ format_schedule(const json_t *schedule, json_t *cells)
 	put_string(cells, "next", cron_clock(get_string(schedule, "next"), text));
 	put_string_or_null(cells, "last", run ? cli_format_age(get_time(run, "at"), text) : NULL);
 	put_string(cells, "id", get_string(run, "id"));
-	if (run && !get_string(run, "id"))
+	if (get_string(run, "reason_code"))
 		put_string(cells, "result", "no task");
 	else if (get_string(run, "state"))
 		put_string(cells, "result", task_state_title(run, text));
 	/* This reason begins with a task id, which would fill the column. */
 	if (has_string(run, "reason_code", "Overlap"))
 		why = "the previous run had not ended";
+	EACH_ITEM (failure, json_object_get(schedule, "open_failures"))
+		if (!why && get_time(failure, "at") != get_time(run, "at") && has_string(failure, "trigger", "dated")) {
+			snprintf(note, NOTE_SIZE, "the run for %s has failed",
+			    cron_clock(get_string(failure, "at"), text));
+			why = note;
+		}
 	if (describe_problem(schedule, note))
 		why = note;
 	put_format(cells, "note", "%s", why ? why : "");
@@ -131,6 +140,7 @@ print_settings(const json_t *schedule)
 	printf(", like all times shown\nPolicy    overlap %s, catch up %s", get_string(schedule, "overlap"),
 	    get_string(schedule, "catch_up"));
 	print_optional(", start within ", within_ms ? duration_exact(within_ms, text) : NULL);
+	print_optional(", follows ", get_string(schedule, "follows"));
 	putchar('\n');
 }
 
@@ -148,23 +158,65 @@ print_upcoming(const json_t *runs)
 	}
 }
 
+/* Returns whether two rows can share a line: both have the same outcome, and neither has a task to name. */
+static bool
+is_alike(const json_t *run, const json_t *other)
+{
+	return other && !get_string(run, "id") && !get_string(other, "id") &&
+	    has_string(other, "state", get_string(run, "state")) &&
+	    strcmp(get_string_or(run, "reason_code", ""), get_string_or(other, "reason_code", "")) == 0 &&
+	    strcmp(get_string_or(run, "detail", ""), get_string_or(other, "detail", "")) == 0;
+}
+
 static void
-print_history(const json_t *runs)
+print_table(const json_t *runs)
 {
 	char text[CRON_TEXT];
 
-	EACH_ITEM (run, runs) {
-		const char *id = get_string(run, "id");
+	for (size_t i = 0, count; i < json_array_size(runs); i += count) {
+		const json_t *run = json_array_get(runs, i);
+		const bool has_task = !get_string(run, "reason_code");
 
-		printf("%-10s%s", run_index == 0 ? "Last" : "", cron_clock(get_string(run, "at"), text) ? text : "-");
-		print_optional("  ", id ? id : "no task");
-		if (id)
-			print_optional("  ",
-			    get_string(run, "state") ? task_state_title(run, text) : "(no result is kept)");
-		print_optional(": ", get_string(run, "detail"));
-		print_optional(", ", get_string(run, "trigger"));
+		for (count = 1; is_alike(run, json_array_get(runs, i + count));)
+			count++;
+		printf("%-10s%s", i == 0 ? "Last" : "", cron_clock(get_string(run, "at"), text) ? text : "-");
+		if (count > 1)
+			printf(" back to %s (%zu times)",
+			    cron_clock(get_string(json_array_get(runs, i + count - 1), "at"), text), count);
+		print_optional("  ", get_string(run, "id"));
+		print_optional("  ", has_task ? task_state_title(run, text) : "no task");
+		print_optional(": ", get_string(run, get_string(run, "detail") ? "detail" : "reason_code"));
+		print_optional(", ", has_string(run, "trigger", "manual") ? "manual" : NULL);
 		putchar('\n');
 	}
+}
+
+/* Returns the length of a time in a reply without its fraction and zone, and without seconds if they are zero. */
+static int
+measure_time(const char *time)
+{
+	return has_prefix(time + strlen("2026-12-24T02:30"), ":00") ? 16 : 19;
+}
+
+/* Prints how many scheduled times have not succeeded, and the command that runs them. */
+static void
+print_gaps(const json_t *schedule)
+{
+	const char *first = NULL, *last = NULL;
+	int count = 0;
+
+	EACH_ITEM (run, json_object_get(schedule, "last")) {
+		if (has_any(run, "state", "done blocked unknown") || get_bool(run, "live") ||
+		    has_string(run, "trigger", "manual"))
+			continue;
+		first = get_string(run, "at");
+		last = count++ ? last : first;
+	}
+	if (count == 0)
+		return;
+	printf("Missing   %d time%s: zkq cron run %s -Q %s --date %.*s..%.*s\n", count, plural(count),
+	    get_string(schedule, "name"), get_string(schedule, "queue"), measure_time(first), first, measure_time(last),
+	    last);
 }
 
 static void
@@ -212,8 +264,11 @@ print_schedule(const json_t *schedule)
 	print_optional(" by ", get_string(schedule, "by"));
 	printf("\nTasks     %lld created, %lld skipped, %lld missed (scheduled runs only)\n",
 	    get_count(schedule, "created"), get_count(schedule, "skipped"), get_count(schedule, "missed"));
-	print_history(json_object_get(schedule, "last"));
-	printf("See also  'zkq status -Q %s --schedule %s', which includes older runs\n", get_string(schedule, "queue"),
+	print_table(json_object_get(schedule, "last"));
+	if (cron_clock(get_string(schedule, "forgotten"), time))
+		printf("          other times up to %s are no longer remembered\n", time);
+	print_gaps(schedule);
+	printf("See also  'zkq status -Q %s --schedule %s', which lists every try\n", get_string(schedule, "queue"),
 	    get_string(schedule, "name"));
 }
 
@@ -223,7 +278,7 @@ cmd_cron_show(int argc, char **argv)
 	json_t *request = cron_request(argv[0]);
 
 	put_int(request, "upcoming", upcoming);
-	put_int(request, "history", CRON_HISTORY);
+	put_int(request, "history", ALL_ROWS);
 	return cli_show("schedule.list", request, print_schedule);
 }
 
@@ -233,9 +288,8 @@ const struct command command_cron_list = {
 	.usage = "zkq cron list [OPTIONS]",
 	.everyday = "Options: queue output json",
 	.examples = "zkq cron list",
-	.notes =
-	    "NEXT is local time in ZONE, the time zone of the schedule. LAST and RESULT describe the last scheduled "
-	    "run; 'zkq status --schedule NAME' also lists manual runs.",
+	.notes = "NEXT is local time in ZONE, the time zone of the schedule. LAST and RESULT describe the latest "
+		 "time; 'zkq cron show' lists all of them.",
 	.options = options,
 	.reads = true,
 	.columns = columns,
@@ -246,7 +300,7 @@ const struct command command_cron_list = {
 
 const struct command command_cron_show = {
 	.name = "cron show",
-	.about = "show a schedule with its next and recent runs",
+	.about = "show a schedule with its next runs and the outcome of each past one",
 	.usage = "zkq cron show [OPTIONS] SCHEDULE",
 	.examples = "zkq cron show nightly",
 	.options = show_options,

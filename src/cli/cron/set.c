@@ -255,6 +255,7 @@ store(const char *name, const struct definition *definition, json_t *request, bo
 	}
 	if (!settings.json && get_string(reply, "no_worker"))
 		cli_message("warning: no worker can run the tasks of %s now: %s", name, get_string(reply, "no_worker"));
+	cron_warn_of_missing(name, reply);
 	const bool existed = get_bool(reply, "existed");
 	/* The settings that remain of another user's schedule must not get this user's permissions. */
 	if (!dry &&

@@ -558,6 +558,22 @@ add_time(const struct setting *setting, const char *text)
 }
 
 static int
+add_date(const struct setting *setting, const char *text)
+{
+	char local[32], utc[32];
+	int64_t wall_ms;
+	const char *why = timestamp_parse(text, settings.utc, cli_wall(), &wall_ms);
+
+	if (why || wall_ms <= 0)
+		return reject(setting, text, why ? why : "too early");
+	timestamp_format(wall_ms, true, utc);
+	*strchr(utc, ' ') = 'T';
+	put_format(setting->fields, "date", "%.10s", timestamp_format(wall_ms, settings.utc, local));
+	put_string(setting->fields, "scheduled_time", utc);
+	return 0;
+}
+
+static int
 add_selected(json_t *ids, json_t *request)
 {
 	json_t *reply;

@@ -30,7 +30,7 @@
 #define PERMITS_MAX 100      /* each costs a search of the notes, so the tasks of a mass retry get none */
 #define UNSUCCESSFUL_STATES "failed timeout lost expired cancelled"
 
-static bool again, all_runs, reread, keep_results, rerun_changed, dry_run, no_deps, allow_unsigned, wait_for, follow;
+static bool again, reread, keep_results, rerun_changed, dry_run, no_deps, allow_unsigned, wait_for, follow;
 static struct option_list from;
 
 static const struct option_row options[] = {
@@ -40,10 +40,6 @@ static const struct option_row options[] = {
 	    .help = "all failed tasks: not DONE, CANCELLED or SKIPPED" },
 	SELECTOR_ROWS,
 	{ .name = "again", .kind = OPTION_FLAG, .into = &again, .help = "include tasks that were already retried" },
-	{ .name = "all-runs",
-	    .kind = OPTION_FLAG,
-	    .into = &all_runs,
-	    .help = "repeat every selected run of a schedule, not only the latest" },
 	{ .name = "from",
 	    .argument = "STAGE",
 	    .kind = OPTION_LIST,
@@ -453,7 +449,9 @@ print_summary(void)
 	if (state.before)
 		cli_message("%d had already been retried; use --again to include them", state.before);
 	if (state.superseded)
-		cli_message("only the latest run of a schedule is repeated; use --all-runs to include %d more",
+		cli_message(
+		    "%d not retried, because a later run of the schedule has superseded it; name its id, or use "
+		    "'zkq cron run --date'",
 		    state.superseded);
 	if (state.refused)
 		cli_message("%d not retried", state.refused);
@@ -532,7 +530,6 @@ cmd_retry(int argc, char **argv)
 	ids_latest_states = from.count || rerun_changed ? "done " UNSUCCESSFUL_STATES : UNSUCCESSFUL_STATES;
 	json_t *request = json_object();
 	put_bool(request, "again", again);
-	put_bool(request, "all_runs", all_runs || argc > 0);
 	put_bool(request, "dry_run", dry_run);
 	for (int i = 0; i < from.count; i++)
 		add_string(ensure_array(request, "from"), from.items[i]);

@@ -340,6 +340,17 @@ on_watch_ended(void *context, int error, json_t *reply)
 	((struct watch *)context)->failure = json_incref(reply);
 }
 
+/* The runs of a schedule are shown with their scheduled times even if the output is not a terminal. */
+static int
+create_table(struct table **table)
+{
+	static struct table_column columns[TASK_COLUMNS];
+
+	memcpy(columns, task_columns, sizeof columns);
+	columns[SCHEDULED_COLUMN].optional = !choice.schedule;
+	return cli_table_new(columns, TASK_COLUMNS, table);
+}
+
 /* Returns false if there is nothing left to watch. */
 static bool
 redraw(const struct watch *watch, bool named, bool first, int *code)
@@ -349,7 +360,7 @@ redraw(const struct watch *watch, bool named, bool first, int *code)
 
 	if (!settings.json && (isatty(STDOUT_FILENO) || !first))
 		fputs(isatty(STDOUT_FILENO) ? CLEAR_SCREEN : "\n", stdout);
-	cli_table_new(task_columns, TASK_COLUMNS, &view.table);
+	create_table(&view.table);
 	EACH_ITEM (task, json_object_get(summary, "items"))
 		add_task(&view, task);
 	json_object_del(summary, "items");
@@ -472,7 +483,7 @@ cmd_status(int argc, char **argv)
 	int code = selector_request(argv, request);
 
 	if (code == EXIT_OK)
-		code = cli_table_new(task_columns, TASK_COLUMNS, &view.table);
+		code = create_table(&view.table);
 	if (code != EXIT_OK) {
 		json_decref(request);
 		return code;

@@ -263,6 +263,7 @@ describe_schedule(const char *name, const json_t *record)
 
 	if (get_ms(record, "start_within", 0))
 		put_string(mapping, "start-within", duration_exact(get_ms(record, "start_within", 0), time));
+	put_string(mapping, "follows", get_string(record, "follows"));
 	if (json_object_get(record, "job"))
 		describe_job(json_object_get(record, "job"), mapping);
 	else

@@ -44,7 +44,7 @@ static const struct option_row file_fields[] = {
 };
 
 static const struct option_hint hints[] = {
-	{ "schedules at every tz overlap catch-up start-within", "it belongs in a file for 'zkq cron apply'" },
+	{ "schedules at every tz overlap catch-up start-within follows", "it belongs in a file for 'zkq cron apply'" },
 	{ "schedule cron times", "did you mean 'at'?" },
 	{ "when if only rules",
 	    "a stage has no conditions, so test in its command; the times of a schedule are in 'at'" },

@@ -111,9 +111,12 @@ create_job(struct txn *txn, const struct queue *queue, const char *token, const 
 	assert(queue->ready && entry->scheduled_ms);
 	txn_sign(txn, queue);
 	run.entry = *entry;
-	/* Add the scheduled time and the number of missed runs to the JSON fields that all tasks of the job share. */
-	run.shared = arena_printf(arena, "{\"scheduled_time\":\"%s\",\"missed\":%lld%s%s",
-	    start_rule_time(arena, entry->scheduled_ms), (long long)entry->missed, job->shared ? "," : "}",
+	/*
+	 * Add the scheduled time, its day and the number of missed runs to the JSON fields that all tasks of the job
+	 * share.
+	 */
+	run.shared = arena_printf(arena, "{\"scheduled_time\":\"%s\",\"date\":\"%s\",\"missed\":%lld%s%s",
+	    start_rule_time(arena, entry->scheduled_ms), entry->date, (long long)entry->missed, job->shared ? "," : "}",
 	    job->shared ? job->shared + 1 : "");
 	for (int i = 0; i < run.part_count; i++)
 		add_job_part(txn->plan, txn->multi, queue->name, queue->tail_seg, token, &run.parts[i]);

@@ -36,10 +36,10 @@
 #define DIGEST_FULL_EVENTS (6 * 1024) /* beyond this size, a digest takes the short form of events */
 #define DIGEST_ALL_EVENTS (16 * 1024) /* beyond this, it only counts the failures of names that it already has */
 #define DIGEST_MAX (24 * 1024)        /* with escapes, HOOK_TARGETS_MAX digests still fit into one request */
-#define RECOVERY_DELAY_MS 500  /* lets a success reach the cursor first, or a new leader finds the schedule overdue */
-#define DIGEST_REWRITE_MS 100  /* a stored digest is rewritten at most this often, unless records pile up */
-#define FIRST_INTERVAL_MS 2000 /* minimum interval between the first two messages to a target */
-#define INTERVAL_FACTOR 4      /* growth of that interval; an hour of failures gives about ten messages */
+#define RECORDING_MS 10000            /* the longest wait for the end of a run to reach the table of its schedule */
+#define DIGEST_REWRITE_MS 100         /* a stored digest is rewritten at most this often, unless records pile up */
+#define FIRST_INTERVAL_MS 2000        /* minimum interval between the first two messages to a target */
+#define INTERVAL_FACTOR 4             /* growth of that interval; an hour of failures gives about ten messages */
 #define INTERVAL_MAX_MS (15 * 60 * 1000)
 #define QUIET_MS 60000 /* a target that is idle this long beyond its interval starts again with the first one */
 
@@ -53,7 +53,7 @@ struct entry {
 	struct pending_hooks *hooks;
 	bool quarantined;
 	struct read *read; /* NULL unless it is being read */
-	int64_t czxid;
+	int64_t czxid, read_ms;
 	int32_t version;
 	struct rec_hook record; /* in arena */
 	struct arena arena;
@@ -258,15 +258,20 @@ is_success_of_schedule(const struct rec_hook *record)
 	return record->state == STATE_DONE && record->problem_subject && record->problem == PROBLEM_SCHEDULE_FAILED;
 }
 
-/* Passes a success on to the rule for schedules, which by itself notices them late, and never those of manual runs. */
-static void
-note_success(struct dispatcher *d, struct pending_hooks *hooks, const char *schedule, int64_t at_ms)
+/*
+ * Returns whether the page has the end of a run whose outcome is not yet in the table of its schedule, which decides
+ * whether a success is a recovery. The wait is limited, because a worker can write a record for a run that goes on.
+ */
+static bool
+waits_for_table(struct dispatcher *d, const struct pending_hooks *hooks)
 {
-	const bool recovers = reported_find_schedule(&hooks->reported, schedule) != NULL;
-
-	schedule_note_success(d, hooks->queue, schedule, at_ms, recovers);
-	if (recovers)
-		hooks->not_before_ms = d->now_ms + RECOVERY_DELAY_MS;
+	for (const struct entry *entry = hooks->page; entry; entry = entry->next)
+		if (is_success_of_schedule(&entry->record) && d->now_ms < entry->read_ms + RECORDING_MS &&
+		    schedule_is_recording(hooks->queue, entry->record.problem_subject, entry->node.task.token)) {
+			plan_wake(d->plan, entry->read_ms + RECORDING_MS);
+			return true;
+		}
+	return false;
 }
 
 static void
@@ -291,8 +296,7 @@ on_record_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	} else {
 		keep_record(entry, &reply->record.hook);
 		memcpy(hooks->classes, entry->record.classes, sizeof hooks->classes);
-		if (is_success_of_schedule(&entry->record))
-			note_success(tree->leader, hooks, entry->record.problem_subject, reply->stat.ctime_ms);
+		entry->read_ms = tree->now_ms;
 	}
 }
 
@@ -510,6 +514,8 @@ add_record(struct dispatcher *d, struct txn *txn, struct entry *entry, const str
 			.hooks = inherited });
 	if (record->rejected)
 		add_rejection(d, txn, entry);
+	if (is_success_of_schedule(record) && !schedule_has_recovered(d, entry->hooks->queue, record->problem_subject))
+		return;
 	for (int i = 0; i < record->target_count; i++)
 		if (track_problem(txn, record, record->targets[i]))
 			extend_digest(target_of(entry->hooks, record->targets[i]), record);
@@ -728,7 +734,7 @@ hook_run(struct dispatcher *d, struct queue *queue)
 		return;
 	if (d->now_ms < hooks->not_before_ms)
 		plan_wake(d->plan, hooks->not_before_ms);
-	else if (prepare_classes(d, hooks))
+	else if (!waits_for_table(d, hooks) && prepare_classes(d, hooks))
 		fire_hooks(d, hooks);
 }
 

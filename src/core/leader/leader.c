@@ -122,7 +122,7 @@ run_queue(struct dispatcher *d, struct queue *queue)
 	if (!queue->rules->inbox)
 		start_queue_rules(d, queue);
 	inbox_run(d, queue);
-	schedule_check_turns(d, queue);
+	schedule_poll_tries(d, queue);
 	request_apply_run(d, queue);
 	if (queue->deleting)
 		return;

@@ -220,15 +220,19 @@ void schedule_start(struct dispatcher *d, struct queue *queue);
 void schedule_end(struct dispatcher *d, struct queue *queue);
 void schedule_notify(struct dispatcher *d, struct queue *queue);
 void schedule_run(struct dispatcher *d, struct queue *queue);
-/* Makes the schedules due whose retried runs may be able to start, and skips the retried runs of removed ones. */
-void schedule_check_turns(struct dispatcher *d, struct queue *queue);
+/* Makes the schedules due whose tries have ended or may be able to start, and skips the tries of removed ones. */
+void schedule_poll_tries(struct dispatcher *d, struct queue *queue);
 bool schedule_idle(const struct queue *queue); /* true if none of its transactions is pending */
 /* Returns whether the queue is known to have no schedule with this name. */
 bool schedule_is_absent(const struct queue *queue, const char *name);
-/*
- * Records a success at a time on the servers' clock. at_once writes it to the cursor without waiting for the next run.
- */
-void schedule_note_success(struct dispatcher *d, struct queue *queue, const char *name, int64_t at_ms, bool at_once);
+/* Returns the stored cursor of a schedule, with its table of runs, or NULL if that is not known. */
+const struct rec_cursor *schedule_table(const struct queue *queue, const char *name);
+/* Returns whether the outcome of the task with this token has yet to reach the table of the schedule. */
+bool schedule_is_recording(const struct queue *queue, const char *name, const char *token);
+/* Returns whether the schedule has no problem left, such as an open failure. Only then is a success a recovery. */
+bool schedule_has_recovered(const struct dispatcher *d, const struct queue *queue, const char *name);
+/* Returns whether a table may still need a result of this segment, which retention must then keep. */
+bool schedule_needs_results(const struct queue *queue, uint32_t seg);
 /* Returns the number of the queue's schedules that are overdue at wall_ms, a time on the servers' clock. */
 uint64_t schedule_count_overdue(const struct queue *queue, int64_t wall_ms);
 /* Adds the problems of the queue's schedules, as far as they show without results. */

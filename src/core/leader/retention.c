@@ -346,6 +346,13 @@ too_old(const struct dispatcher *d, const struct queue *queue, const struct old_
 	return clock_is_old(d->tree, old->zxid, old->time_ms, queue->retain_age_ms);
 }
 
+/* Returns whether a dependency or the table of a schedule has yet to learn an outcome from these results. */
+static bool
+is_needed(const struct dispatcher *d, const struct queue *queue, const struct old_results *old)
+{
+	return awaited_needs(d->tree, queue, old->seg) || schedule_needs_results(queue, old->seg);
+}
+
 static void
 warn_of_early_removal(struct dispatcher *d, struct retention *retention, const struct old_results *old, int64_t count)
 {
@@ -394,7 +401,7 @@ measure_kept_results(const struct dispatcher *d, const struct retention *retenti
 		bytes +=
 		    count_results(old) * ZNODE_BYTES + (old->live ? count_results(old) * RESULT_BYTES : old->bytes);
 		if ((!*oldest || old->seg < (*oldest)->seg) && old->not_before_ms <= d->now_ms &&
-		    !awaited_needs(d->tree, retention->queue, old->seg))
+		    !is_needed(d, retention->queue, old))
 			*oldest = old;
 	}
 	return bytes;
@@ -461,8 +468,7 @@ expire_results(struct dispatcher *d, struct retention *retention)
 		const bool older = !old->removing && (!oldest || old->seg < oldest->seg),
 			   burst = !old->removing && !old->quiet && (!oldest_burst || old->seg < oldest_burst->seg),
 			   first = (old->removing || too_old(d, queue, old)) && (!victim || old->seg < victim->seg);
-		if (old->not_before_ms > d->now_ms || (!older && !burst && !first) ||
-		    awaited_needs(d->tree, queue, old->seg))
+		if (old->not_before_ms > d->now_ms || (!older && !burst && !first) || is_needed(d, queue, old))
 			continue;
 		oldest = older ? old : oldest;
 		oldest_burst = burst ? old : oldest_burst;

@@ -7,6 +7,9 @@
  * the cursor and creates the task or the whole job, provided that the cursor and the record are unchanged. No run is
  * therefore processed twice, even if the leader changes, and after a lost reply it is enough to check again.
  *
+ * The cursor also has the table of runs. A schedule is therefore checked too when one of its tries has ended, when a
+ * user's try waits for its turn (tries.c), and when the table of the schedule that it follows has changed.
+ *
  * Individual schedules are not watched, because 10,000 watches would have to be restored after each reconnection.
  * Instead, a client that changes a schedule also writes to schedules/. After such a write, and once a minute, the
  * leader rereads all records and checks those that have changed.
@@ -16,6 +19,7 @@
 #include <string.h>
 #include <utlist.h>
 
+#include "core/leader/tries.h"
 #include "core/leader/txn.h"
 #include "core/model/job.h"
 #include "core/time/schedule.h"
@@ -32,13 +36,8 @@
 #define CHECKS_MAX 16            /* concurrent checks per queue; a new leader has more urgent reads */
 #define REREAD_INTERVAL_MS 60000 /* a manual change that does not write to schedules/ takes effect within this time */
 #define CHANGES_MS 1000          /* changes in quick succession are read together */
-#define TURN_INTERVAL_MS 250     /* the longest gap between the end of a run and the start of a waiting one */
+#define POLL_INTERVAL_MS 100     /* the delay with which ended and waiting tries are noticed */
 #define CLOCK_MOVED_MS 1000      /* a larger jump of the clock makes all schedules due for a check */
-/*
- * The time of a task's success is saved in the cursor with the next run, to avoid a write, unless that run is further
- * away than this.
- */
-#define SUCCESS_DELAY_MAX_MS (SCHEDULE_GRACE_MS / 2)
 
 enum check_phase {
 	CHECK_IDLE,
@@ -52,12 +51,8 @@ struct schedule {
 	UT_hash_handle hh;
 	struct schedule *prev, *next; /* schedules.due */
 	struct queue *queue;
-	bool listed, paused;  /* whether the last listing showed the schedule, and its pause znode */
-	bool has_manual_runs; /* whether it showed schedules/<name>.runs */
-	bool logged;          /* the current problem has been logged */
-	struct task_id waits; /* the next run is delayed until this task ends, without further reads; token "" = none */
-	int64_t waits_until_ms;     /* the end of that wait: the next scheduled time, on the servers' clock */
-	struct task_id delays_turn; /* retried runs need no check before this task has ended; token "" = none */
+	bool listed, paused; /* whether the last listing showed the schedule, and its pause znode */
+	bool logged;         /* the current problem has been logged */
 	/* a request named after the task to cancel exists, so the cancel request needs another name */
 	bool request_exists;
 	struct read *record, *cursor;
@@ -67,24 +62,28 @@ struct schedule {
 	int64_t mzxid;    /* the record's mzxid at the last check; 0 = never checked */
 	int64_t check_ms; /* the time of the next check; NEVER = only after a change */
 	int64_t ahead_ms; /* when the cursor was first seen to be ahead of the clock; 0 = it is not */
+	/* Hashes of the tries that wait only for their turn: at the last poll, and when they were last considered. */
+	uint64_t turns, turns_checked;
+	/* The stored cursor, as it was last read or written: */
+	struct arena arena;
+	struct rec_cursor table;
+	bool is_current; /* false before the first read, and after a write whose outcome is unknown */
+	struct tries tries;
+	/* From the last valid record: */
+	struct calendar calendar;
+	char follows[SCHEDULE_NAME_MAX + 1]; /* "" = none */
+	bool is_followable;                  /* the followers have been woken since the table became current */
 	/* During a check: */
 	enum check_phase check;
-	struct arena arena; /* holds the strings of 'settled', the cursor as it was read */
-	struct rec_cursor settled;
 	int32_t cursor_version; /* -1 = there is no cursor */
 	int64_t cursor_czxid;   /* 0 = there is no cursor */
 	int64_t broken_ms;      /* the mtime of an invalid cursor; 0 = the cursor is valid */
 	/* While the transaction is pending: */
-	struct task_id sent;      /* the schedule's last task, if the transaction succeeds */
-	int64_t next_ms;          /* the time of the next check, on the servers' clock */
-	struct task_id last_task; /* the last task created; token "" = none */
-	/* read.sent of its segment's listing at its creation; only later listings are sure to include it */
-	uint32_t mark;
-	/* To find the time of the last success, one task at a time is tracked until it ends: */
-	struct task_id followed;     /* the tracked task; token "" = the outcome of the last task is known */
-	struct read *result;         /* reads the tracked task's result */
-	int64_t created_ms, done_ms; /* on the servers' clock; done_ms is 0 if no success is known */
-	int64_t overdue_ms;          /* the result of schedule_overdue_ms(); 0 = the record is invalid */
+	struct arena sent_arena;
+	struct rec_cursor sent;
+	int64_t next_ms;    /* the time of the next check, on the servers' clock */
+	int64_t created_ms; /* on the servers' clock */
+	int64_t overdue_ms; /* the result of schedule_overdue_ms(); 0 = the record is invalid */
 	/* For alerts: */
 	const struct hooks *hooks; /* of the last valid record, in hooks_arena; may be NULL */
 	struct arena hooks_arena;
@@ -98,7 +97,9 @@ struct schedules {
 	struct schedule *due; /* list: the schedules not being checked, in order of check_ms */
 	int checks;           /* the number of checks in progress */
 	int64_t round_ms;     /* when all records are read again */
-	int64_t turns_ms;     /* when the retried runs are checked again */
+	int64_t poll_ms;      /* the earliest time for the next poll of the tries */
+	bool must_poll;       /* the state of a try is not known */
+	uint32_t tasks_gone;  /* queue.tasks_gone at the last poll */
 	int64_t parent_znode_mzxid;
 	int64_t ahead_ms; /* the offset of the servers' clock from now_ms with which the check times were computed */
 };
@@ -122,9 +123,7 @@ set_next_check(struct schedule *schedule, int64_t check_ms)
 		DL_DELETE(schedules->due, schedule);
 	else
 		schedules->checks--;
-	arena_free(&schedule->arena);
 	schedule->check = CHECK_IDLE;
-	schedule->waits.token[0] = '\0';
 	schedule->check_ms = check_ms;
 	DL_INSERT_INORDER(schedules->due, schedule, compare_by_time);
 }
@@ -147,7 +146,73 @@ suspend_schedule(struct dispatcher *d, struct schedule *schedule, int64_t check_
 	free(schedule->error);
 	schedule->error = xstrdup(why);
 	schedule->overdue_ms = 0;
+	schedule->is_followable = false;
 	set_next_check(schedule, check_ms);
+}
+
+static bool
+is_suspended(const struct schedule *schedule)
+{
+	return schedule->overdue_ms == 0;
+}
+
+/* Makes the schedule due for a check, unless one is about to decide anyway. */
+static void
+check_soon(struct dispatcher *d, struct schedule *schedule)
+{
+	if (schedule->check == CHECK_SENT)
+		schedule->next_ms = 0;
+	else if (schedule->check == CHECK_IDLE && schedule->check_ms > d->now_ms && !is_suspended(schedule))
+		set_next_check(schedule, d->now_ms);
+}
+
+static struct schedule *
+find_schedule(const struct queue *queue, const char *name)
+{
+	struct schedule *schedule;
+
+	HASH_FIND_STR(queue->rules->schedule->all, name, schedule);
+	return schedule;
+}
+
+/* ---- the table ---- */
+
+static void
+set_table(struct dispatcher *d, struct schedule *schedule, const struct rec_cursor *table)
+{
+	arena_free(&schedule->arena);
+	schedule->table = run_table_copy(&schedule->arena, table);
+	schedule->is_current = true;
+	tries_track(d->tree, &schedule->tries, &schedule->table);
+	schedule->queue->rules->schedule->must_poll |= schedule->table.live_count > 0;
+}
+
+static bool
+has_waiting_run(const struct schedule *schedule)
+{
+	for (int i = schedule->table.run_count - 1; i >= 0; i--)
+		if (schedule->table.runs[i].reason == NO_TASK_WAITING)
+			return true;
+	return schedule->turns != 0;
+}
+
+static void
+wake_followers(struct dispatcher *d, struct schedule *schedule)
+{
+	schedule->is_followable = true;
+	for (struct schedule *other = schedule->queue->rules->schedule->all; other; other = other->hh.next)
+		if (strcmp(other->follows, schedule->name) == 0 && has_waiting_run(other))
+			check_soon(d, other);
+}
+
+static struct followed
+find_followed(const struct schedule *follower)
+{
+	const struct schedule *schedule = find_schedule(follower->queue, follower->follows);
+
+	if (!schedule || !schedule->is_followable)
+		return (struct followed){ 0 };
+	return (struct followed){ &schedule->table, &schedule->calendar };
 }
 
 /* ---- the transaction ---- */
@@ -177,35 +242,46 @@ handle_refused(struct dispatcher *d, struct schedule *schedule, uint64_t class_h
 }
 
 static void
-handle_created(struct schedule *schedule, const struct task_id *id)
-{
-	const struct segment *segment = segment_find(schedule->queue, id->seg);
-
-	if (strcmp(schedule->last_task.token, id->token) == 0)
-		return;
-	schedule->last_task = *id;
-	schedule->mark = segment && segment->list ? segment->list->sent : 0;
-	if (!schedule->followed.token[0])
-		schedule->followed = *id;
-}
-
-static void
 on_run_written(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
 	struct schedule *schedule = txn->owner;
 	struct queue *queue = schedule->queue;
 
 	assert(schedule->check == CHECK_SENT);
+	if (reply->rc == RC_OK)
+		set_table(d, schedule, &schedule->sent);
+	arena_free(&schedule->sent_arena);
 	if (reply->rc != RC_OK) {
 		const bool by_class = reply->refused.node == NODE_CLASS;
 
+		schedule->is_current = schedule->is_followable = false;
 		handle_refused(d, schedule, by_class ? (uint64_t)(uintptr_t)txn->items[reply->refused.item] : 0, reply);
 		return;
 	}
 	schedule->request_exists = schedule->logged = false;
-	handle_created(schedule, &schedule->sent);
 	create_done(d, queue, reply);
 	set_next_check_at(d, schedule, schedule->next_ms);
+	wake_followers(d, schedule);
+}
+
+static void
+add_dependency(struct arena *arena, struct start_rule *when, const struct task_id *id)
+{
+	when->after_any = arena_printf(arena, "%s%s%s.%u.%s", when->after_any ? when->after_any : "",
+	    when->after_any ? "," : "", id->queue, (unsigned)id->seg, id->token);
+}
+
+/* Makes the new task wait for the tries that users have started. That must not make it expire. */
+static void
+wait_for_users(struct dispatcher *d, const struct rec_cursor *table, struct start_rule *when)
+{
+	for (const struct rec_try *try = table->live; try < table->live + table->live_count; try++) {
+		if (!try->by_user)
+			continue;
+		add_dependency(&d->plan->arena, when, &try->id);
+		if (when->by_ms > clock_for_deadlines(d->tree))
+			when->by_ms = 0;
+	}
 }
 
 /*
@@ -219,8 +295,7 @@ add_overlap_condition(struct dispatcher *d, struct txn *txn, const struct schedu
 	struct record request = { .kind = REC_REQUEST, .request = REQUEST_NOTHING };
 	char name[TOKEN_MAX + 1];
 
-	task->when.after_any =
-	    arena_printf(&d->plan->arena, "%s.%u.%s", before->queue, (unsigned)before->seg, before->token);
+	add_dependency(&d->plan->arena, &task->when, before);
 	if (record->overlap != OVERLAP_REPLACE)
 		return;
 	/* The time that the replaced task may take to stop does not count towards start_within. */
@@ -276,6 +351,7 @@ add_run(struct dispatcher *d, struct txn *txn, const struct schedule *schedule, 
 	task.text = arena_copy(&d->plan->arena, record->task.text, record->task.len);
 	task.schedule = arena_string(&d->plan->arena, schedule->name);
 	task.scheduled_ms = decided->created_run_ms;
+	task.date = schedule_date(&d->plan->arena, &schedule->calendar.zone, task.scheduled_ms);
 	task.missed = decided->missed;
 	txn_check(txn, node_of_segment(NODE_SEGMENT, queue->name, id->seg), 0);
 	for (int i = 0; i < class_count; i++) {
@@ -284,8 +360,10 @@ add_run(struct dispatcher *d, struct txn *txn, const struct schedule *schedule, 
 	}
 	if (record->start_within_ms)
 		task.when.by_ms = decided->created_run_ms + record->start_within_ms;
-	if (decided->cursor.before.token[0])
-		add_overlap_condition(d, txn, schedule, record, &decided->cursor.before, &task);
+	if (record->overlap != OVERLAP_ALLOW)
+		wait_for_users(d, &decided->cursor, &task.when);
+	if (decided->after)
+		add_overlap_condition(d, txn, schedule, record, decided->after, &task);
 	if (record->job)
 		create_job(txn, queue, id->token, record->job, &task, decided->created_run_ms);
 	else
@@ -324,13 +402,11 @@ send_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_reply
 	const struct rec_schedule *record = &reply->record.schedule;
 	const char *queue = schedule->queue->name;
 	const struct node node = node_schedule(NODE_CURSOR, queue, schedule->name);
-	struct record cursor = { .kind = REC_CURSOR, .cursor = decided->cursor };
+	struct record cursor = { .kind = REC_CURSOR, .cursor = run_table_copy(&d->plan->arena, &decided->cursor) };
 	struct txn *txn = txn_new(d, "schedule", on_run_written, schedule);
 
 	assert(schedule->check == CHECK_RECORD);
-	assert(decided->changed);
-	cursor.cursor.times = arena_string(&d->plan->arena, cursor.cursor.times);
-	cursor.cursor.zone = arena_string(&d->plan->arena, cursor.cursor.zone);
+	run_table_trim(&cursor.cursor);
 	txn_check(txn, node_schedule(NODE_SCHEDULE, queue, schedule->name), reply->stat.version);
 	if (schedule->cursor_version < 0)
 		txn_create(txn, node, &cursor);
@@ -340,64 +416,13 @@ send_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_reply
 		add_missed(d, txn, schedule, record, decided);
 	if (decided->created_run_ms)
 		add_run(d, txn, schedule, record, decided);
-	schedule->sent = decided->cursor.id;
+	schedule->sent = run_table_copy(&schedule->sent_arena, &cursor.cursor);
 	schedule->next_ms = decided->next_ms;
 	schedule->check = CHECK_SENT;
 	return txn;
 }
 
 /* ---- checking a schedule ---- */
-
-/*
- * Returns the schedule's last task if it has not ended, or else NULL. Sets *sure to false if a new listing is needed to
- * decide that.
- */
-static const struct task *
-last_task(struct dispatcher *d, struct schedule *schedule, bool *sure)
-{
-	const struct task_id *id = &schedule->settled.id;
-	const struct queue *queue = schedule->queue;
-	const struct segment *segment = segment_find(queue, id->seg);
-	const struct task *task;
-
-	*sure = true;
-	if (!id->token[0] || schedule->cursor_version < 0)
-		return NULL;
-	if (!segment || segment->gone || !segment->list) {
-		*sure = id->seg <= queue->tail_seg;
-		if (!*sure)
-			read_want(d->tree, queue->tail);
-		return NULL;
-	}
-	if ((task = segment_by_token(segment, id->token)))
-		return task;
-	handle_created(schedule, id);
-	*sure = segment->final || segment->list->answered > schedule->mark;
-	if (!*sure)
-		read_want(d->tree, segment->list);
-	return NULL;
-}
-
-/*
- * Returns the task before the last one if it has not ended, or else NULL. This matters because the last task can be
- * cancelled or expire while it still waits for its predecessor. A leader had already seen the predecessor when it
- * recorded it in the cursor, so any listing of its segment is recent enough; *sure is set to false if there is none
- * yet.
- */
-static const struct task *
-previous_task(struct dispatcher *d, const struct schedule *schedule, bool *sure)
-{
-	const struct task_id *id = &schedule->settled.before;
-	const struct segment *segment = segment_find(schedule->queue, id->seg);
-
-	if (!id->token[0] || !segment || segment->gone || !segment->list)
-		return NULL;
-	const struct task *task = segment_by_token(segment, id->token);
-	*sure = task || segment->final || segment->list->answered;
-	if (!*sure)
-		read_want(d->tree, segment->list);
-	return task;
-}
 
 /* Returns false while a class is being read or created. Sets *wrong if one cannot be used. */
 static bool
@@ -414,22 +439,23 @@ prepare_classes(struct dispatcher *d, struct queue *queue, const struct rec_sche
 
 /* Adds the state of the earlier tasks to the input for schedule_run_decide(). Returns false if it is not known yet. */
 static bool
-find_live_task(struct dispatcher *d, struct schedule *schedule, struct schedule_run_input *input)
+find_live_task(const struct schedule *schedule, struct schedule_run_input *input)
 {
-	bool sure;
+	const struct rec_cursor *table = input->cursor;
 
-	const struct task *last = last_task(d, schedule, &sure);
-	const struct task *previous = sure && input->cursor ? previous_task(d, schedule, &sure) : NULL;
-	const struct task *unfinished = last ? last : previous;
+	for (int i = 0; table && i < table->live_count && input->schedule->overlap != OVERLAP_ALLOW; i++) {
+		const struct task *task = tries_find_task(schedule->queue, &table->live[i].id);
 
-	if (unfinished) {
-		input->live_task = last ? &schedule->settled.id : &schedule->settled.before;
-		input->started = unfinished->phase == TASK_CLAIMED || unfinished->runs > 0 ||
-		    (unfinished->job && unfinished->job->started_ms);
-		input->blocked = last && previous;
-		sure &= unfinished->phase != TASK_READING; /* its number of attempts is not known yet */
+		/* The outcome of the task is being read, or its number of attempts. */
+		if (!task || task->phase == TASK_READING)
+			return false;
+		if (table->live[i].by_user)
+			continue;
+		input->blocked = input->live_task != NULL;
+		input->live_task = &table->live[i].id;
+		input->started = task->phase == TASK_CLAIMED || task->runs > 0 || (task->job && task->job->started_ms);
 	}
-	return sure;
+	return true;
 }
 
 /* Like find_live_task(), but also adds the state of the queue and the classes. */
@@ -438,7 +464,7 @@ complete_input(struct dispatcher *d, struct schedule *schedule, struct schedule_
 {
 	const int size = input->schedule->job ? input->schedule->job->size : 1;
 	struct queue *queue = schedule->queue;
-	const bool sure = find_live_task(d, schedule, input);
+	const bool sure = find_live_task(schedule, input);
 
 	input->queue_full = queue->rules->memory_budget.full || (int64_t)queue->waiting + size > queue->waiting_max;
 	if (input->queue_full)
@@ -457,66 +483,28 @@ is_set_back(const struct dispatcher *d, const struct schedule *schedule)
 	return schedule->ahead_ms && d->now_ms >= schedule->ahead_ms + REREAD_INTERVAL_MS;
 }
 
-/* A retried run that still waits for something else must not keep the scheduled runs from starting. */
-static bool
-waits_only_for_turn(const struct dispatcher *d, const struct task *task)
-{
-	return task && task->phase == TASK_BLOCKED && !condition_has_dependency(task) &&
-	    !condition_start_ms(d->tree, task);
-}
-
-static bool
-is_older(const struct task *a, const struct task *b)
-{
-	return a->segment == b->segment ? a->seq < b->seq : a->segment->seg < b->segment->seg;
-}
-
-/*
- * Lets the oldest waiting run start if the overlap policy allows it. The run becomes the schedule's last task, so the
- * policy also protects it from later runs. Returns whether a transaction was sent.
- */
-static bool
-give_turn(struct dispatcher *d, struct schedule *schedule, const struct zk_reply *reply,
-    struct schedule_run_input input, struct schedule_run_decision decided)
-{
-	const struct condition_znode *first = NULL;
-
-	for (const struct condition_znode *turn = schedule->queue->turns; turn; turn = turn->waiting_next)
-		if (strcmp(turn->value.text, schedule->name) == 0 && waits_only_for_turn(d, turn->conditions->task) &&
-		    (!first || is_older(turn->conditions->task, first->conditions->task)))
-			first = turn;
-	schedule->delays_turn.token[0] = '\0';
-	if (!first || !find_live_task(d, schedule, &input))
-		return false;
-	if (input.live_task && input.schedule->overlap != OVERLAP_ALLOW) {
-		schedule->delays_turn = *input.live_task;
-		return false;
-	}
-	struct node node = condition_node(first->conditions, first);
-
-	node.condition.text = arena_string(&d->plan->arena, node.condition.text);
-	decided.cursor.id = task_id_of(node.queue, node.seg, node.task.token);
-	decided.cursor.before = (struct task_id){ 0 };
-	decided.changed = true;
-	txn_delete(send_runs(d, schedule, reply, &decided), node, ANY_VERSION);
-	return true;
-}
-
 static void
 decide_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_reply *reply)
 {
 	const struct rec_schedule *record = &reply->record.schedule;
+	struct arena *arena = &d->plan->arena;
+	struct rec_cursor table = run_table_copy(arena, &schedule->table);
+	const bool has_outcomes = tries_record(arena, &schedule->tries, &table);
+	const struct followed followed = find_followed(schedule);
 	struct schedule_run_input input = { .schedule = record,
 		.created_ms = record->created_ms ? record->created_ms : reply->stat.ctime_ms,
 		.changed_ms = reply->stat.mtime_ms,
-		.cursor = schedule->cursor_version < 0 || schedule->broken_ms ? NULL : &schedule->settled,
+		.cursor = schedule->cursor_version < 0 || schedule->broken_ms ? NULL : &table,
+		.times = &schedule->calendar.times,
+		.zone = &schedule->calendar.zone,
+		.followed = record->follows ? &followed : NULL,
 		.now_ms = clock_for_deadlines(d->tree),
 		.set_back = is_set_back(d, schedule),
 		.paused_ms = schedule->paused_ms };
 	char why[CRON_EXPR_WHY_SIZE];
 	struct schedule_run_decision decided;
-	struct cron_expr times;
-	struct zone zone;
+	struct node *turns = NULL;
+	int turn_count = 0;
 
 	assert(schedule->check == CHECK_RECORD);
 	assert(reply->rc == RC_OK && !reply->bad);
@@ -528,10 +516,12 @@ decide_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_rep
 		set_next_check(schedule, d->now_ms + ASK_AGAIN_PAUSE_MS);
 		return;
 	}
-	if (!schedule_calendar(record, schedule->name, &times, &zone, why)) {
+	if (!schedule_calendar(record, schedule->name, &schedule->calendar.times, &schedule->calendar.zone, why)) {
 		suspend_schedule(d, schedule, NEVER, why);
 		return;
 	}
+	if (!schedule->is_followable || schedule->turns != schedule->turns_checked)
+		wake_followers(d, schedule);
 	/*
 	 * An import recreates the record, the pause znode and the cursor, in that order. Their ctimes must then be
 	 * ignored, or the runs since the export would not be accounted for.
@@ -540,13 +530,11 @@ decide_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_rep
 		input.created_ms = 0;
 	if (schedule->paused && schedule->cursor_czxid > schedule->pause_czxid)
 		input.paused_ms = 1;
-	input.times = &times;
-	input.zone = &zone;
 	if (schedule->broken_ms > input.changed_ms)
 		input.changed_ms = schedule->broken_ms;
 	input.next = task_id_of(schedule->queue->name, schedule->queue->tail_seg, "");
 	rng_token(&d->rng, input.next.token, TOKEN_LEN);
-	schedule_run_decide(&d->plan->arena, &input, &decided);
+	schedule_run_decide(arena, &input, &decided);
 	if (decided.created_run_ms) {
 		if (!complete_input(d, schedule, &input)) {
 			const struct class *class = class_find(schedule->queue, record->task.class_hash);
@@ -557,25 +545,28 @@ decide_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_rep
 			return;
 		}
 		if (input.error || input.live_task)
-			schedule_run_decide(&d->plan->arena, &input, &decided);
+			schedule_run_decide(arena, &input, &decided);
 	}
-	decided.changed |= decided.cursor.done_ms != schedule->done_ms;
-	decided.cursor.done_ms = schedule->done_ms;
-	schedule->overdue_ms = schedule_overdue_ms(&times, &zone, &decided.cursor, reply->stat.mtime_ms);
+	schedule->overdue_ms = schedule_overdue_ms(input.times, input.zone, &decided.cursor, reply->stat.mtime_ms);
 	if (!decided.cursor_in_future)
 		schedule->ahead_ms = 0;
 	else if (!schedule->ahead_ms)
 		schedule->ahead_ms = d->now_ms;
-	if (decided.changed) {
-		send_runs(d, schedule, reply, &decided);
+	/* A regular run that is due goes before the tries of users. */
+	const bool admits = !decided.created_run_ms && decided.next_ms > input.now_ms;
+
+	schedule->turns_checked = admits ? schedule->turns : 0;
+	if (admits)
+		turn_count = tries_admit(d->tree, schedule->queue, schedule->name, record, input.followed,
+		    &decided.cursor, &turns);
+	if (!decided.changed && !has_outcomes && turn_count == 0) {
+		set_next_check_at(d, schedule, decided.next_ms);
 		return;
 	}
-	if (give_turn(d, schedule, reply, input, decided))
-		return;
-	const struct task_id waits = decided.waits_until_ms ? *input.live_task : (struct task_id){ 0 };
-	set_next_check_at(d, schedule, decided.next_ms);
-	schedule->waits = waits;
-	schedule->waits_until_ms = decided.waits_until_ms;
+	struct txn *txn = send_runs(d, schedule, reply, &decided);
+
+	for (int i = 0; i < turn_count; i++)
+		txn_delete(txn, turns[i], ANY_VERSION);
 }
 
 /* ---- removed schedules ---- */
@@ -605,8 +596,6 @@ remove_schedule(struct dispatcher *d, struct schedule *schedule, int32_t version
 		txn_delete(txn, node_schedule(NODE_CURSOR, queue, schedule->name), ANY_VERSION);
 	if (schedule->paused)
 		txn_delete(txn, node_schedule(NODE_SCHEDULE_PAUSE, queue, schedule->name), ANY_VERSION);
-	if (schedule->has_manual_runs)
-		txn_delete(txn, node_schedule(NODE_SCHEDULE_RUNS, queue, schedule->name), ANY_VERSION);
 	schedule->check = CHECK_SENT;
 }
 
@@ -655,6 +644,7 @@ on_record_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	} else {
 		arena_free(&schedule->hooks_arena);
 		schedule->hooks = hooks_copy(&schedule->hooks_arena, reply->record.schedule.task.hooks);
+		strcpy(schedule->follows, reply->record.schedule.follows ? reply->record.schedule.follows : "");
 		decide_runs(d, schedule, reply);
 	}
 }
@@ -675,12 +665,8 @@ on_cursor_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 		suspend_schedule(d, schedule, d->now_ms + REREAD_INTERVAL_MS, rc_word(reply->rc));
 		return;
 	}
-	if (reply->rc == RC_OK && !reply->bad) {
-		schedule_run_copy(&schedule->arena, &reply->record.cursor, &schedule->settled);
-		handle_created(schedule, &schedule->settled.id);
-		if (schedule->done_ms < schedule->settled.done_ms)
-			schedule->done_ms = schedule->settled.done_ms;
-	} else if (reply->rc == RC_OK) {
+	set_table(d, schedule, reply->rc == RC_OK && !reply->bad ? &reply->record.cursor : NULL);
+	if (reply->rc == RC_OK && reply->bad) {
 		schedule->broken_ms = reply->stat.mtime_ms;
 		plan_note(d->plan, NOTE_WARNING,
 		    "queue %s: the cursor of schedule %s is invalid; resuming from the time it was modified",
@@ -718,88 +704,14 @@ inspect_pause(struct dispatcher *d, struct schedule *schedule)
 static void
 read_schedule(struct dispatcher *d, struct schedule *schedule)
 {
-	const struct task_id waits = schedule->waits;
-	const struct segment *segment = waits.token[0] ? segment_find(schedule->queue, waits.seg) : NULL;
-	const bool just_paused = schedule->paused && !schedule->paused_ms;
-
 	assert(schedule->check == CHECK_IDLE);
 	assert(schedule->queue->rules->schedule->checks < CHECKS_MAX);
-	if (segment && segment_by_token(segment, waits.token) && !just_paused &&
-	    clock_for_deadlines(d->tree) < schedule->waits_until_ms) {
-		set_next_check(schedule, d->now_ms + SCHEDULE_RUN_TURN_MS);
-		schedule->waits = waits;
-		return;
-	}
 	if (schedule->paused)
 		inspect_pause(d, schedule);
 	DL_DELETE(schedule->queue->rules->schedule->due, schedule);
 	schedule->queue->rules->schedule->checks++;
 	schedule->check = CHECK_CURSOR;
 	read_want(d->tree, schedule->cursor);
-}
-
-/* ---- tracking the last success ---- */
-
-static void
-record_success(struct dispatcher *d, struct schedule *schedule, int64_t at_ms, bool at_once)
-{
-	if (schedule->done_ms < at_ms)
-		schedule->done_ms = at_ms;
-	at_once |= schedule->overdue_ms <= clock_for_deadlines(d->tree) + SUCCESS_DELAY_MAX_MS;
-	if (schedule->check == CHECK_SENT && at_once)
-		schedule->next_ms = 0;
-	else if (schedule->check == CHECK_IDLE && (at_once || schedule->check_ms >= d->now_ms + SUCCESS_DELAY_MAX_MS))
-		set_next_check(schedule, d->now_ms);
-}
-
-void
-schedule_note_success(struct dispatcher *d, struct queue *queue, const char *name, int64_t at_ms, bool at_once)
-{
-	struct schedule *schedule;
-
-	HASH_FIND_STR(queue->rules->schedule->all, name, schedule);
-	if (schedule)
-		record_success(d, schedule, at_ms, at_once);
-}
-
-static void
-on_result_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
-{
-	struct schedule *schedule = read->owner;
-
-	assert(schedule->result == read);
-	schedule->result = NULL;
-	read_free(tree, read);
-	if (strcmp(schedule->followed.token, schedule->last_task.token) == 0)
-		schedule->followed.token[0] = '\0';
-	else
-		schedule->followed = schedule->last_task;
-	if (reply->rc != RC_OK || reply->bad || reply->record.result.outcome.state != STATE_DONE)
-		return;
-	record_success(tree->leader, schedule, reply->stat.ctime_ms, false);
-}
-
-/*
- * Reads the result of the tracked task once it has ended. Tasks may be created faster than they end, so one task is
- * tracked to its end instead of always the newest.
- */
-static void
-track_task(struct dispatcher *d, struct schedule *schedule)
-{
-	const struct task_id *id = &schedule->followed;
-	const struct segment *segment = segment_find(schedule->queue, id->seg);
-
-	if (schedule->result || !id->token[0] || (segment && segment_by_token(segment, id->token)))
-		return;
-	if (segment && segment->list && !segment->final && segment->list->answered <= schedule->mark &&
-	    id->seg == schedule->last_task.seg) {
-		read_want(d->tree, segment->list); /* the task may be newer than the last listing */
-		return;
-	}
-	schedule->result =
-	    read_new(d->tree, REQ_GET, node_of_token(NODE_RESULT, schedule->queue->name, id->seg, id->token),
-		REC_RESULT, false, on_result_read, schedule);
-	start_read(d, schedule->result, true);
 }
 
 /* ---- the schedules of a queue ---- */
@@ -815,13 +727,14 @@ schedule_free(struct dispatcher *d, struct schedule *schedule)
 	else
 		schedules->checks--;
 	txn_disown(d, schedule);
+	tries_track(d->tree, &schedule->tries, NULL);
 	arena_free(&schedule->arena);
+	arena_free(&schedule->sent_arena);
 	arena_free(&schedule->hooks_arena);
 	free(schedule->error);
 	read_free(d->tree, schedule->record);
 	read_free(d->tree, schedule->cursor);
 	read_free(d->tree, schedule->pause);
-	read_free(d->tree, schedule->result);
 	HASH_DEL(schedules->all, schedule);
 	free(schedule);
 }
@@ -833,7 +746,7 @@ schedule_new(struct dispatcher *d, struct queue *queue, const char *name)
 	struct tree *tree = d->tree;
 	struct schedule *schedule = xcalloc(1, sizeof *schedule);
 
-	schedule->queue = queue;
+	schedule->queue = schedule->tries.queue = queue;
 	strcpy(schedule->name, name);
 	HASH_ADD_STR(schedules->all, name, schedule);
 	schedule->record = read_new(tree, REQ_GET, node_schedule(NODE_SCHEDULE, queue->name, name), REC_SCHEDULE, false,
@@ -865,7 +778,7 @@ on_schedules_listed(struct tree *tree, struct read *read, const struct zk_reply 
 		return;
 	}
 	HASH_ITER (hh, schedules->all, schedule, next)
-		schedule->listed = schedule->paused = schedule->has_manual_runs = false;
+		schedule->listed = schedule->paused = false;
 	for (int i = 0; i < reply->child_count; i++) {
 		if (reply->children[i].kind != NODE_SCHEDULE)
 			continue;
@@ -876,12 +789,13 @@ on_schedules_listed(struct tree *tree, struct read *read, const struct zk_reply 
 	}
 	for (int i = 0; i < reply->child_count; i++) {
 		HASH_FIND_STR(schedules->all, reply->children[i].schedule, schedule);
-		if (!schedule)
-			continue;
-		schedule->paused |= reply->children[i].kind == NODE_SCHEDULE_PAUSE;
-		schedule->has_manual_runs |= reply->children[i].kind == NODE_SCHEDULE_RUNS;
+		if (schedule)
+			schedule->paused |= reply->children[i].kind == NODE_SCHEDULE_PAUSE;
 	}
 	HASH_ITER (hh, schedules->all, schedule, next) {
+		/* A pause drops the backlog, and its end may release a waiting run. */
+		if (schedule->paused != (schedule->paused_ms != 0))
+			check_soon(d, schedule);
 		schedule->paused_ms = schedule->paused ? schedule->paused_ms : 0;
 		if (!schedule->listed)
 			schedule_free(d, schedule);
@@ -923,36 +837,51 @@ follow_clock(struct dispatcher *d, struct schedules *schedules)
 		schedule->check_ms = schedule->check_ms == NEVER ? NEVER : d->now_ms;
 }
 
+/* Sets schedule.turns, and skips the waiting tries of schedules that do not exist. */
+static void
+hash_turns(struct dispatcher *d, struct queue *queue)
+{
+	struct turn turn;
+
+	for (struct schedule *schedule = queue->rules->schedule->all; schedule; schedule = schedule->hh.next)
+		schedule->turns = 0;
+	for (const struct condition_znode *znode = queue->turns; znode; znode = znode->waiting_next) {
+		if (!tries_parse_turn(d->tree, znode, &turn))
+			continue;
+		struct schedule *schedule = find_schedule(queue, turn.schedule);
+
+		/* Without their schedule, the waiting tries could only start all at once. */
+		if (queue->deleting || schedule_is_absent(queue, turn.schedule))
+			task_end(d->tree, znode->conditions->task, STATE_SKIPPED, "its schedule was removed");
+		else if (schedule)
+			schedule->turns += name_hash(znode->conditions->token) + 1ULL;
+	}
+}
+
 void
-schedule_check_turns(struct dispatcher *d, struct queue *queue)
+schedule_poll_tries(struct dispatcher *d, struct queue *queue)
 {
 	struct schedules *schedules = queue->rules->schedule;
-	const bool due = d->now_ms >= schedules->turns_ms;
 
-	/* Only a current listing shows that a schedule is gone. */
-	if (!queue->turns || schedules->list->dirty || schedules->list->busy)
+	if (!queue->turns && !schedules->must_poll && schedules->tasks_gone == queue->tasks_gone)
 		return;
-	if (due)
-		schedules->turns_ms = d->now_ms + TURN_INTERVAL_MS;
-	plan_wake(d->plan, schedules->turns_ms);
-	for (const struct condition_znode *turn = queue->turns; turn && due; turn = turn->waiting_next) {
-		struct schedule *schedule;
+	if (d->now_ms >= schedules->poll_ms) {
+		schedules->poll_ms = d->now_ms + POLL_INTERVAL_MS;
+		schedules->tasks_gone = queue->tasks_gone;
+		schedules->must_poll = false;
+		hash_turns(d, queue);
+		for (struct schedule *schedule = schedules->all; schedule && !queue->deleting;
+		     schedule = schedule->hh.next) {
+			const enum tries_state state = tries_poll(d->tree, &schedule->tries);
 
-		if (!waits_only_for_turn(d, turn->conditions->task))
-			continue;
-		HASH_FIND_STR(schedules->all, turn->value.text, schedule);
-		/* Without their schedule, the waiting runs could only start all at once. */
-		if (!schedule || queue->deleting) {
-			task_end(d->tree, turn->conditions->task, STATE_SKIPPED, "its schedule was removed");
-			continue;
+			schedules->must_poll |= state != TRIES_LIVE && !is_suspended(schedule);
+			if (schedule->check == CHECK_IDLE &&
+			    (state == TRIES_ENDED || schedule->turns != schedule->turns_checked))
+				check_soon(d, schedule);
 		}
-		const struct task_id *other = &schedule->delays_turn;
-		const struct segment *segment = other->token[0] ? segment_find(queue, other->seg) : NULL;
-
-		if (schedule->check == CHECK_IDLE && schedule->check_ms > d->now_ms &&
-		    !(segment && segment_by_token(segment, other->token)))
-			set_next_check(schedule, d->now_ms);
 	}
+	if (schedules->all || queue->turns)
+		plan_wake(d->plan, schedules->poll_ms);
 }
 
 void
@@ -965,11 +894,9 @@ schedule_run(struct dispatcher *d, struct queue *queue)
 	follow_clock(d, schedules);
 	if (d->now_ms >= schedules->round_ms) {
 		schedules->round_ms = d->now_ms + REREAD_INTERVAL_MS;
-		for (struct schedule *schedule = schedules->all; schedule; schedule = schedule->hh.next) {
-			track_task(d, schedule);
+		for (struct schedule *schedule = schedules->all; schedule; schedule = schedule->hh.next)
 			if (schedule->check == CHECK_IDLE && schedule->check_ms > d->now_ms)
 				start_read(d, schedule->record, true);
-		}
 	}
 	while (schedules->due && schedules->due->check_ms <= d->now_ms && schedules->checks < CHECKS_MAX)
 		read_schedule(d, schedules->due);
@@ -985,26 +912,17 @@ schedule_each(const struct queue *queue, void (*each)(void *context, const struc
 		return;
 	for (const struct schedule *schedule = queue->rules->schedule->all; schedule; schedule = schedule->hh.next) {
 		const struct schedule_view view = { queue->name, schedule->name,
-			schedule->done_ms ? schedule->done_ms : schedule->created_ms };
+			schedule->table.done_ms ? schedule->table.done_ms : schedule->created_ms };
 
 		if (view.done_ms)
 			each(context, &view);
 	}
 }
 
-/* Returns the id of the oldest known run that has not ended, or NULL. */
-static const struct task_id *
-find_live_run(const struct schedule *schedule)
+static bool
+lacks_followed(const struct schedule *schedule)
 {
-	const struct task_id *const runs[] = { &schedule->followed, &schedule->settled.before, &schedule->last_task };
-
-	for (size_t i = 0; i < sizeof runs / sizeof *runs; i++) {
-		const struct segment *segment = segment_find(schedule->queue, runs[i]->seg);
-
-		if (runs[i]->token[0] && segment && segment_by_token(segment, runs[i]->token))
-			return runs[i];
-	}
-	return NULL;
+	return schedule->follows[0] && schedule_is_absent(schedule->queue, schedule->follows);
 }
 
 void
@@ -1013,18 +931,21 @@ schedule_diagnose(struct problem_list *list, const struct queue *queue)
 	if (!queue->rules->schedule)
 		return;
 	for (const struct schedule *schedule = queue->rules->schedule->all; schedule; schedule = schedule->hh.next) {
-		const struct task_id *live = find_live_run(schedule);
+		const struct task_id *live = schedule->table.live_count ? &schedule->table.live[0].id : NULL;
 		struct schedule_facts facts = { .queue = queue->name,
 			.name = schedule->name,
-			.since_ms = schedule->paused ? schedule->paused_ms : schedule->done_ms,
+			.since_ms = schedule->paused ? schedule->paused_ms : schedule->table.done_ms,
 			.has_live_run = live != NULL,
 			.overdue = schedule->overdue_ms <= list->now_ms };
 
 		if (schedule->paused) {
 			facts.state = SCHEDULE_IS_PAUSED;
-		} else if (!schedule->overdue_ms) {
+		} else if (is_suspended(schedule)) {
 			facts.state = SCHEDULE_IS_INVALID;
 			facts.cause = schedule->error;
+		} else if (lacks_followed(schedule)) {
+			facts.state = SCHEDULE_IS_INVALID;
+			facts.cause = arena_printf(list->arena, NO_FOLLOWED_MESSAGE, schedule->follows);
 		}
 		struct problem *problem = problem_check_schedule(list, &facts);
 
@@ -1038,11 +959,57 @@ schedule_diagnose(struct problem_list *list, const struct queue *queue)
 bool
 schedule_is_absent(const struct queue *queue, const char *name)
 {
-	const struct schedules *schedules = queue->rules->schedule;
-	const struct schedule *schedule;
+	const struct read *list = queue->rules->schedule->list;
 
-	HASH_FIND_STR(schedules->all, name, schedule);
-	return !schedule && schedules->list->answered && !schedules->list->busy && !schedules->list->dirty;
+	return !find_schedule(queue, name) && list->answered && !list->busy && !list->dirty;
+}
+
+const struct rec_cursor *
+schedule_table(const struct queue *queue, const char *name)
+{
+	const struct schedule *schedule = find_schedule(queue, name);
+
+	return schedule && schedule->is_current ? &schedule->table : NULL;
+}
+
+bool
+schedule_is_recording(const struct queue *queue, const char *name, const char *token)
+{
+	const struct schedule *schedule = find_schedule(queue, name);
+
+	if (!schedule || is_suspended(schedule))
+		return !queue->rules->schedule->list->answered;
+	for (int i = 0; i < schedule->table.live_count; i++)
+		if (strcmp(schedule->table.live[i].id.token, token) == 0)
+			return true;
+	return !schedule->is_current;
+}
+
+bool
+schedule_has_recovered(const struct dispatcher *d, const struct queue *queue, const char *name)
+{
+	const struct schedule *schedule = find_schedule(queue, name);
+
+	return !schedule ||
+	    (!run_table_open_failure(&schedule->table) && !lacks_followed(schedule) && !is_suspended(schedule) &&
+		(schedule->paused || schedule->overdue_ms > clock_for_deadlines(d->tree)));
+}
+
+bool
+schedule_needs_results(const struct queue *queue, uint32_t seg)
+{
+	for (const struct schedule *schedule = queue->rules->schedule->all; schedule; schedule = schedule->hh.next) {
+		const struct rec_cursor *table = &schedule->table;
+
+		if (is_suspended(schedule))
+			continue;
+		if (!schedule->is_current)
+			return true;
+		for (int i = 0; i < table->live_count; i++)
+			if (table->live[i].id.seg == seg && !tries_find_task(queue, &table->live[i].id))
+				return true;
+	}
+	return !queue->rules->schedule->list->answered;
 }
 
 uint64_t

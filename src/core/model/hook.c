@@ -13,7 +13,7 @@ bool
 hooks_any(const struct hooks *hooks)
 {
 	return hooks->on_fail || hooks->on_done || hooks->on_end || hooks->notify_count || hooks->schedule ||
-	    hooks->description || hooks->hook_of;
+	    hooks->scheduled_time || hooks->description || hooks->hook_of;
 }
 
 const struct hooks *
@@ -27,6 +27,7 @@ hooks_copy(struct arena *arena, const struct hooks *hooks)
 	copy->on_done = arena_string(arena, hooks->on_done);
 	copy->on_end = arena_string(arena, hooks->on_end);
 	copy->schedule = arena_string(arena, hooks->schedule);
+	copy->scheduled_time = arena_string(arena, hooks->scheduled_time);
 	copy->description = arena_string(arena, hooks->description);
 	copy->hook_of = arena_string(arena, hooks->hook_of);
 	copy->signature = arena_string(arena, hooks->signature);

@@ -62,7 +62,6 @@ enum node_kind {
 	NODE_SCHEDULES,  /* R/queues/<queue>/schedules */
 	NODE_SCHEDULE,   /* .../schedules/<schedule> */
 	NODE_SCHEDULE_PAUSE,  /* .../schedules/<schedule>.paused: exists while the schedule is paused */
-	NODE_SCHEDULE_RUNS,   /* .../schedules/<schedule>.runs: its manual runs and retries */
 	NODE_CURSORS,         /* R/queues/<queue>/cursors: apart from schedules/, where a team may delete znodes */
 	NODE_CURSOR,          /* .../cursors/<schedule>: the leader's progress through the schedule */
 	NODE_HOOKS,           /* R/queues/<queue>/hooks */
@@ -105,7 +104,7 @@ enum condition_kind {
 	CONDITION_AFTER_ANY,  /* the named task has ended in any state */
 	CONDITION_AFTER_FAIL, /* the named task has ended, and at least one after-fail dependency has failed */
 	CONDITION_KEEP,       /* always met: retention keeps the results of these segments, which the task receives */
-	CONDITION_TURN,       /* the overlap policy of the named schedule allows another run */
+	CONDITION_TURN,       /* the leader has admitted this try of a schedule's run */
 	/* For a member of a job: */
 	CONDITION_NEEDS,     /* the members with these numbers have succeeded */
 	CONDITION_NEEDS_ANY, /* the members with these numbers have ended in any state */
@@ -120,7 +119,7 @@ struct condition {
 	int64_t time_ms; /* AT, START_BY: since 1970, server clock */
 	/*
 	 * Borrowed. TO, ON: worker name; DRAIN: the tag of the drain (see struct rec_drain); AFTER*: task id; NEEDS*,
-	 * MAX*: numbers; KEEP: "FIRST-LAST"; TURN: schedule name; UNKNOWN: the unparsed text.
+	 * MAX*: numbers; KEEP: "FIRST-LAST"; TURN: see turn.h; UNKNOWN: the unparsed text.
 	 */
 	const char *text;
 };
@@ -173,7 +172,7 @@ struct node {
 	char queue[QUEUE_NAME_MAX + 1];
 	union {
 		char worker[WORKER_NAME_MAX + 1];
-		char schedule[SCHEDULE_NAME_MAX + 1]; /* SCHEDULE CURSOR SCHEDULE_PAUSE SCHEDULE_RUNS */
+		char schedule[SCHEDULE_NAME_MAX + 1]; /* SCHEDULE CURSOR SCHEDULE_PAUSE */
 		char subject[SCHEDULE_NAME_MAX + 1];  /* REPORTED: as rec_hook.problem_subject */
 	};
 	char inc[INC_MAX + 1];
@@ -258,7 +257,7 @@ struct node node_of_token(enum node_kind kind, const char *queue, uint32_t seg, 
 struct node node_label(const struct task_id *id, uint32_t state);
 struct node node_condition(const char *queue, uint32_t seg, const char *token, struct condition condition);
 struct node node_hold(const char *queue, uint32_t seg, const char *token); /* CONDITION_HOLD */
-/* Returns a node that belongs to a schedule: SCHEDULE CURSOR SCHEDULE_PAUSE SCHEDULE_RUNS FAILED. */
+/* Returns a node that belongs to a schedule: SCHEDULE CURSOR SCHEDULE_PAUSE FAILED. */
 struct node node_schedule(enum node_kind kind, const char *queue, const char *schedule);
 struct node node_batch(const char *queue, uint32_t seg, const char *batch);
 struct node node_job(enum node_kind kind, const char *queue, const char *token); /* JOB JOB_DATA */

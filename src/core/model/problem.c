@@ -109,13 +109,16 @@ problem_check_schedule(struct problem_list *list, const struct schedule_facts *s
 		problem.effect = "set it again with zkq cron set";
 	} else if (schedule->state == SCHEDULE_HAS_FAILED) {
 		assert(schedule->runs > 0);
-		problem.code = schedule->runs > 1 ? PROBLEM_ALWAYS_FAILS : PROBLEM_SCHEDULE_FAILED;
+		problem.code = schedule->runs > 1 && !schedule->dated ? PROBLEM_ALWAYS_FAILS : PROBLEM_SCHEDULE_FAILED;
 		problem.id = schedule->failed_run;
-		if (schedule->runs > 1)
+		problem.whole_schedule = schedule->runs > 1 && schedule->dated;
+		if (problem.code == PROBLEM_ALWAYS_FAILS)
 			problem.effect = arena_printf(list->arena, "%lld runs in a row", (long long)schedule->runs);
+		problem.effect = join_clauses(list->arena, problem.effect, schedule->times);
 	} else if (schedule->state == SCHEDULE_HAS_MISSED && !schedule->has_live_run) {
 		problem.code = PROBLEM_SCHEDULE_MISSED;
-		problem.effect = schedule->cause ? NULL : "its start deadline had passed";
+		problem.effect = join_clauses(list->arena, schedule->cause ? NULL : "its start deadline had passed",
+		    schedule->times);
 	} else if (schedule->overdue) {
 		problem.code = PROBLEM_SCHEDULE_OVERDUE;
 		problem.effect =

@@ -83,6 +83,7 @@ struct problem {
 	const struct hooks *hooks; /* on the leader: those of the schedule; may be NULL */
 	/* For failures: */
 	const char *error_hash;   /* selects the tasks; NULL = id covers all of them */
+	bool whole_schedule;      /* each open failure of the schedule needs a retry of its own */
 	int64_t newest_ms;        /* when the last of them ended */
 	int64_t retried;          /* the tasks that already have a retry */
 	bool invalid, input_lost; /* see failure_facts */
@@ -116,12 +117,14 @@ struct schedule_facts {
 		SCHEDULE_IS_ACTIVE, /* none of the following is known */
 		SCHEDULE_IS_PAUSED,
 		SCHEDULE_IS_INVALID,
-		SCHEDULE_HAS_FAILED, /* the last run that has ended; a dismissed failure does not count */
-		SCHEDULE_HAS_MISSED, /* the last run that was due */
+		SCHEDULE_HAS_FAILED, /* a failure is open; see "Runs" in PROTOCOL.md */
+		SCHEDULE_HAS_MISSED, /* the same for a run that was missed or has expired */
 	} state;
 	int64_t since_ms;  /* when that state began; for an active schedule, its last success; 0 = unknown */
 	const char *cause; /* of that state; NULL = unknown */
-	int64_t runs;      /* the runs that have failed in a row, or that the pause has skipped */
+	int64_t runs;      /* the open failures, or the runs that the pause has skipped */
+	const char *times; /* the scheduled times of the newest of those failures, as text; NULL = unknown */
+	bool dated;        /* a user has repeated one of them for its time, so that no other run ends its failure */
 	struct task_id failed_run;
 	bool has_live_run;
 	bool overdue; /* by schedule_overdue_ms() */

@@ -170,10 +170,21 @@ no_task_code(enum no_task_reason reason)
 		[NO_TASK_QUEUE_FULL] = "QueueFull",
 		[NO_TASK_INVALID] = "Invalid",
 		[NO_TASK_CLOCK] = "ClockSetBack",
+		[NO_TASK_WAITING] = "Waiting",
+		[NO_TASK_SUPERSEDED] = "Superseded",
 	};
 
 	assert(reason < NO_TASK_REASONS);
 	return codes[reason];
+}
+
+const char *
+run_origin_word(enum run_origin origin)
+{
+	static const char *const words[RUN_ORIGINS] = { [RUN_MANUAL] = "manual", [RUN_DATED] = "dated" };
+
+	assert(origin < RUN_ORIGINS);
+	return words[origin];
 }
 
 bool

@@ -87,11 +87,12 @@ struct rec_task {
 	bool set_time_limit;     /* encoding only: replace the time limit in the text with time_limit_ms */
 	uint32_t workload;       /* hash of the command, for a task outside a job; 0 if the task is invalid */
 	/*
-	 * Encoding only: name of the schedule that creates the task. If not NULL, then schedule, scheduled_ms, missed
-	 * and when.by_ms replace the corresponding values in the text.
+	 * Encoding only: name of the schedule that creates the task. If not NULL, then schedule, scheduled_ms, date,
+	 * missed and when.by_ms replace the corresponding values in the text.
 	 */
 	const char *schedule;
 	int64_t scheduled_ms; /* scheduled time of this run */
+	const char *date;     /* its day in the schedule's time zone: "2026-12-24" */
 	int64_t missed;       /* number of earlier scheduled times that got no task */
 	int64_t kill_grace_ms;
 	const char *key; /* idempotency key, or NULL; this and the next two members are used only for inbox tasks */
@@ -281,6 +282,7 @@ struct rec_result {
 	const char *name;                  /* display name of the task; may be NULL */
 	const char *hook_of, *description; /* as in struct hooks */
 	const char *schedule;              /* the schedule that created the task or its job, or NULL */
+	const char *scheduled_time;        /* as in struct hooks */
 	const char *error_line; /* of a failure other than that of a job (core/model/error_line.h), else NULL */
 	const char *submitter, *command; /* as in struct rec_task */
 	const char *item;                /* as in struct rec_task; NULL if "task" is set, which contains it */
@@ -793,6 +795,7 @@ struct rec_schedule {
 	enum overlap overlap;
 	enum catch_up catch_up;
 	int64_t start_within_ms; /* a task expires if not started this long after its scheduled time; 0 = never */
+	const char *follows;     /* the schedule of the same queue whose runs must succeed first; NULL = none */
 	struct rec_task task;    /* the task to create, or the entry task of the job */
 	/* the job's JSON in its numbered form (zkq-api(7)); NULL = the schedule creates a single task */
 	const char *job_text;
@@ -814,18 +817,43 @@ enum no_task_reason {
 	NO_TASK_QUEUE_FULL,
 	NO_TASK_INVALID,
 	NO_TASK_CLOCK,
+	NO_TASK_WAITING,    /* the run of the followed schedule has not succeeded yet */
+	NO_TASK_SUPERSEDED, /* a later time has run during that wait */
 	NO_TASK_REASONS
 };
 
 /* Returns the stable code, such as "Overlap"; NULL for NO_TASK_NONE. */
 const char *no_task_code(enum no_task_reason reason);
 
-/* The history entry for one scheduled time. */
+/* Who has asked for a try, which is a task or job for one run. A retry has the origin of the try that it repeats. */
+enum run_origin {
+	RUN_REGULAR, /* the leader, at the scheduled time */
+	RUN_MANUAL,  /* a user, for no scheduled time; the time of such a run is never a whole second */
+	RUN_DATED,   /* a user, for a past time */
+	RUN_ORIGINS
+};
+
+const char *run_origin_word(enum run_origin origin); /* returns the stored name; NULL for RUN_REGULAR */
+
+/* A row of the table of runs (core/time/run_table.h): one time and its latest outcome. Old rows have no id or why. */
 struct rec_run {
 	int64_t at_ms;
-	const char *id;  /* id of the created task, or NULL */
-	const char *why; /* if id is NULL: why no task was created */
-	enum no_task_reason reason;
+	const char *id;             /* the try that has this outcome, or NULL */
+	const char *why;            /* the reason in English, or NULL */
+	enum no_task_reason reason; /* NO_TASK_NONE = there was a task */
+	enum task_state state;      /* the final state of that task; STATE_WAITING = not known */
+	enum run_origin origin;
+	int64_t ended_ms; /* server clock; 0 = not known */
+	bool open;        /* the run has failed or was missed, and that is still a problem */
+};
+
+/* A try that may run, and whose outcome is not in the table yet. */
+struct rec_try {
+	struct task_id id;
+	int64_t at_ms;
+	enum run_origin origin;
+	bool by_user;     /* a client has submitted it, so it does not count for the overlap policy */
+	int64_t backfill; /* a number that the tries of one backfill share; 0 = none */
 };
 
 /* The leader's progress through a schedule, which it updates in the transaction that creates each task. */
@@ -833,21 +861,26 @@ struct rec_cursor {
 	int64_t at_ms; /* last scheduled time that was handled; since 1970, server clock */
 	/* cron expression and time zone at that time, to detect that the schedule was changed */
 	const char *times, *zone;
-	struct task_id id;     /* the last task created; token "" = none yet */
-	struct task_id before; /* the task that the last one had to wait for; token "" = none */
+	struct task_id id; /* the last task created; token "" = none yet */
 	/*
 	 * End of the backlog of late runs: a run scheduled up to this time is not skipped for overlap, but waits until
 	 * the previous task has ended. 0 = there has been no backlog.
 	 */
 	int64_t late_ms;
-	/* Time of the last successful task, server clock; 0 = unknown. The value may lag behind. */
+	/* When a run last succeeded, other than one that a user has repeated for an older time; 0 = unknown. */
 	int64_t done_ms;
 	int64_t paused_ms; /* last scheduled time that was skipped because of a pause; 0 = none */
 	/* totals of scheduled times that got a task, were skipped (pause, overlap) or missed */
 	int64_t created, skipped, missed;
-	int64_t missed_since;       /* scheduled times missed since the last task was created */
-	const struct rec_run *last; /* history, oldest first; at most RUNS_KEPT entries */
-	int last_count;
+	int64_t missed_since; /* scheduled times missed since the last task was created */
+	/* Each scheduled time after since_ms and up to at_ms has had a row, whatever the schedule's times were then. */
+	int64_t since_ms;
+	int64_t forgotten_ms; /* the latest time whose row has been dropped; 0 = none */
+	int64_t dismissed_ms; /* when a user last dismissed a failure, as far as the leader has noticed; 0 = never */
+	struct rec_run *runs; /* sorted by time */
+	int run_count, run_room;
+	struct rec_try *live; /* in the order of their start */
+	int live_count;
 };
 
 /* The event for the beginning or the end of a problem (core/model/problem.h). */

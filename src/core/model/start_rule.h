@@ -21,7 +21,7 @@ struct start_rule {
 	const char *on;         /* run only on this worker; NULL = any worker */
 	/* first drain that worker; the value is the drain's tag (struct rec_drain); NULL = no drain */
 	const char *drain;
-	const char *turn; /* start when the overlap policy of this schedule allows it; NULL = no such rule */
+	const char *turn; /* for a user's try of a schedule's run, the text of turn.h; else NULL */
 };
 
 /* Copies a rule with all its strings. Returns the memory that holds the strings, which the caller frees. */

@@ -68,3 +68,20 @@ calendar_next(const struct cron_expr *times, const struct zone *zone, int64_t af
 		return after_s < 0 ? 0 : (after_s / times->every_s + 1) * times->every_s;
 	return times->each ? next_wildcard_time(times, zone, after_s) : next_fixed_time(times, zone, after_s);
 }
+
+int64_t
+calendar_latest(const struct cron_expr *times, const struct zone *zone, int64_t at_s)
+{
+	int64_t low_s = 0, high_s = at_s;
+
+	/* This is a binary search for the first second after which no time up to at_s is scheduled. */
+	while (low_s < high_s) {
+		const int64_t middle_s = low_s + (high_s - low_s) / 2, next_s = calendar_next(times, zone, middle_s);
+
+		if (next_s <= at_s)
+			low_s = next_s;
+		else
+			high_s = middle_s;
+	}
+	return low_s;
+}

@@ -20,3 +20,5 @@
  * and a weekday on which this hour is always skipped.
  */
 int64_t calendar_next(const struct cron_expr *times, const struct zone *zone, int64_t after_s);
+/* Returns the latest scheduled time that is not after at_s, or 0 if there is none since 1970. */
+int64_t calendar_latest(const struct cron_expr *times, const struct zone *zone, int64_t at_s);

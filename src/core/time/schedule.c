@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "core/model/plan.h"
+#include "core/model/start_rule.h"
 
 #define OVERDUE_MAX_S \
 	(24 * 3600) /* longest wait for a success, so that a failed monthly task is noticed within a day */
@@ -16,6 +17,14 @@ static bool
 same_text(const char *a, const char *b)
 {
 	return a && b ? strcmp(a, b) == 0 : a == b;
+}
+
+const char *
+schedule_date(struct arena *arena, const struct zone *zone, int64_t at_ms)
+{
+	const char *local = start_rule_time(arena, at_ms + zone_at(zone, at_ms / 1000).offset_s * 1000LL);
+
+	return arena_copy(arena, local, strcspn(local, "T"));
 }
 
 bool
@@ -50,12 +59,18 @@ schedule_continues(const struct rec_schedule *schedule, const struct rec_cursor 
 static bool
 is_blocked(const struct rec_cursor *cursor, int64_t since_ms)
 {
-	if (!cursor || cursor->last_count < SCHEDULE_BLOCKED_RUNS)
-		return false;
-	for (int i = cursor->last_count - SCHEDULE_BLOCKED_RUNS; i < cursor->last_count; i++)
-		if (cursor->last[i].reason != NO_TASK_OVERLAP || cursor->last[i].at_ms <= since_ms)
-			return false;
-	return true;
+	int count = 0;
+
+	for (int i = cursor ? cursor->run_count - 1 : -1; i >= 0 && count < SCHEDULE_BLOCKED_RUNS; i--) {
+		const struct rec_run *run = &cursor->runs[i];
+
+		if (run->origin == RUN_MANUAL)
+			continue;
+		if (run->reason != NO_TASK_OVERLAP || run->at_ms <= since_ms)
+			break;
+		count++;
+	}
+	return count == SCHEDULE_BLOCKED_RUNS;
 }
 
 int64_t

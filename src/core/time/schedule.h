@@ -6,6 +6,7 @@
 
 #include "core/model/record.h"
 #include "core/time/calendar.h"
+#include "core/util/arena.h"
 
 /* Time allowed for the leader to notice a successful task and to record it in the cursor. */
 #define SCHEDULE_GRACE_MS (10 * 60 * 1000)
@@ -13,7 +14,17 @@
  * A run that keeps this many later runs from starting is overdue without any grace. A slow run may cause a few skips.
  */
 #define SCHEDULE_BLOCKED_RUNS 5
+/* The cause of the problem of a schedule. The argument is the name of the missing schedule. */
+#define NO_FOLLOWED_MESSAGE "it follows the schedule %s, which does not exist in its queue"
 
+/* The parsed times and time zone of a schedule. */
+struct calendar {
+	struct cron_expr times;
+	struct zone zone;
+};
+
+/* Returns the day of a time in a zone, such as "2026-12-24", in arena. */
+const char *schedule_date(struct arena *arena, const struct zone *zone, int64_t at_ms);
 /* Parses the cron expression and time zone of the named schedule. On error, returns false with a message in why. */
 bool schedule_calendar(const struct rec_schedule *schedule, const char *name, struct cron_expr *times,
     struct zone *zone, char why[CRON_EXPR_WHY_SIZE]);

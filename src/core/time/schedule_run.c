@@ -5,7 +5,7 @@
 #include "core/time/schedule_run.h"
 
 #include <assert.h>
-#include <string.h>
+#include <sys/param.h>
 
 #include "core/model/plan.h"
 #include "core/time/schedule.h"
@@ -13,65 +13,30 @@
 #define DUE_MAX (2 * SCHEDULE_RUN_CATCH_UP_MAX) /* runs per decision; a long outage needs several decisions */
 #define QUEUE_FULL_RETRY_MS 1000
 
-/* Initializes the decision with a copy of the old cursor, whose history is copied to a writable array. */
-static void
-begin_cursor(struct arena *arena, const struct schedule_run_input *input, struct schedule_run_decision *decision)
-{
-	struct rec_run *last = arena_alloc(arena, RUNS_KEPT * sizeof *last);
-	struct rec_cursor *cursor = &decision->cursor;
-
-	*decision = (struct schedule_run_decision){ .next_ms = NEVER };
-	if (input->cursor)
-		*cursor = *input->cursor;
-	if (cursor->last_count > RUNS_KEPT) {
-		cursor->last += cursor->last_count - RUNS_KEPT;
-		cursor->last_count = RUNS_KEPT;
-	}
-	if (cursor->last_count)
-		memcpy(last, cursor->last, (size_t)cursor->last_count * sizeof *last);
-	cursor->last = last;
-}
-
-static void
-record_run(struct schedule_run_decision *decision, struct rec_run run)
-{
-	struct rec_run *last = (struct rec_run *)decision->cursor.last; /* allocated by begin_cursor() */
-
-	assert(decision->cursor.last_count >= 0 && decision->cursor.last_count <= RUNS_KEPT);
-	if (decision->cursor.last_count == RUNS_KEPT)
-		memmove(last, last + 1, (size_t)--decision->cursor.last_count * sizeof *last);
-	last[decision->cursor.last_count++] = run;
-	decision->changed = true;
-}
-
-static void
-record_no_task(struct schedule_run_decision *decision, int64_t at_ms, enum no_task_reason reason, const char *why)
-{
-	record_run(decision, (struct rec_run){ .at_ms = at_ms, .why = why, .reason = reason });
-}
-
 /* Sets the time after which runs count, which is reset when the schedule has changed or the clock was set back. */
 static void
-set_start_time(const struct schedule_run_input *input, struct schedule_run_decision *decision)
+set_start_time(struct arena *arena, const struct schedule_run_input *input, struct schedule_run_decision *decision)
 {
 	struct rec_cursor *cursor = &decision->cursor;
 
 	if (!input->cursor || !schedule_continues(input->schedule, input->cursor)) {
 		cursor->at_ms = input->changed_ms;
+		cursor->since_ms = input->cursor ? cursor->since_ms : input->changed_ms;
 		cursor->times = input->schedule->times;
 		cursor->zone = input->schedule->zone;
 		cursor->late_ms = 0;
 		decision->changed = true;
 	} else if (cursor->at_ms < input->created_ms && input->created_ms <= input->now_ms) {
 		/* The cursor is left over from an earlier schedule of this name, which was deleted by hand. */
-		cursor->at_ms = input->created_ms;
+		cursor->at_ms = cursor->since_ms = input->created_ms;
 	}
 	decision->cursor_in_future = cursor->at_ms > input->now_ms + SCHEDULE_RUN_SET_BACK_MS;
 	if (decision->cursor_in_future && input->set_back) {
 		cursor->at_ms = input->now_ms;
 		cursor->late_ms = 0;
 		decision->cursor_in_future = false;
-		record_no_task(decision, input->now_ms, NO_TASK_CLOCK,
+		decision->changed = true;
+		run_table_add_no_task(arena, cursor, input->now_ms | 1, NO_TASK_CLOCK,
 		    "the clock of the ZooKeeper servers was set back; the schedule continues from this time");
 	}
 }
@@ -190,6 +155,63 @@ may_follow(const struct schedule_run_input *input, int64_t at_s)
 	return input->schedule->overlap == OVERLAP_QUEUE && input->started;
 }
 
+/* Records that count times, in seconds, get no task. */
+static void
+add_no_tasks(struct arena *arena, struct schedule_run_decision *decision, const int64_t *due, int count,
+    enum no_task_reason reason, const char *why)
+{
+	/* run_table_trim() would be slow to drop thousands of texts one at a time. */
+	for (int i = 0; i < count; i++)
+		run_table_add_no_task(arena, &decision->cursor, due[i] * 1000, reason,
+		    i < count - RUNS_KEPT ? NULL : why);
+	decision->changed |= count > 0;
+}
+
+/* One decision creates at most one task. */
+static void
+create_run(struct arena *arena, const struct schedule_run_input *input, struct schedule_run_decision *decision,
+    int64_t at_ms)
+{
+	struct rec_cursor *cursor = &decision->cursor;
+
+	assert(decision->created_run_ms == 0);
+	run_table_start_try(arena, cursor, &(struct rec_try){ .id = input->next, .at_ms = at_ms });
+	decision->changed = true;
+	decision->created_run_ms = at_ms;
+	decision->missed = cursor->missed_since;
+	decision->after = input->schedule->overlap == OVERLAP_ALLOW ? NULL : input->live_task;
+	cursor->id = input->next;
+	cursor->created++;
+	cursor->missed_since = 0;
+}
+
+static bool
+is_prevented_by_overlap(const struct schedule_run_input *input, int64_t at_s)
+{
+	return input->live_task && input->schedule->overlap != OVERLAP_ALLOW && !may_follow(input, at_s);
+}
+
+/* Creates the task of the oldest run whose wait for the followed schedule is over. */
+static void
+release_waiting_run(struct arena *arena, const struct schedule_run_input *input, struct schedule_run_decision *decision)
+{
+	struct rec_cursor *cursor = &decision->cursor;
+
+	for (const struct rec_run *run = cursor->runs; run < cursor->runs + cursor->run_count; run++) {
+		if (run->reason != NO_TASK_WAITING ||
+		    (input->followed && !followed_is_done(input->followed, run->at_ms)))
+			continue;
+		if (input->error) {
+			decision->next_ms = MIN(decision->next_ms, input->now_ms + QUEUE_FULL_RETRY_MS);
+		} else if (!is_prevented_by_overlap(input, run->at_ms / 1000)) {
+			cursor->skipped--;
+			decision->next_ms = input->now_ms;
+			create_run(arena, input, decision, run->at_ms);
+		}
+		return;
+	}
+}
+
 /*
  * Decides what happens at the count scheduled times in due (seconds since 1970), and returns how many were decided.
  * more is true if further runs are due. The caller ensures that a pause affects either all of them or none.
@@ -203,7 +225,7 @@ decide_due(struct arena *arena, const struct schedule_run_input *input, struct s
 	const bool paused = was_paused(input, cursor, due[0]);
 	const bool waits_for_room = input->queue_full && input->schedule->catch_up == CATCH_UP_ALL;
 	enum no_task_reason reason = NO_TASK_LATE;
-	int at = 0, missed = 0;
+	int missed = 0;
 
 	assert(count > 0 && count <= DUE_MAX);
 	if (!paused && input->error && !waits_for_room) {
@@ -213,48 +235,42 @@ decide_due(struct arena *arena, const struct schedule_run_input *input, struct s
 		missed = count_late(input, due, count, more, &why);
 	}
 	assert(missed >= 0 && missed <= count);
-	for (; at < missed; at++)
-		record_no_task(decision, due[at] * 1000, reason, why);
+	add_no_tasks(arena, decision, due, missed, reason, why);
 	cursor->missed += missed;
 	cursor->missed_since += missed;
 	decision->newly_missed = missed;
 	if (missed)
-		decision->last_missed = cursor->last[cursor->last_count - 1];
+		decision->last_missed =
+		    (struct rec_run){ .at_ms = due[missed - 1] * 1000, .why = why, .reason = reason };
+	const int at = missed;
+
 	if (at == count || (missed && more))
 		return at;
+	if (!paused && input->followed && !followed_is_done(input->followed, due[at] * 1000)) {
+		add_no_tasks(arena, decision, &due[at], 1, NO_TASK_WAITING, "waits for the schedule that it follows");
+		cursor->skipped++;
+		return at + 1;
+	}
 	if (!paused && runs_in_sequence(input->schedule) &&
 	    waits_in_backlog(input, decision, due[at], due[count - 1])) {
 		const int64_t next_s = calendar_next(input->times, input->zone, input->now_ms / 1000);
 
-		decision->waits_until_ms = next_s == CALENDAR_NEVER ? NEVER : next_s * 1000;
-		decision->next_ms = input->now_ms + SCHEDULE_RUN_TURN_MS;
+		decision->next_ms = next_s == CALENDAR_NEVER ? input->now_ms + SCHEDULE_RUN_LATE_MS : next_s * 1000;
 		return at;
 	}
 	if (!paused && waits_for_room) {
 		decision->next_ms = input->now_ms + QUEUE_FULL_RETRY_MS;
 		return at;
 	}
-	const bool behind = input->live_task && may_follow(input, due[at]);
-	if (paused || (input->live_task && !behind && input->schedule->overlap != OVERLAP_ALLOW)) {
+	if (paused || is_prevented_by_overlap(input, due[at])) {
 		why = paused ? "the schedule was paused" : overlap_message(arena, input->live_task);
 		cursor->skipped += count - at;
 		if (paused)
 			cursor->paused_ms = due[count - 1] * 1000;
-		for (; at < count; at++)
-			record_no_task(decision, due[at] * 1000, paused ? NO_TASK_PAUSED : NO_TASK_OVERLAP, why);
-		return at;
+		add_no_tasks(arena, decision, &due[at], count - at, paused ? NO_TASK_PAUSED : NO_TASK_OVERLAP, why);
+		return count;
 	}
-	/* One decision creates at most one task. */
-	assert(at < count && decision->created_run_ms == 0);
-	const struct task_id *id = &input->next;
-	const char *id_text = arena_printf(arena, "%s.%u.%s", id->queue, (unsigned)id->seg, id->token);
-	record_run(decision, (struct rec_run){ .at_ms = due[at] * 1000, .id = id_text });
-	decision->created_run_ms = due[at] * 1000;
-	decision->missed = cursor->missed_since;
-	cursor->before = behind ? *input->live_task : (struct task_id){ 0 };
-	cursor->id = *id;
-	cursor->created++;
-	cursor->missed_since = 0;
+	create_run(arena, input, decision, due[at] * 1000);
 	return at + 1;
 }
 
@@ -265,8 +281,8 @@ schedule_run_decide(struct arena *arena, const struct schedule_run_input *input,
 	const int64_t now_s = input->now_ms / 1000;
 	int count = 0, done;
 
-	begin_cursor(arena, input, decision);
-	set_start_time(input, decision);
+	*decision = (struct schedule_run_decision){ .cursor = run_table_copy(arena, input->cursor), .next_ms = NEVER };
+	set_start_time(arena, input, decision);
 	next_s = calendar_next(input->times, input->zone, decision->cursor.at_ms / 1000);
 	/* Runs before a pause and runs during it are decided in separate calls. */
 	const bool paused = was_paused(input, &decision->cursor, next_s);
@@ -286,18 +302,6 @@ schedule_run_decide(struct arena *arena, const struct schedule_run_input *input,
 		decision->next_ms = input->now_ms + SCHEDULE_RUN_LATE_MS;
 	else if (decision->next_ms == NEVER && next_s != CALENDAR_NEVER)
 		decision->next_ms = next_s * 1000;
-}
-
-void
-schedule_run_copy(struct arena *arena, const struct rec_cursor *cursor, struct rec_cursor *copy)
-{
-	struct rec_run *last = arena_alloc(arena, ((size_t)cursor->last_count + 1) * sizeof *last);
-
-	*copy = *cursor;
-	copy->times = arena_string(arena, cursor->times);
-	copy->zone = arena_string(arena, cursor->zone);
-	copy->last = last;
-	for (int i = 0; i < cursor->last_count; i++)
-		last[i] = (struct rec_run){ cursor->last[i].at_ms, arena_string(arena, cursor->last[i].id),
-			arena_string(arena, cursor->last[i].why), cursor->last[i].reason };
+	if (!decision->created_run_ms && !input->paused_ms)
+		release_waiting_run(arena, input, decision);
 }

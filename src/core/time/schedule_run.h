@@ -5,15 +5,11 @@
  */
 #pragma once
 
-#include "core/model/record.h"
-#include "core/time/cron_expr.h"
-#include "core/time/zone.h"
-#include "core/util/arena.h"
+#include "core/time/run_table.h"
 
 #define SCHEDULE_RUN_LATE_MS 60000     /* CATCH_UP_NONE: a run that is later than this is missed */
 #define SCHEDULE_RUN_CATCH_UP_MAX 1000 /* CATCH_UP_ALL: beyond this many late runs, the oldest are missed */
 #define SCHEDULE_RUN_ON_TIME_MS 1000   /* CATCH_UP_ALL: a run that is this late is queued (rec_cursor.late_ms) */
-#define SCHEDULE_RUN_TURN_MS 100       /* polling interval while a late run waits for the previous task */
 #define SCHEDULE_RUN_SKEW_MS 1000      /* maximum error in the leader's estimate of the server clock */
 /* if the clock is set back by less, wait until it reaches the cursor */
 #define SCHEDULE_RUN_SET_BACK_MS (3 * 3600 * 1000)
@@ -30,7 +26,8 @@ struct schedule_run_input {
 	int64_t paused_ms; /* when the schedule was paused, which affects later runs only; 0 = not paused */
 	const char *error; /* message why no task can be created now; NULL = a task can be created */
 	bool queue_full;   /* "error" is set because the queue is full, which is temporary */
-	/* The schedule's last task if it has not ended, else the one before if that has not ended, else NULL. */
+	const struct followed *followed; /* NULL unless the schedule follows another */
+	/* The newest task that the leader has created for the schedule and that has not ended, or NULL. */
 	const struct task_id *live_task;
 	bool started;        /* the task in "live_task" is assigned, or is waiting for a further attempt */
 	bool blocked;        /* the task in "live_task" is still waiting for its own predecessor */
@@ -39,25 +36,20 @@ struct schedule_run_input {
 
 struct schedule_run_decision {
 	struct rec_cursor cursor;
-	bool changed;               /* the cursor has changed and must be written */
-	int64_t created_run_ms;     /* scheduled time for which to create a task; 0 = none */
-	int64_t missed;             /* runs missed since the previous task was created */
-	int newly_missed;           /* runs that this decision counts as missed */
-	struct rec_run last_missed; /* the last of those runs */
-	int64_t next_ms;            /* time of the next decision, which may be now; NEVER = none */
-	/*
-	 * If > 0, a late run is waiting for the previous task to end. This is the next scheduled time; before it, the
-	 * decision changes only if that task ends.
-	 */
-	int64_t waits_until_ms;
+	bool changed;                /* the cursor has changed and must be written */
+	int64_t created_run_ms;      /* scheduled time for which to create a task; 0 = none */
+	int64_t missed;              /* runs missed since the previous task was created */
+	int newly_missed;            /* runs that this decision counts as missed */
+	struct rec_run last_missed;  /* the last of those runs */
+	const struct task_id *after; /* the task from live_task if the new one must wait for it, else NULL */
+	/* The time of the next decision, which may be now; NEVER = none. The end of a try calls for one too. */
+	int64_t next_ms;
 	bool cursor_in_future; /* the cursor is far in the future; if that lasts, the caller must pass input.set_back */
 };
 
 /*
  * Decides about the runs that are due. If some remain undecided, decision->next_ms is already in the past. The new
- * cursor points into arena, and also borrows strings from the old cursor and from the schedule.
+ * cursor is from run_table_copy() and is not trimmed. It also borrows strings from the input.
  */
 void schedule_run_decide(struct arena *arena, const struct schedule_run_input *input,
     struct schedule_run_decision *decision);
-/* Makes a deep copy of a cursor in arena. */
-void schedule_run_copy(struct arena *arena, const struct rec_cursor *cursor, struct rec_cursor *copy);

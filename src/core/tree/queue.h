@@ -63,6 +63,7 @@ struct queue {
 	struct job *jobs;              /* hash by token */
 	struct condition_znode *keeps; /* list of the CONDITION_KEEP znodes in its segments */
 	struct condition_znode *turns; /* list of the conditions of the kind CONDITION_TURN */
+	uint32_t tasks_gone;           /* increases, and wraps around, whenever a task leaves the tree */
 	struct requests requests;
 	/* Numbers of tasks by phase, and totals for metrics: */
 	uint32_t waiting, claimed, held, blocked, delayed, bound;

@@ -288,6 +288,7 @@ task_gone(struct tree *tree, struct task *task)
 	assert(task->phase != TASK_ENDING);
 	request_queue_ended(task);
 	awaited_gone(tree, task);
+	segment->queue->tasks_gone++;
 	condition_task_ended(task);
 	segment_drop(tree, segment, task);
 	release_task(tree, task, true);

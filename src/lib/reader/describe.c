@@ -239,6 +239,7 @@ describe_result(const struct task_id *id, const struct rec_result *result)
 	describe_item(task);
 	describe_return_spec(task, result);
 	put_string(task, "hook_of", result->hook_of);
+	put_string(task, "scheduled_time", result->scheduled_time);
 	put_string(task, "schedule",
 	    result->schedule ? result->schedule : get_string(json_object_get(task, "task"), "schedule"));
 	put_string(task, "submitter",
@@ -368,6 +369,7 @@ describe_definition(json_t *task, const char *json, size_t len, int64_t created_
 	describe_item(task);
 	put_string(task, "submitter", get_string(definition, "by"));
 	put_string(task, "schedule", get_string(definition, "schedule"));
+	put_string(task, "scheduled_time", get_string(definition, "scheduled_time"));
 	/* An updated task is in a newer znode, but its definition still has the time of submission. */
 	put_time(task, "submitted", submitted_ms && submitted_ms < created_ms ? submitted_ms : created_ms);
 	arena_free(&arena);

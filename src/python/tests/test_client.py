@@ -371,6 +371,18 @@ def test_run_of_schedule_with_options(client, name):
     schedule.remove()
 
 
+def test_backfill(client, name):
+    first = client.set_schedule(name, "30 0 22 7 *", ["true"], zone="Asia/Tokyo")
+    second = client.set_schedule(name + "2", "30 1 22 7 *", "echo $ZKQ_DATE", shell=True, zone="Asia/Tokyo", follows=name)
+    days = datetime.date(2024, 7, 22), datetime.date(2025, 7, 22)
+    tasks = second.backfill(*days, max_running=2)
+    assert len(first.backfill(*days)) == 2
+    assert [task.wait().output() for task in tasks] == [b"2024-07-22\n", b"2025-07-22\n"]
+    assert second.backfill(*days) == []
+    second.remove()
+    first.remove()
+
+
 def test_members_of_retry(client):
     job = client.array("echo {}$A; [ {}$A != 2 ]", indexes=[1, 2, 3], shell=True).wait()
     retry = job.retry(env={"A": "a"}, keep_results=True).wait(check=True)

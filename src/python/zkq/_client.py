@@ -257,10 +257,11 @@ class Client:
     ) -> Schedule:
         """Create or replace a schedule that submits the command at times such as "30 2 * * *" or "@daily".
 
-        zone, overlap, catch_up and start_within are as in zkq-cron(1). The other options are those of submit(); with
-        items or array, each run is a job.
+        zone, overlap, catch_up, start_within and follows are as in zkq-cron(1). The other options are those of
+        submit(); with items or array, each run is a job.
         """
-        request = to_request({key: options.pop(key, None) for key in ("zone", "overlap", "catch_up", "start_within")})
+        settings = "zone", "overlap", "catch_up", "start_within", "follows"
+        request = to_request({key: options.pop(key, None) for key in settings})
         if "start_within" in request:
             request["start_within_seconds"] = to_seconds("start_within", request.pop("start_within"))
         if "items" in options or "array" in options:

@@ -16,6 +16,13 @@ if TYPE_CHECKING:
     from ._client import Client
 
 
+def _to_time(date: datetime.date, zone: ZoneInfo) -> datetime.datetime:
+    """Return a datetime with a time zone. A date stands for the start of its day."""
+    if not isinstance(date, datetime.datetime):
+        return datetime.datetime.combine(date, datetime.time(), zone)
+    return date if date.tzinfo else date.replace(tzinfo=zone)
+
+
 class Schedule:
     """A schedule, as Client.set_schedule(), Client.schedule() and Client.schedules() return it.
 
@@ -59,7 +66,7 @@ class Schedule:
         """Submit the task or job of the schedule now, and return it.
 
         Args:
-            date: the run to repeat, which the task gets in ZKQ_INSTANT: a datetime, or a date with exactly one run.
+            date: the run to repeat, which the task gets in ZKQ_DATE: a datetime, or a date with exactly one run.
                 Without a time zone, it is in that of the schedule.
             env: variables for this run.
             args: arguments to append to the command.
@@ -67,11 +74,35 @@ class Schedule:
         if isinstance(args, (str, bytes)):
             raise TypeError(f"args must be a list such as ['--draft']: {args!r}")
         request: Json = {"env": env, "args": to_item(list(args)) or None}
-        if isinstance(date, datetime.datetime):
-            request["scheduled_time"] = date if date.tzinfo else date.replace(tzinfo=await self._read_zone())
-        elif date is not None:
-            request["day"] = datetime.datetime.combine(date, datetime.time(), await self._read_zone())
+        if date is not None:
+            key = "scheduled_time" if isinstance(date, datetime.datetime) else "day"
+            request[key] = _to_time(date, await self._read_zone())
         return await self._client.task.aio((await self._call("schedule.run", **to_request(request)))["id"])
+
+    @operation
+    async def backfill(
+        self,
+        first: datetime.date,
+        last: datetime.date,
+        *,
+        max_running: int = 1,
+        again: bool = False,
+        env: Mapping[str, str] | None = None,
+    ) -> list[Task]:
+        """Submit the runs from first to last that have not succeeded, and return them, the oldest first.
+
+        Args:
+            first, last: dates or datetimes, which are both included. Without a time zone, they are in that of the
+                schedule.
+            max_running: how many of these runs may overlap each other.
+            again: also run the times that have succeeded or are no longer remembered.
+            env: variables for these runs.
+        """
+        zone = await self._read_zone()
+        step = datetime.timedelta(seconds=1) if isinstance(last, datetime.datetime) else datetime.timedelta(days=1)
+        request = {"since": _to_time(first, zone), "until": _to_time(last + step, zone), "env": env}
+        reply = await self._call("schedule.run", max_running=max_running, again=again, **to_request(request))
+        return [await self._client.task.aio(run["id"]) for run in reply["runs"]]
 
     @operation
     async def remove(self) -> None:

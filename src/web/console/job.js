@@ -360,7 +360,12 @@ export function render({ job, schedule: reply, explanation, member, returned }) 
 		[
 			S.from,
 			task.schedule
-				? [T.schedule, ' ', link(scheduleAddress(task.schedule, task.queue), task.schedule)]
+				? [
+						T.schedule,
+						' ',
+						link(scheduleAddress(task.schedule, task.queue), task.schedule),
+						task.scheduled_time && [', ', when(task.scheduled_time)],
+					]
 				: task.submitter,
 		],
 		[C.queue, link(queueAddress(task.queue), T.queue(task.queue, task.priority ?? stages[0]?.priority))],

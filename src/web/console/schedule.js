@@ -7,7 +7,7 @@ import { h } from './dom.js';
 import { when } from './format.js';
 import { address } from './page.js';
 import { T } from './strings.js';
-import { command, factSection, link, objectHeading, queueLink } from './widgets.js';
+import { command, factSection, link, objectHeading, queueLink, scheduleAddress } from './widgets.js';
 
 const MAX_STAGES = 30;
 const S = T.schedulePage;
@@ -59,6 +59,10 @@ export function scheduleDefinition(schedule, queue) {
 			[S.times, schedule.times && [h('code', schedule.times), ' ', schedule.zone]],
 			[T.column.queue, queueLink(schedule.queue)],
 			[S.overlap, schedule.overlap],
+			[
+				S.follows,
+				schedule.follows && link(scheduleAddress(schedule.follows, schedule.queue), schedule.follows),
+			],
 			[S.catchUp, schedule.catch_up],
 			[T.definition.alerts, alerts({ ...settings, ...job })],
 			[S.queueAlerts, alerts(queue?.config)],
@@ -70,6 +74,7 @@ export function scheduleDefinition(schedule, queue) {
 					'rule',
 					'overlap',
 					'catch_up',
+					'follows',
 					'stages',
 					'shared',
 				]),

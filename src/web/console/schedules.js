@@ -26,6 +26,7 @@ import {
 const COUNT = 50;
 const MIN_COUNT = 20; // schedules on a page; the server returns fewer if they have many runs
 const RUNS_KEPT = 50; // by the cluster, for each schedule
+const TABLE_ROWS = 1000; // on the page of one schedule, which shows its whole table
 const LATE = 5 * MINUTE; // a shorter delay would be less than two pixels
 const BAND = 3; // runs that are closer than this many pixels merge
 const ROW = 33;
@@ -40,6 +41,7 @@ export const watches = () => ({
 		{
 			brief: true,
 			count: COUNT,
+			history: param('name') ? TABLE_ROWS : undefined,
 			offset: Number(param('from')) || 0,
 			name: param('name'),
 			queue: param('queue'),
@@ -52,12 +54,13 @@ export const watches = () => ({
 function parseRun([seconds, start, end, state, reference]) {
 	const due = seconds * SECOND;
 	const time = offset => (offset == null ? NaN : due + offset * SECOND);
-	const hasTask = reference?.includes('.'); // otherwise it is the code of the reason why there is no task
+	const id = reference?.includes('.') && reference; // otherwise it is the code of the reason why there is no task
+	const hasTask = id || !reference; // old runs have no id
 	const kind =
 		{ missed: 'missed', expired: 'missed', unknown: 'done' }[state] ??
 		(hasTask ? markOf(state) : 'warning');
 	const length = (time(end) || now()) - (time(start) || (kind === 'waiting' ? due : NaN));
-	return { due, start: time(start), end: time(end), length, state, kind, id: hasTask && reference, reference };
+	return { due, start: time(start), end: time(end), length, state, kind, id, reference };
 }
 
 const describe = run =>

@@ -138,7 +138,7 @@ export const T = {
 			]),
 		retryEffect({ existed, superseded, stages = {}, left_out, dependent, changed_schedule, kept }) {
 			if (existed) return 'left out: already retried';
-			if (superseded) return 'left out: a later run is retried or has succeeded';
+			if (superseded) return 'left out: a later run has superseded it';
 			const repeated = Object.entries(stages).map(([name, n]) => `${name} (${members(n)})`);
 			return list(
 				[
@@ -216,6 +216,7 @@ export const T = {
 			]),
 		times: 'Times',
 		overlap: 'Overlap',
+		follows: 'Follows',
 		catchUp: 'Catch up',
 		queueAlerts: 'Queue alerts',
 		lastDone: 'Last success',
@@ -661,6 +662,8 @@ export const T = {
 						QueueFull: 'queue full',
 						Invalid: 'the task is invalid',
 						ClockSetBack: 'the clock was set back',
+						Waiting: 'waits for the schedule that it follows',
+						Superseded: 'a later time ran while it waited',
 					}[code],
 				],
 				': ',

@@ -118,8 +118,14 @@ function details(task, job, stage) {
 		?.slice(0, MAX_ATTEMPTS);
 	const schedule = task.schedule ?? job?.task.schedule;
 	const submitted = task.submitted ?? job?.task.submitted;
+	const scheduled = task.scheduled_time ?? job?.task.scheduled_time;
 	const submitter = schedule
-		? [T.schedule, ' ', link(scheduleAddress(schedule, task.queue), schedule)]
+		? [
+				T.schedule,
+				' ',
+				link(scheduleAddress(schedule, task.queue), schedule),
+				scheduled && [', ', when(scheduled)],
+			]
 		: (task.submitter ?? job?.task.submitter);
 	return facts([
 		...resultRows(task),

@@ -76,34 +76,31 @@ read_cursor(struct audit *audit, const struct change *change, struct cursor_reco
 }
 
 /*
- * Checks the count scheduled times that this transaction handles, which must be later than from_ms. They are the last
- * entries of the cursor's list, which may hold fewer. made is the number that should have a task, 0 or 1.
+ * Checks the count scheduled times that this transaction handles, which must be later than from_ms. The rows in "last"
+ * are sorted by time. They include runs that users have started, and lack old ones if there are many.
  */
 static void
 check_runs(struct step *step, struct schedule *schedule, const struct cursor_record *cursor, int64_t count,
-    int64_t from_ms, int64_t made)
+    int64_t from_ms)
 {
-	const int64_t listed = (int64_t)json_array_size(cursor->last), first = listed > count ? listed - count : 0;
-	int64_t at_ms = 0, tasks = 0;
+	int64_t at_ms = 0;
+	bool has_last = count == 0 || json_array_size(cursor->last) >= RUNS_KEPT;
 
-	for (int64_t i = first; i < listed; i++) {
-		const json_t *run = json_array_get(cursor->last, (size_t)i);
-		const int64_t before_ms = i == first ? from_ms : at_ms;
-		const bool task = json_object_get(run, "id") != NULL;
+	for (size_t i = 0; i < json_array_size(cursor->last); i++) {
+		const int64_t before_ms = at_ms;
 
-		if (!parse_at(run, &at_ms) || at_ms <= before_ms)
+		if (!parse_at(json_array_get(cursor->last, i), &at_ms) || at_ms <= before_ms)
 			finding_fault(step, "I17", "schedule %s handles a scheduled time twice", schedule->name);
-		else if (at_ms > step->audit->highest_ms + CLOCK_GRACE_MS)
-			finding_fault(step, "I17", "schedule %s handles a scheduled time %lld ms too early",
-			    schedule->name, (long long)(at_ms - step->audit->highest_ms));
-		tasks += task;
+		has_last |= at_ms == cursor->at_ms;
 	}
-	if (count && at_ms != cursor->at_ms)
+	if (count && cursor->at_ms <= from_ms)
+		finding_fault(step, "I17", "schedule %s handles a scheduled time twice", schedule->name);
+	else if (count && cursor->at_ms > step->audit->highest_ms + CLOCK_GRACE_MS)
+		finding_fault(step, "I17", "schedule %s handles a scheduled time %lld ms too early", schedule->name,
+		    (long long)(cursor->at_ms - step->audit->highest_ms));
+	if (!has_last)
 		finding_fault(step, "I17",
 		    "the cursor of schedule %s is not at the last scheduled time that it handled", schedule->name);
-	if (tasks != made)
-		finding_fault(step, "I17", "schedule %s counts %lld tasks but lists %lld", schedule->name,
-		    (long long)made, (long long)tasks);
 }
 
 static void
@@ -147,7 +144,8 @@ check_cursor(struct step *step, struct schedule *schedule, const struct change *
 
 	if (!step_find(step, CHANGE_CHECK, NODE_SCHEDULE, NULL, UINT32_MAX, NULL))
 		finding_fault(step, "I17", "%s is written without a check of its schedule", change->path);
-	if (made < 0 || made > 1 || skipped < 0 || missed < 0) {
+	/* A run that has waited for another schedule counts as skipped until it gets its task. */
+	if (made < 0 || made > 1 || skipped < -made || missed < 0) {
 		finding_fault(step, "I17", "schedule %s counts %lld made, %lld skipped, %lld missed", schedule->name,
 		    (long long)made, (long long)skipped, (long long)missed);
 		return;
@@ -162,7 +160,7 @@ check_cursor(struct step *step, struct schedule *schedule, const struct change *
 			finding_fault(step, "I17", "the cursor of schedule %s moves backwards", schedule->name);
 		return;
 	}
-	check_runs(step, schedule, cursor, count, same ? schedule->at_ms : 0, made);
+	check_runs(step, schedule, cursor, count, same ? schedule->at_ms : 0);
 	const int64_t expected = same ? count_between(cursor->times, schedule->at_ms, cursor->at_ms) : -1;
 	if (expected >= 0 && expected != count)
 		finding_fault(step, "I17", "schedule %s advances by %lld scheduled times but counts %lld",

@@ -178,6 +178,7 @@ static const struct {
 	{ act_list, 3, 50 },
 	{ act_view, 2, 30 },
 	{ act_schedule, 16, 35 },
+	{ act_run, 24, 35 },
 	{ act_interrupt, 3, 40 },
 	{ act_reopen, 2, 40 },
 };
@@ -246,6 +247,10 @@ on_txn(void *context, const struct txn *txn)
 		else
 			tasks_on_change(library, txn, change, &node);
 	}
+	for (const struct change *change = txn->changes; change < txn->changes + txn->change_count; change++)
+		if (strstr(change->path, "/cursors/") && path_parse(SIM_ROOT, change->path, &node) &&
+		    node.kind == NODE_CURSOR)
+			runs_on_cursor(library, txn, change, &node);
 }
 
 /* Unlike the actions of users, these procedures continue after the faults have ended, until they are complete. */
@@ -287,6 +292,8 @@ library_new(struct chaos *chaos)
 	for (size_t i = 0; i < ACTIONS; i++)
 		if (odds(&rng, actions[i].percent))
 			library->actions |= 1u << i;
+	library->overlap = (enum overlap)pick(&rng, 0, OVERLAPS - 1);
+	library->second_follows_first = odds(&rng, 50);
 	conf->choose_acl = keys_choose_acl;
 	conf->acl_context = library;
 	if (odds(&rng, ROTATION_PERCENT))
@@ -328,8 +335,12 @@ library_free(struct library *library)
 		json_decref(library->operations[i]->denied);
 		free(library->operations[i]);
 	}
-	for (int i = 0; i < SCHEDULE_NAMES; i++)
+	for (int i = 0; i < SCHEDULE_NAMES; i++) {
 		json_decref(library->schedules[i].record);
+		json_decref(library->schedules[i].successes);
+		json_decref(library->schedules[i].intervals);
+		free(library->schedules[i].runs);
+	}
 	keys_free(library->rotation);
 	import_free(library->copy);
 	tasks_free(library);

@@ -38,11 +38,16 @@ struct known_task {
 	struct known_task *retry_of;
 	bool restarted;                  /* for the first job of a chain: a call has named a stage to start from */
 	uint32_t conditions;             /* a bit for each enum condition_kind that it has ever had */
-	bool admitted;                   /* a run that its schedule has created or given its turn */
 	struct known_schedule *schedule; /* of a run of a program's schedule */
-	int retry_calls;                 /* calls of task.retry that name it, less those that reported no new task */
-	enum task_state end;             /* in its first result; STATE_WAITING = it has none */
-	int64_t accepted_zxid;           /* for a member, that of its job; 0 = not accepted */
+	/* For such a run, from runs.c: */
+	int64_t at_ms;
+	bool is_dated, is_manual, must_follow;
+	bool is_live;                     /* the leader has created or admitted it, and has not recorded its outcome */
+	bool has_run;                     /* it has had a claim */
+	const struct operation *backfill; /* the call that has submitted it with a range, or NULL */
+	int retry_calls;                  /* calls of task.retry that name it, less those that reported no new task */
+	enum task_state end;              /* in its first result; STATE_WAITING = it has none */
+	int64_t accepted_zxid;            /* for a member, that of its job; 0 = not accepted */
 	int64_t ended_zxid;
 	int64_t hold_request_zxids[2]; /* of the last two requests to hold or release it, the newer one first */
 	struct fact held, dismissed, has_result;
@@ -73,6 +78,15 @@ struct operation {
 struct known_schedule {
 	struct fact exists, paused;
 	json_t *record; /* the last one, or NULL */
+	/* The reference for its table of runs, in no order: */
+	struct known_run {
+		int64_t at_ms;
+		const struct known_task *try; /* the one whose outcome counts */
+		bool open;
+	} * runs;
+	int run_count, run_room;
+	json_t *successes; /* an array of the times that have ever succeeded */
+	json_t *intervals; /* an array of the intervals that it has ever had, in seconds */
 };
 
 struct library {
@@ -86,6 +100,8 @@ struct library {
 	uint32_t mishap_ppm; /* of the writes of programs */
 	struct known_task *tasks;
 	struct known_schedule schedules[SCHEDULE_NAMES];
+	enum overlap overlap; /* of those schedules */
+	bool second_follows_first;
 	struct rotation *rotation; /* NULL = this run has no access keys */
 	struct copy *copy;         /* NULL = this run has no import */
 };
@@ -137,7 +153,6 @@ void submit_on_accepted(struct library *library, const struct known_task *task, 
 action_fn act_retry;
 void retry_on_accepted(struct library *library, struct known_task *old, struct known_task *new);
 void retry_on_assigned(struct library *library, const struct known_task *task, const struct node *claim);
-void retry_on_admitted(struct library *library, struct known_task *run);
 void retry_on_done(struct library *library, const struct known_task *task);
 void retry_on_job_znode(struct library *library, const struct txn *txn, const struct change *change);
 
@@ -155,9 +170,22 @@ action_fn act_get, act_list, act_view;
 /* ---- schedules.c ---- */
 
 action_fn act_schedule;
+/* Starts a random call for the schedule with this number. One that does not exist is usually created. */
+void schedules_start_change(struct library *library, struct program *program, struct rng *rng, int schedule);
 /* Returns NULL for the schedules that no program has created. */
 struct known_schedule *schedules_find(struct library *library, const char *name);
 void schedules_on_change(struct library *library, const struct txn *txn, const struct change *change,
+    const struct node *node);
+
+/* ---- runs.c ---- */
+
+action_fn act_run;
+/* definition is that of a new task of one of the programs' schedules. */
+void runs_on_created(struct library *library, struct known_task *try, const struct known_task *old,
+    const json_t *definition);
+void runs_on_assigned(struct library *library, struct known_task *task);
+/* Call it after the other changes of the transaction have been processed. */
+void runs_on_cursor(struct library *library, const struct txn *txn, const struct change *change,
     const struct node *node);
 
 /* ---- keys.c ---- */

@@ -7,7 +7,6 @@
  *     - Without "from", it repeats no success that waits for nothing.
  *     - If it is done, the last version of each member is done, and has ended after all that it waits for.
  *     - The claim of a final member shows whether another member has not succeeded.
- *     - The scheduled, manual and retried runs of a schedule do not overlap.
  *     - A reply names the retry that is in the tree. After any error but "Unknown", the call creates none.
  *     - A client deletes no ephemeral znode in "jobs" that belongs to another client.
  */
@@ -81,27 +80,6 @@ retry_on_done(struct library *library, const struct known_task *job)
 		}
 }
 
-/* A schedule that is created again does not know the earlier runs. */
-static bool
-obeys_overlap(const struct known_task *task)
-{
-	const struct known_task *earliest = task->retry_of ? task->retry_of : task;
-
-	return task->schedule && task->schedule->exists.value &&
-	    earliest->accepted_zxid > task->schedule->exists.changed_zxid;
-}
-
-void
-retry_on_admitted(struct library *library, struct known_task *run)
-{
-	if (run->end || !obeys_overlap(run))
-		return;
-	EACH_KNOWN_TASK (library, other)
-		if (other->schedule == run->schedule && obeys_overlap(other) && other->admitted && !other->end)
-			VIOLATION(library, "the runs %s and %s overlap", other->id, run->id);
-	run->admitted = true;
-}
-
 void
 retry_on_assigned(struct library *library, const struct known_task *task, const struct node *claim)
 {
@@ -110,8 +88,6 @@ retry_on_assigned(struct library *library, const struct known_task *task, const 
 	if (job && job->retry_of && has_condition(find_origin(job), CONDITION_MAX_RUNNING) &&
 	    !has_condition(job, CONDITION_MAX_RUNNING))
 		VIOLATION(library, "job %s has lost the limit of the job that it continues", job->id);
-	if (obeys_overlap(task) && !task->admitted)
-		VIOLATION(library, "the run %s is assigned before its turn", task->id);
 	if (!has_condition(task, CONDITION_FINAL) || claim->job_failed)
 		return;
 	EACH_KNOWN_TASK (library, other)

@@ -7,7 +7,7 @@
  *     - What a reply reports (set, paused, resumed, removed, not found) was true during the call.
  *     - After "Unreachable", nothing was written.
  *
- * instants.c checks the runs of these schedules.
+ * instants.c and runs.c check the runs of these schedules.
  */
 #include <string.h>
 
@@ -84,6 +84,12 @@ schedules_on_change(struct library *library, const struct txn *txn, const struct
 
 	if (exists)
 		check_settings(library, txn, change->path, schedule->exists.value ? schedule->record : NULL, record);
+	int interval_s;
+
+	if (exists && sscanf(get_string(record, "times"), "@every %ds", &interval_s) == 1) {
+		schedule->intervals = schedule->intervals ? schedule->intervals : json_array();
+		add_value(schedule->intervals, json_integer(interval_s));
+	}
 	fact_set(&schedule->exists, exists, txn->zxid);
 	json_decref(schedule->record);
 	schedule->record = record;
@@ -118,20 +124,23 @@ check_change(struct operation *operation, int error, const json_t *reply)
 		operation_denies(operation, "schedule");
 }
 
-static void
-start_change(struct library *library, struct program *program, struct rng *rng, int schedule)
+void
+schedules_start_change(struct library *library, struct program *program, struct rng *rng, int schedule)
 {
 	static const char *const methods[] = { "schedule.pause", "schedule.resume", "schedule.remove", "schedule.run" };
 	const int number = library->operation_count;
-	const enum setting setting = (enum setting)pick(rng, 0, SETTINGS - 1);
-	const bool sets = odds(rng, 60);
+	const bool creates = !library->schedules[schedule].exists.value && odds(rng, 70);
+	const enum setting setting = creates ? SETTING_TASK : (enum setting)pick(rng, 0, SETTINGS - 1);
+	const bool sets = creates || odds(rng, 60);
 	const char *method = sets ? "schedule.set" : methods[pick(rng, 0, 3)];
 	json_t *request = make_json("{'name':'own%d'}", schedule);
 
 	/* A request with a task replaces all settings. */
 	if (sets && setting == SETTING_TASK)
 		json_object_update_new(request,
-		    make_json("{'zone':'UTC','task':{'argv':['work'],'name':'L%d'}}", number));
+		    make_json("{'zone':'UTC','task':{'argv':['work'],'name':'L%d'},'overlap':'%s','follows':'%s'}",
+			number, overlap_word(library->overlap),
+			schedule == 1 && library->second_follows_first ? "own0" : ""));
 	if (sets && setting != SETTING_START_WITHIN)
 		put_format(request, "times", "@every %ds", INTERVAL_BASE_S + number);
 	if (sets && setting != SETTING_TIMES)
@@ -146,7 +155,7 @@ act_schedule(struct library *library, struct program *program, struct rng *rng)
 	const int schedule = (int)pick(rng, 0, SCHEDULE_NAMES - 1);
 	struct program *rival = &library->users[pick(rng, 0, USERS - 1)];
 
-	start_change(library, program, rng, schedule);
+	schedules_start_change(library, program, rng, schedule);
 	if (program_is_running(rival) && odds(rng, 40))
-		start_change(library, rival, rng, schedule);
+		schedules_start_change(library, rival, rng, schedule);
 }

@@ -113,8 +113,8 @@ on_task_created(struct library *library, const struct txn *txn, const struct cha
 	task->is_own = actor_kind(client_context(txn->client)) == ACTOR_PROGRAM;
 	task->is_job = node->task.job;
 	task->schedule = schedules_find(library, get_string_or(definition, "schedule", ""));
-	if (!task->is_own)
-		retry_on_admitted(library, task);
+	if (task->schedule)
+		runs_on_created(library, task, old, definition);
 	if (task->is_job)
 		accept_members(library, task);
 	if (task->is_own && old)
@@ -148,10 +148,10 @@ tasks_on_change(struct library *library, const struct txn *txn, const struct cha
 {
 	if (node->kind == NODE_CONDITION)
 		find_or_add(library, node)->conditions |= 1u << node->condition.kind;
-	if (node->kind == NODE_CONDITION && node->condition.kind == CONDITION_TURN && change->kind == CHANGE_DELETE)
-		retry_on_admitted(library, find_or_add(library, node));
-	if (node->kind == NODE_CLAIM && change->kind == CHANGE_CREATE)
+	if (node->kind == NODE_CLAIM && change->kind == CHANGE_CREATE) {
 		retry_on_assigned(library, find_or_add(library, node), node);
+		runs_on_assigned(library, find_or_add(library, node));
+	}
 	if (node->kind == NODE_TASK && change->kind == CHANGE_CREATE)
 		on_task_created(library, txn, change, node);
 	else if (node->kind == NODE_RESULT)

@@ -18,7 +18,7 @@
 #include "lib/methods/store/attach.h"
 
 /* What the members of a run get from their job. */
-#define RUN_FIELDS "schedule scheduled_time missed"
+#define RUN_FIELDS "schedule scheduled_time date missed"
 
 int
 correction_check(struct zkq_call *call)

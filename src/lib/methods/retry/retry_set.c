@@ -162,6 +162,7 @@ decode_result(const struct retry_set *set, struct retry_task *task, const char *
 	task->error = ZKQ_OK;
 	task->when = spec.when;
 	task->result.schedule = spec.schedule; /* unlike that of the result, the signature covers it */
+	task->result.scheduled_time = spec.scheduled_time;
 	task->submitted_ms = spec.at_wall_ms;
 	/*
 	 * The class is normally derived from the task. If the stored hash differs, as for a task created by hand, the

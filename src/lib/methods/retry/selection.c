@@ -9,9 +9,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "codec/time.h"
 #include "core/model/numbers.h"
-#include "lib/methods/schedule/list.h"
-#include "lib/methods/task/manual_runs.h"
+#include "lib/methods/schedule/table.h"
 #include "lib/reader/members.h"
 #include "lib/reader/select.h"
 
@@ -139,84 +139,60 @@ follow_chain(struct retry_set *set, struct retry_task **job)
 	return error;
 }
 
-/* Returns a name for the schedule of which the task is a run that has ended, or NULL. */
-static const char *
-name_schedule(struct arena *arena, const struct retry_task *task)
+bool
+retry_make_turn(const struct retry_task *task, struct turn *turn)
 {
-	if (task->error != ZKQ_OK || !task->result.schedule)
-		return NULL;
-	return arena_printf(arena, "%s/%s", task->id.queue, task->result.schedule);
-}
+	const char *name = task->result.schedule, *time = task->result.scheduled_time;
 
-/*
- * Sets *hidden if retention may have removed a later run that a user has retried. An open failure outlasts the results
- * of later runs, and would then appear to be the latest. Returns ZKQ_OK or the error of a read.
- */
-static int
-find_hidden_run(struct zkq_call *call, const struct retry_task *run, bool *hidden)
-{
-	const char *queue = run->id.queue;
-	struct rec_cursor history = { 0 };
-
-	if (!worker_name_ok(run->result.schedule))
-		return ZKQ_OK;
-	const struct zk_reply *done = call_exists(call, node_of_segment(NODE_DONE_SEG, queue, run->id.seg));
-	const struct zk_reply *runs =
-	    call_get(call, node_schedule(NODE_SCHEDULE_RUNS, queue, run->result.schedule), REC_BYTES);
-	const int error = call_await_optional(call, runs);
-
-	/* Retention raises the data version to 2 before it removes any result of the segment. */
-	if (error != ZKQ_OK || runs->rc != RC_OK || (done->rc == RC_OK && done->stat.version < 2))
-		return error;
-	manual_runs_merge(&call->arena, queue,
-	    arena_copy(&call->arena, runs->record.bytes.data, runs->record.bytes.len), &history);
-	const struct rec_run *last = history.last_count ? &history.last[history.last_count - 1] : NULL;
-
-	*hidden = last && last->at_ms > run->result.outcome.ended_wall_ms && strcmp(last->id, run->name) != 0;
-	return ZKQ_OK;
-}
-
-/* Sets *until_ms as schedule_superseded_ms() does for the schedule of a run. Returns ZKQ_OK or the error of a read. */
-static int
-find_later_success(struct zkq_call *call, const struct retry_task *run, int64_t *until_ms)
-{
-	const struct schedule_query query = {
-		.queue = run->id.queue, .name = run->result.schedule, .history = RUNS_KEPT
-	};
-	json_auto_t *schedules = NULL;
-	const int error = worker_name_ok(query.name) ? describe_schedules(call, query, &schedules) : ZKQ_OK;
-
-	*until_ms = schedule_superseded_ms(json_array_get(schedules, 0));
-	return error == ZKQ_ENOAUTH ? ZKQ_OK : error;
-}
-
-/* The latest run counts even if it has been retried, so that repeating a request does not work through the others. */
-static int
-drop_earlier_runs(struct retry_set *set)
-{
-	json_auto_t *latest_ms = json_object();
-
-	EACH_RETRY_TASK (set, task) {
-		const char *schedule = name_schedule(&set->call->arena, task);
-
-		if (schedule && task->result.outcome.ended_wall_ms > get_count(latest_ms, schedule))
-			put_int(latest_ms, schedule, task->result.outcome.ended_wall_ms);
+	if (!name || !worker_name_ok(name))
+		return false;
+	if (!task->when.turn || !turn_parse(task->when.turn, turn)) {
+		*turn = (struct turn){ .origin = RUN_REGULAR };
+		if (!time || !time_parse_any(time, &turn->at_ms) || turn->at_ms % 1000)
+			*turn = (struct turn){ .at_ms = link_wall_ms() | 1, .origin = RUN_MANUAL };
 	}
+	strcpy(turn->schedule, name);
+	turn->backfill = turn->width = 0;
+	if (task->result.outcome.started_wall_ms)
+		turn->wait = TURN_NO_WAIT;
+	return true;
+}
+
+/* Returns whether the table has something newer than this try. Repeating it could then replace newer data. */
+static bool
+is_superseded(const struct rec_cursor *table, const struct retry_task *task, int64_t at_ms)
+{
+	const struct rec_run *run = run_table_find(table, at_ms);
+
+	if (run_table_find_live(table, at_ms))
+		return true;
+	if (!task_state_is_failure(task->result.outcome.state))
+		return run && run->state == STATE_DONE;
+	return !run || !run->open || (run->id && strcmp(run->id, task->name) != 0);
+}
+
+static int
+drop_superseded_runs(struct retry_set *set)
+{
+	json_auto_t *loaded = json_object(); /* by queue and name: the address of a struct loaded_schedule */
+	struct arena *arena = &set->call->arena;
+	struct turn turn;
+
 	EACH_RETRY_TASK (set, task) {
-		const char *schedule = name_schedule(&set->call->arena, task);
-
-		if (!task->selected || !schedule)
+		if (!task->selected || !retry_make_turn(task, &turn))
 			continue;
-		bool superseded = task->result.outcome.ended_wall_ms < get_count(latest_ms, schedule);
-		int error = superseded ? ZKQ_OK : find_hidden_run(set->call, task, &superseded);
-		int64_t success_ms = 0;
+		const char *key = arena_printf(arena, "%s/%s", task->id.queue, turn.schedule);
+		struct loaded_schedule *schedule = (void *)(intptr_t)get_int(loaded, key, 0);
 
-		/* A user who names the schedule asks for its failed run. */
-		if (error == ZKQ_OK && !superseded && !get_string(set->call->request, "schedule"))
-			error = find_later_success(set->call, task, &success_ms);
-		if (error != ZKQ_OK)
-			return error;
-		if (!superseded && task->result.outcome.ended_wall_ms >= success_ms)
+		if (!schedule) {
+			schedule = arena_alloc(arena, sizeof *schedule);
+			put_int(loaded, key, (intptr_t)schedule);
+			const int error = schedule_load(set->call, task->id.queue, turn.schedule, schedule);
+
+			if (error != ZKQ_OK)
+				return error;
+		}
+		if (!schedule->is_valid || !is_superseded(&schedule->table, task, turn.at_ms))
 			continue;
 		task->selected = false;
 		task->details = json_pack("{sb}", "superseded", true);
@@ -228,7 +204,7 @@ drop_earlier_runs(struct retry_set *set)
 int
 retry_select(struct retry_set *set, json_t *named)
 {
-	const json_t *request = set->call->request, *all_runs = json_object_get(request, "all_runs");
+	const json_t *request = set->call->request;
 	json_auto_t *jobs = json_object();
 	struct filter filter = filter_parse(request, SELECT_FAILED);
 	struct task_id id;
@@ -260,7 +236,7 @@ retry_select(struct retry_set *set, json_t *named)
 			task->selected = true;
 		}
 	}
-	if (error == ZKQ_OK && (json_is_boolean(all_runs) ? json_is_false(all_runs) : !json_object_get(request, "ids")))
-		error = drop_earlier_runs(set);
+	if (error == ZKQ_OK && !json_object_get(request, "ids"))
+		error = drop_superseded_runs(set);
 	return error;
 }

@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include "core/model/turn.h"
 #include "lib/methods/retry/retry_set.h"
 
 /*
@@ -12,3 +13,5 @@
  * request, and an error item for each id that names nothing. Blocks, and returns an error of select_tasks().
  */
 int retry_select(struct retry_set *set, json_t *named);
+/* Sets *turn for the retry of a schedule's run. Returns false if the task is no such run. */
+bool retry_make_turn(const struct retry_task *task, struct turn *turn);

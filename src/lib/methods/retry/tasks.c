@@ -18,7 +18,6 @@
 #include "lib/methods/retry/order.h"
 #include "lib/methods/retry/selection.h"
 #include "lib/methods/store/input.h"
-#include "lib/methods/task/manual_runs.h"
 #include "lib/methods/task/receive.h"
 #include "lib/methods/task/submit.h"
 #include "lib/reader/get.h"
@@ -81,20 +80,21 @@ emit_named(struct retry *retry)
 
 /* ---- the new task ---- */
 
-/* Makes the retry of a run obey the overlap policy, if its schedule still exists. */
+/* Makes the retry of a run wait for its turn, if its schedule still exists. */
 static int
 add_turn(struct zkq_call *call, const struct retry_task *task, json_t *definition)
 {
 	const char *name = task->result.schedule;
+	struct turn turn;
 
 	json_object_del(definition, "turn");
-	if (!name || !worker_name_ok(name))
+	if (!retry_make_turn(task, &turn))
 		return ZKQ_OK;
 	const struct zk_reply *schedule = call_exists(call, node_schedule(NODE_SCHEDULE, task->id.queue, name));
 	const int error = call_await_optional(call, schedule);
 
 	if (schedule->rc == RC_OK)
-		put_string(definition, "turn", name);
+		put_string(definition, "turn", turn_format(&call->arena, &turn));
 	if (schedule->rc == RC_OK && schedule->stat.mtime_ms > task->submitted_ms && !correction_is_whole(call, task))
 		put_string(task->details, "changed_schedule", name);
 	return error;
@@ -260,35 +260,6 @@ submit_all(struct retry *retry)
 	return error;
 }
 
-static bool
-is_repeated_run(const struct retry_task *task)
-{
-	return task->selected && task->answered && task->error == ZKQ_OK && task->result.schedule &&
-	    worker_name_ok(task->result.schedule);
-}
-
-/* Adds the new tasks to the histories of their schedules, with one write for each schedule. */
-static void
-record_runs(struct retry *retry)
-{
-	json_auto_t *groups = json_object();
-	const char *key;
-	json_t *group;
-
-	EACH_RETRY_TASK (&retry->set, task) {
-		if (!is_repeated_run(task))
-			continue;
-		key = arena_printf(&retry->set.call->arena, "%s/%s", task->id.queue, task->result.schedule);
-		if (!json_object_get(groups, key))
-			put_value(groups, key,
-			    json_pack("{ss ss s[]}", "queue", task->id.queue, "name", task->result.schedule, "ids"));
-		add_string(json_object_get(json_object_get(groups, key), "ids"), task->new_id);
-	}
-	json_object_foreach (groups, key, group)
-		manual_runs_add(retry->set.call, get_string(group, "queue"), get_string(group, "name"),
-		    json_object_get(group, "ids"), "retry");
-}
-
 /* ---- the method ---- */
 
 /* Returns ZKQ_OK after a timeout, too, because each task that was not retried has an item with the error. */
@@ -312,8 +283,6 @@ retry_tasks(struct zkq_call *call, const json_t *request)
 		error = order_select_dependents(&retry.set);
 	if (error == ZKQ_OK)
 		error = submit_all(&retry);
-	if (!retry.set.dry_run)
-		record_runs(&retry);
 	EACH_RETRY_TASK (&retry.set, task) {
 		if (is_open(task) && !task->named)
 			add_string(dependents, task->name);
@@ -332,7 +301,6 @@ const struct method method_task_retry = {
 	    (const struct param[]){
 		SELECTOR_PARAMS,
 		{ "again", .type = PARAM_BOOLEAN },
-		{ "all_runs", .type = PARAM_BOOLEAN },
 		{ "changes", .type = PARAM_OBJECT },
 		{ "definitions", .type = PARAM_OBJECT },
 		{ "dry_run", .type = PARAM_BOOLEAN },

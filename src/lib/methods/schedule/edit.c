@@ -9,20 +9,17 @@
 #include <string.h>
 
 #include "base/conf.h"
-#include "codec/time.h"
 #include "core/util/alloc.h"
 #include "lib/methods/cluster/worker.h"
-#include "lib/methods/job/lineage.h"
-#include "lib/methods/job/submit.h"
 #include "lib/methods/schedule/list.h"
 #include "lib/methods/schedule/merge.h"
 #include "lib/methods/schedule/record.h"
+#include "lib/methods/schedule/run.h"
 #include "lib/methods/schedule/workers.h"
 #include "lib/methods/store/input.h"
-#include "lib/methods/task/manual_runs.h"
-#include "lib/methods/task/submit.h"
 
 #define REMOVAL_POLL_MS 100
+#define CHAIN_SHOWN_MAX 10
 
 struct edit {
 	struct zkq_call *call;
@@ -307,7 +304,7 @@ inherit_settings(struct edit *edit)
 	put_string(call->request, "queue", edit->queue);
 	edit->base = comparable_record(&call->arena, edit->text, edit->len, true);
 	json_object_update_missing_new(call->request,
-	    copy_members(json_object(), settings, "times zone overlap catch_up start_within_seconds"));
+	    copy_members(json_object(), settings, "times zone overlap catch_up start_within_seconds follows"));
 	json_auto_t *stored = xcheck(parse_json(edit->base, JSON_ALLOW_NUL, NULL));
 	if (has_command(call->request) || json_object_size(json_object_get(call->request, "options"))) {
 		merge_definition(call, stored);
@@ -367,7 +364,7 @@ list_fields(const json_t *stored)
 {
 	static const char *const members[][2] = { { "times", "times" }, { "zone", "zone" }, { "zone", "rule" },
 		{ "zone", "exceptions" }, { "overlap", "overlap" }, { "catch_up", "catch_up" },
-		{ "start_within", "start_within" } };
+		{ "start_within", "start_within" }, { "follows", "follows" } };
 	json_auto_t *record = json_deep_copy(stored);
 	json_t *fields = json_object(), *job = json_object_get(record, "job"), *stage;
 	size_t i;
@@ -421,6 +418,33 @@ describe_changes(json_t *reply, const json_t *before)
 	}
 }
 
+/* Refuses a cycle of schedules that follow each other, and reports it if the followed one does not exist. */
+static int
+check_followed(struct edit *edit)
+{
+	struct zkq_call *call = edit->call;
+	const char *name = get_string(json_object_get(call->reply, "schedule"), "follows"), *chain = edit->name;
+
+	for (int i = 0; name && i < SCHEDULES_MAX; i++) {
+		chain = arena_printf(&call->arena, "%s follows %s", i < CHAIN_SHOWN_MAX ? chain : "...", name);
+		if (strcmp(name, edit->name) == 0)
+			return call_fail(call, ZKQ_EINVAL,
+			    "follows: none of the schedules could ever run, because %s; change one of them", chain);
+		const struct zk_reply *other =
+		    call_get(call, node_schedule(NODE_SCHEDULE, edit->queue, name), REC_SCHEDULE);
+		const int error = call_await(call);
+
+		if (error != ZKQ_OK)
+			return error;
+		const bool exists = has_record(other) && !other->record.schedule.removed;
+
+		if (i == 0 && !exists)
+			put_string(call->reply, "missing_schedule", name);
+		name = exists ? other->record.schedule.follows : NULL;
+	}
+	return ZKQ_OK;
+}
+
 static int
 set_schedule(struct edit *edit)
 {
@@ -434,6 +458,8 @@ set_schedule(struct edit *edit)
 
 	if (error == ZKQ_OK)
 		error = schedule_encode(call, call->request, &text);
+	if (error == ZKQ_OK)
+		error = check_followed(edit);
 	if (error == ZKQ_OK && checks_inputs)
 		error = inputs_check_text(call, edit->queue, text);
 	if (error == ZKQ_OK)
@@ -510,96 +536,15 @@ run_resume(struct zkq_call *call, const json_t *request)
 
 /* ---- schedule.run ---- */
 
-/* Makes the task or job of a manual run wait for the other runs, as a retry does, and records its own options. */
-static void
-prepare_run(const struct edit *edit, const struct rec_schedule *schedule, json_t *run)
-{
-	const json_t *request = edit->call->request;
-
-	if (schedule->overlap != OVERLAP_ALLOW)
-		put_string(run, "turn", edit->name);
-	if (json_object_size(json_object_get(request, "env")))
-		put_value(lineage_edit(run), "corrections", copy_members(json_object(), request, "env"));
-	if (get_element(request, "args", 0))
-		copy_members(lineage_edit(run), request, "args");
-}
-
-static int
-submit_job_run(struct edit *edit, const struct rec_schedule *schedule, int64_t scheduled_ms)
-{
-	json_t *job = parse_json(schedule->job_text, 0, NULL), *run = json_pack("{ss}", "schedule", edit->name);
-	struct job_plan plan;
-	char time[25];
-
-	/* As in a scheduled run, ZKQ_INSTANT has whole seconds. */
-	time_write(scheduled_ms, time);
-	put_format(run, "scheduled_time", "%.*sZ", (int)strcspn(time, "."), time);
-	prepare_run(edit, schedule, job);
-	json_object_update(job, run);
-	json_object_update_missing(run, json_object_get(job, "shared"));
-	put_value(job, "shared", run);
-	int error = ZKQ_OK;
-	if (get_element(edit->call->request, "args", 0) && get_element(job, "stages", 1))
-		error = call_fail(edit->call, ZKQ_EINVAL,
-		    "%s runs several stages; pass a variable instead of arguments", edit->name);
-	EACH_ITEM (stage, json_object_get(job, "stages"))
-		if (error == ZKQ_OK)
-			error = merge_run_options(edit->call, json_object_get(stage, "task"));
-	if (error == ZKQ_OK)
-		error = job_prepare(edit->call, edit->queue, job, TASK_STORED, &plan, NULL);
-	json_decref(job);
-	return error == ZKQ_OK ? job_submit(edit->call, edit->queue, &plan, edit->call->reply) : error;
-}
-
-static int
-submit_run(struct edit *edit)
-{
-	struct zkq_call *call = edit->call;
-	struct record record, task = { .kind = REC_TASK };
-	struct submit_task prepared;
-	const char *why = get_string(edit->before, "invalid_reason");
-	size_t len;
-	int error = read_existing(edit);
-
-	if (error != ZKQ_OK)
-		return error;
-	if (why || !record_decode(&call->arena, REC_SCHEDULE, edit->text, edit->len, &record, &why))
-		return call_fail(call, ZKQ_EINVAL, "%s: invalid schedule: %s", edit->name, why);
-	if (record.schedule.removed)
-		return ZKQ_ENOENT;
-	int64_t scheduled_ms;
-	if ((error = schedule_find_run(call, &record.schedule, &scheduled_ms)) != ZKQ_OK)
-		return error;
-	if (record.schedule.job)
-		return submit_job_run(edit, &record.schedule, scheduled_ms);
-	task.task = record.schedule.task;
-	task.task.schedule = edit->name;
-	task.task.scheduled_ms = scheduled_ms;
-	json_auto_t *object = parse_json(record_encode(&call->arena, &task, &len), JSON_ALLOW_NUL, NULL);
-	prepare_run(edit, &record.schedule, object);
-	error = merge_run_options(call, object);
-	if (error == ZKQ_OK)
-		error = submit_prepare(call, object, TASK_STORED, &prepared);
-	if (error != ZKQ_OK)
-		return error;
-	json_auto_t *items = submit_tasks(call, edit->queue, &prepared, 1, &error);
-	put_string(call->reply, "id", get_string(json_array_get(items, 0), "id"));
-	if (error != ZKQ_OK)
-		submit_fail(call, json_array_get(items, 0), error);
-	return error;
-}
-
 static int
 start_manual_run(struct edit *edit)
 {
-	const int error = submit_run(edit);
+	const char *why = get_string(edit->before, "invalid_reason");
+	const int error = read_existing(edit);
 
-	if (error != ZKQ_OK)
-		return error;
-	json_auto_t *tasks = json_pack("[O]", json_object_get(edit->call->reply, "id"));
-
-	manual_runs_add(edit->call, edit->queue, edit->name, tasks, "manual");
-	return ZKQ_OK;
+	if (error == ZKQ_OK && why)
+		return call_fail(edit->call, ZKQ_EINVAL, "%s: invalid schedule: %s", edit->name, why);
+	return error == ZKQ_OK ? submit_runs(edit->call, edit->queue, edit->name) : error;
 }
 
 static int
@@ -704,10 +649,15 @@ const struct method method_schedule_run = {
 	    (const struct param[]){
 		{ "name", PARAM_STRING, .required = true, .check = check_worker_name },
 		{ "queue", PARAM_STRING, .check = check_queue_name },
+		{ "again", .type = PARAM_BOOLEAN },
 		{ "args", .type = PARAM_STRINGS },
 		{ "day", .type = PARAM_TIME },
+		{ "dry_run", .type = PARAM_BOOLEAN },
 		{ "env", .type = PARAM_OBJECT },
+		{ "max_running", PARAM_INTEGER, .min = 1, .max = BACKFILL_WIDTH_MAX },
 		{ "scheduled_time", .type = PARAM_TIME },
+		{ "since", .type = PARAM_TIME },
+		{ "until", .type = PARAM_TIME },
 		{ 0 },
 	    },
 	.run = run_run,

@@ -16,7 +16,8 @@
 #include "core/util/array.h"
 #include "lib/handle/connect.h"
 #include "lib/methods/schedule/record.h"
-#include "lib/methods/task/manual_runs.h"
+#include "lib/methods/schedule/table.h"
+#include "lib/reader/describe.h"
 #include "lib/reader/get.h"
 
 /* "upcoming_series" has at most this many series, which cover at most this many runs of a cron expression. */
@@ -25,16 +26,15 @@
 
 struct schedule_znodes {
 	struct node node;
-	bool paused, has_manual_runs;
-	const char *manual_runs; /* their record, or NULL */
-	const char *text;        /* the record; NULL = not read, or gone */
+	bool paused;
+	const char *text; /* the record; NULL = not read, or gone */
 	size_t len;
 	const char *problem; /* why it cannot be used, or NULL */
 	int64_t set_ms, paused_ms;
 	struct rec_remark pause;
 	bool has_cursor;
 	struct rec_cursor cursor;
-	int unchecked_runs; /* this many of the oldest runs in the cursor have not been checked for a success */
+	struct waiting_tries waiting;
 };
 
 struct reading {
@@ -77,10 +77,8 @@ on_names(void *context, const struct zk_reply *reply)
 		const struct schedule_znodes key = { .node = reply->children[i] };
 		struct schedule_znodes *schedule =
 		    bsearch(&key, reading->schedules, (size_t)reading->count, sizeof key, compare_schedules);
-		if (!schedule)
-			continue;
-		schedule->paused |= key.node.kind == NODE_SCHEDULE_PAUSE;
-		schedule->has_manual_runs |= key.node.kind == NODE_SCHEDULE_RUNS;
+		if (schedule)
+			schedule->paused |= key.node.kind == NODE_SCHEDULE_PAUSE;
 	}
 }
 
@@ -92,37 +90,6 @@ plan_names(struct reading *reading, const char *queue)
 		return;
 	reading->queue_found = true;
 	plan_list(&reading->call->plan, 0, 0, node_of_queue(NODE_SCHEDULES, queue), false);
-}
-
-/*
- * Plans a read of the result of the newest unchecked run after the last known success. The leader records a success in
- * the schedule's cursor znode only minutes later, and that delay could make the schedule look overdue, as after an
- * outage. The runs are read one at a time, because the search usually ends with the first or second.
- */
-static void
-plan_recent_result(struct plan *plan, uint64_t arg, struct schedule_znodes *schedule)
-{
-	struct task_id id;
-
-	while (schedule->unchecked_runs > 0) {
-		const struct rec_run *run = &schedule->cursor.last[--schedule->unchecked_runs];
-
-		if (run->id && run->at_ms > schedule->cursor.done_ms && id_parse(run->id, &id)) {
-			plan_get(plan, 0, arg, node_of_token(NODE_RESULT, id.queue, id.seg, id.token), REC_RESULT,
-			    false);
-			return;
-		}
-	}
-}
-
-static void
-on_recent_result(struct reading *reading, struct schedule_znodes *schedule, const struct zk_reply *reply)
-{
-	if (has_record(reply) && reply->record.result.outcome.state == STATE_DONE &&
-	    reply->stat.ctime_ms > schedule->cursor.done_ms)
-		schedule->cursor.done_ms = reply->stat.ctime_ms;
-	else
-		plan_recent_result(&reading->call->plan, reply->arg, schedule);
 }
 
 static void
@@ -141,9 +108,7 @@ on_znode(void *context, const struct zk_reply *reply)
 		schedule->text = "";
 		schedule->problem = "ignored, because a client without the access key may have changed it";
 	}
-	if (kind == NODE_RESULT)
-		on_recent_result(reading, schedule, reply);
-	if (kind == NODE_RESULT || reply->rc != RC_OK)
+	if (reply->rc != RC_OK)
 		return;
 	const size_t len = reply->record.bytes.len;
 	const char *text = arena_copy(&reading->arena, reply->record.bytes.data, len);
@@ -151,8 +116,6 @@ on_znode(void *context, const struct zk_reply *reply)
 		schedule->text = text;
 		schedule->len = len;
 		schedule->set_ms = reply->stat.mtime_ms;
-	} else if (kind == NODE_SCHEDULE_RUNS) {
-		schedule->manual_runs = text;
 	} else if (kind == NODE_SCHEDULE_PAUSE) {
 		schedule->paused_ms = reply->stat.ctime_ms;
 		if (record_decode(&reading->arena, REC_REMARK, text, len, &record, &why))
@@ -167,7 +130,14 @@ static int
 read_znodes(struct reading *reading)
 {
 	struct plan *plan = &reading->call->plan;
+	struct rec_cursor **tables = arena_alloc(&reading->arena, ((size_t)reading->count + 1) * sizeof *tables);
+	int error = ZKQ_OK;
 
+	for (int i = 0; i < reading->count && reading->query.waiting && error == ZKQ_OK; i++)
+		error =
+		    waiting_tries_read(reading->call, reading->schedules[i].node.queue, &reading->schedules[i].waiting);
+	if (error != ZKQ_OK)
+		return error;
 	for (int i = 0; i < reading->count; i++) {
 		const struct node *node = &reading->schedules[i].node;
 
@@ -177,25 +147,13 @@ read_znodes(struct reading *reading)
 		if (reading->schedules[i].paused)
 			plan_get(plan, 0, (uint64_t)i, node_schedule(NODE_SCHEDULE_PAUSE, node->queue, node->schedule),
 			    REC_BYTES, false);
-		if (reading->schedules[i].has_manual_runs)
-			plan_get(plan, 0, (uint64_t)i, node_schedule(NODE_SCHEDULE_RUNS, node->queue, node->schedule),
-			    REC_BYTES, false);
 	}
-	const int error = call_read(reading->call, on_znode, reading);
-
-	if (error != ZKQ_OK)
-		return error;
+	error = call_read(reading->call, on_znode, reading);
 	for (int i = 0; i < reading->count; i++) {
-		struct schedule_znodes *schedule = &reading->schedules[i];
-
-		if (schedule->manual_runs)
-			manual_runs_merge(&reading->arena, schedule->node.queue, schedule->manual_runs,
-			    &schedule->cursor);
-		if (schedule->cursor.done_ms + SCHEDULE_GRACE_MS <= ensemble_clock_now(reading->call->handle))
-			schedule->unchecked_runs = schedule->cursor.last_count;
-		plan_recent_result(plan, (uint64_t)i, schedule);
+		tables[i] = &reading->schedules[i].cursor;
+		*tables[i] = run_table_copy(&reading->arena, tables[i]);
 	}
-	return call_read(reading->call, on_znode, reading);
+	return error == ZKQ_OK ? tables_update(reading->call, &reading->arena, tables, reading->count) : error;
 }
 
 /* ---- items ---- */
@@ -209,6 +167,7 @@ describe_schedule_settings(json_t *item, const struct rec_schedule *record)
 	put_string(item, "catch_up", catch_up_word(record->catch_up));
 	if (record->start_within_ms)
 		put_ms(item, "start_within_seconds", record->start_within_ms);
+	put_string(item, "follows", record->follows);
 	if (record->job)
 		put_int(item, "size", record->job->size);
 	put_string(item, "description", record->task.hooks ? record->task.hooks->description : NULL);
@@ -217,22 +176,122 @@ describe_schedule_settings(json_t *item, const struct rec_schedule *record)
 		put_bool(item, "removed", true);
 }
 
-static void
-describe_history(json_t *item, const struct rec_cursor *cursor, int count, const struct zone *zone)
+static const char *
+run_state_word(const struct rec_run *run)
 {
-	put_zoned_time(item, "last_done", cursor->done_ms, zone);
-	put_int(item, "created", cursor->created);
-	put_int(item, "skipped", cursor->skipped);
-	put_int(item, "missed", cursor->missed);
-	json_t *runs = put_value(item, "last", json_array());
-	for (int i = cursor->last_count - 1; i >= 0 && count-- > 0; i--) {
-		json_t *run = add_value(runs, json_object());
-
-		put_zoned_time(run, "at", cursor->last[i].at_ms, zone);
-		put_string(run, "id", cursor->last[i].id);
-		put_string(run, cursor->last[i].id ? "trigger" : "detail", cursor->last[i].why);
-		put_string(run, "reason_code", no_task_code(cursor->last[i].reason));
+	switch (run->reason) {
+	case NO_TASK_NONE:
+		return run->state == STATE_WAITING ? "unknown" : task_state_word(run->state);
+	case NO_TASK_WAITING:
+		return "blocked";
+	case NO_TASK_LATE:
+	case NO_TASK_QUEUE_FULL:
+	case NO_TASK_INVALID:
+		return "missed";
+	default:
+		return "skipped";
 	}
+}
+
+static json_t *
+describe_run(const struct rec_run *run, const struct zone *zone)
+{
+	json_t *row = json_object();
+
+	put_zoned_time(row, "at", run->at_ms, zone);
+	put_string(row, "state", run_state_word(run));
+	put_string(row, "id", run->id);
+	put_string(row, "trigger", run_origin_word(run->origin));
+	put_time(row, "ended", run->ended_ms);
+	put_string(row, "detail", run->why);
+	put_string(row, "reason_code", no_task_code(run->reason));
+	return row;
+}
+
+/* An unfinished try is shown in place of the outcome of its time. */
+static json_t *
+describe_row(const struct schedule_znodes *schedule, const struct rec_run *run, const struct zone *zone)
+{
+	const struct rec_try *live = run_table_find_live(&schedule->cursor, run->at_ms);
+	const struct waiting_try *waiting = waiting_tries_find(&schedule->waiting, schedule->node.schedule, run->at_ms);
+
+	if (!live && !waiting)
+		return describe_run(run, zone);
+	json_t *row =
+	    describe_run(&(struct rec_run){ run->at_ms, .origin = live ? live->origin : waiting->turn.origin }, zone);
+
+	put_id(row, "id", live ? &live->id : &waiting->id);
+	put_string(row, "state", live ? "waiting" : "blocked");
+	put_bool(row, "live", true);
+	return row;
+}
+
+/* Lists an unfinished try, and gives its time a row if there is none. */
+static void
+add_unfinished(struct reading *reading, json_t *ids, struct rec_cursor *table, const struct task_id *id, int64_t at_ms)
+{
+	char text[ID_MAX + 1];
+
+	id_write(id, text);
+	add_string(ids, text);
+	if (!run_table_find(table, at_ms))
+		run_table_add_no_task(&reading->arena, table, at_ms, NO_TASK_NONE, NULL);
+}
+
+static void
+describe_table(struct reading *reading, json_t *item, struct schedule_znodes *schedule, const struct zone *zone)
+{
+	struct rec_cursor *table = &schedule->cursor;
+	json_t *rows = put_value(item, "last", json_array()), *unfinished = put_value(item, "unfinished", json_array());
+	int64_t skipped = table->skipped;
+
+	for (int i = 0; i < table->live_count; i++)
+		add_unfinished(reading, unfinished, table, &table->live[i].id, table->live[i].at_ms);
+	for (int i = 0; i < schedule->waiting.count; i++) {
+		const struct waiting_try *try = &schedule->waiting.list[i];
+
+		if (strcmp(try->turn.schedule, schedule->node.schedule) == 0)
+			add_unfinished(reading, try->turn.backfill ? ensure_array(item, "backfill") : unfinished, table,
+			    &try->id, try->turn.at_ms);
+	}
+	for (int i = table->run_count - 1; i >= 0; i--) {
+		if (json_array_size(rows) < (size_t)reading->query.history)
+			add_value(rows, describe_row(schedule, &table->runs[i], zone));
+		if (table->runs[i].open && reading->query.history > 0)
+			add_value(ensure_array(item, "open_failures"), describe_run(&table->runs[i], zone));
+		skipped -= table->runs[i].reason == NO_TASK_WAITING;
+	}
+	put_zoned_time(item, "last_done", table->done_ms, zone);
+	put_zoned_time(item, "forgotten", table->forgotten_ms, zone);
+	put_int(item, "created", table->created);
+	put_int(item, "skipped", skipped);
+	put_int(item, "missed", table->missed);
+}
+
+/* Adds whether the followed schedule is missing, and what each blocked run waits for. */
+static int
+describe_following(struct reading *reading, json_t *item, const struct schedule_znodes *schedule)
+{
+	const char *name = get_string(item, "follows");
+	struct zkq_call *call = reading->call;
+	const struct zk_reply *znode = call_exists(call, node_schedule(NODE_SCHEDULE, schedule->node.queue, name));
+	struct loaded_schedule followed = { 0 };
+	int error = call_await(call);
+
+	if (znode->rc == RC_NONODE)
+		put_string(item, "missing_schedule", name);
+	EACH_ITEM (row, json_object_get(item, "last")) {
+		const int64_t at_ms = get_time(row, "at");
+		const struct waiting_try *try = waiting_tries_find(&schedule->waiting, schedule->node.schedule, at_ms);
+
+		if (!has_string(row, "state", "blocked") || (try && try->turn.wait != TURN_WAIT))
+			continue;
+		if (error == ZKQ_OK && znode->rc == RC_OK && !followed.is_valid)
+			error = schedule_load(call, schedule->node.queue, name, &followed);
+		json_object_del(row, "detail");
+		put_string(row, "detail", describe_wait(&reading->arena, name, &followed, &schedule->waiting, at_ms));
+	}
+	return error;
 }
 
 static void
@@ -278,7 +337,7 @@ describe_upcoming_series(json_t *item, const struct calendar *calendar, int64_t 
 }
 
 static void
-describe_schedule(struct reading *reading, json_t *item, const struct schedule_znodes *schedule)
+describe_schedule(struct reading *reading, json_t *item, struct schedule_znodes *schedule)
 {
 	char why[CRON_EXPR_WHY_SIZE];
 	struct calendar calendar;
@@ -309,7 +368,7 @@ describe_schedule(struct reading *reading, json_t *item, const struct schedule_z
 		if (reading->query.upcoming)
 			put_upcoming(item, &calendar, now_ms, reading->query.upcoming);
 	}
-	describe_history(item, &schedule->cursor, reading->query.history, zone);
+	describe_table(reading, item, schedule, zone);
 	put_json(item, "schedule", schedule->text, schedule->len);
 }
 
@@ -319,7 +378,7 @@ take_state(void *context, int index, json_t *task)
 	copy_members(json_array_get(context, (size_t)index), task, "state ended");
 }
 
-/* Adds the state and the end of its task to each past run. If the tasks cannot be read, the states are omitted. */
+/* Adds the state of each unfinished try. If the tasks cannot be read, they appear to be waiting. */
 static void
 read_states(struct zkq_call *call, const json_t *items)
 {
@@ -327,7 +386,7 @@ read_states(struct zkq_call *call, const json_t *items)
 
 	EACH_ITEM (item, items)
 		EACH_ITEM (run, json_object_get(item, "last"))
-			if (get_string(run, "id"))
+			if (get_bool(run, "live") && has_string(run, "state", "waiting"))
 				json_array_append(runs, run);
 	get_tasks_of_rows(call, runs, take_state);
 }
@@ -367,7 +426,7 @@ describe_schedules(struct zkq_call *call, struct schedule_query query, json_t **
 	if (error == ZKQ_OK && complete)
 		error = read_znodes(&reading);
 	for (int i = 0; error == ZKQ_OK && i < reading.count; i++) {
-		const struct schedule_znodes *schedule = &reading.schedules[i];
+		struct schedule_znodes *schedule = &reading.schedules[i];
 
 		if (complete && !schedule->text)
 			continue;
@@ -380,23 +439,16 @@ describe_schedules(struct zkq_call *call, struct schedule_query query, json_t **
 		if (json_object_get(item, "upcoming"))
 			call->json_bytes += estimate_memory(json_object_get(item, "upcoming"));
 		error = query.upcoming ? call_check_memory(call) : call_yield(call);
+		if (error == ZKQ_OK && get_string(item, "follows") && query.history > 0)
+			error = describe_following(&reading, item, schedule);
 	}
 	if (error == ZKQ_OK && !query.no_states)
 		read_states(call, *array);
+	for (int i = 0; i < reading.count; i++)
+		free(reading.schedules[i].waiting.list);
 	free(reading.schedules);
 	arena_free(&reading.arena);
 	return error == ZKQ_OK && reading.denied && json_array_size(*array) == 0 ? ZKQ_ENOAUTH : error;
-}
-
-int64_t
-schedule_superseded_ms(const json_t *schedule)
-{
-	int64_t until_ms = get_time(schedule, "last_done");
-
-	EACH_ITEM (run, json_object_get(schedule, "last"))
-		if (has_any(run, "state", "done expired") && get_time(run, "ended") > until_ms)
-			until_ms = get_time(run, "ended");
-	return until_ms;
 }
 
 int

@@ -14,6 +14,7 @@ struct schedule_query {
 	int upcoming;   /* the number of future runs to describe */
 	int history;    /* the number of past runs to describe, with the states of their tasks */
 	bool no_states; /* omit those states */
+	bool waiting;   /* include the tries that wait for their turns, which costs a listing of the queue */
 	bool upcoming_series;    /* describe the runs of the next 24 hours */
 	const struct tree *tree; /* a snapshot that saves listing the queues, or NULL */
 };
@@ -23,11 +24,6 @@ struct schedule_query {
  * call_read().
  */
 int describe_schedules(struct zkq_call *call, struct schedule_query query, json_t **array);
-/*
- * Returns the end of the last run that has succeeded or expired, or 0. Earlier failures are no problem, and repeating
- * them could replace newer data. schedule has a history with states, and may be NULL.
- */
-int64_t schedule_superseded_ms(const json_t *schedule);
 /* Sets the error for a schedule that does not exist, with a hint at a similar name. Returns ZKQ_ENOENT. */
 int fail_no_schedule(struct zkq_call *call, const char *name);
 /* Adds the settings of a record to an item of schedule.list. */

@@ -20,7 +20,6 @@
 #include "lib/methods/task/submit.h"
 
 #define UPCOMING_SHOWN 3
-#define DAY_SECONDS 86400
 
 /* ---- times ---- */
 
@@ -122,40 +121,6 @@ put_upcoming(json_t *object, const struct calendar *calendar, int64_t after_ms, 
 	}
 }
 
-static int64_t
-local_day(const struct zone *zone, int64_t at_s)
-{
-	return local_seconds(zone, at_s) / DAY_SECONDS;
-}
-
-int
-schedule_find_run(struct zkq_call *call, const struct rec_schedule *record, int64_t *wall_ms)
-{
-	const int64_t day_s = get_time(call->request, "day") / 1000,
-		      given_ms = get_time(call->request, "scheduled_time");
-	const char *name = get_string(call->request, "name");
-	int64_t at_s = (given_ms ? given_ms : link_wall_ms()) / 1000;
-	char why[CRON_EXPR_WHY_SIZE], date[64];
-	struct calendar calendar;
-	const struct zone *zone = &calendar.zone;
-	int runs = 0;
-
-	if (!schedule_calendar(record, name, &calendar.times, &calendar.zone, why))
-		return call_fail(call, ZKQ_EINVAL, "%s: invalid schedule: %s", name, why);
-	for (int64_t next_s = day_s - 1; day_s && runs < 2; runs++) {
-		next_s = calendar_next(&calendar.times, zone, next_s);
-		if (next_s == CALENDAR_NEVER || local_day(zone, next_s) != local_day(zone, day_s))
-			break;
-		at_s = next_s;
-	}
-	if (day_s && runs != 1)
-		return call_fail(call, ZKQ_EINVAL, "%s has %s on that day; add the time of day, as in '%s'", name,
-		    runs ? "several runs" : "no run", format_local(local_seconds(zone, day_s), "%F 12:00", date));
-	*wall_ms = at_s * 1000;
-	put_zoned_time(call->reply, "scheduled_time", *wall_ms, zone);
-	return ZKQ_OK;
-}
-
 /* ---- the record ---- */
 
 static int
@@ -241,6 +206,12 @@ reject_service(struct zkq_call *call)
 	return reject(call, "restart", "a service never ends, so a schedule cannot run it; submit it once instead");
 }
 
+static int
+reject_date(struct zkq_call *call)
+{
+	return reject(call, "date", "a schedule sets the date of each run; use 'zkq cron run --date' for a past one");
+}
+
 static bool
 has_start_condition(const struct condition *conditions, int count)
 {
@@ -303,6 +274,8 @@ prepare_stages(struct zkq_call *call, const char *name, json_t *numbered)
 	json_array_foreach (json_object_get(numbered, "stages"), i, stage) {
 		if (get_string(json_object_get(stage, "task"), "restart"))
 			return reject_service(call);
+		if (get_string(json_object_get(stage, "task"), "date"))
+			return reject_date(call);
 		put_bool(json_object_get(stage, "task"), "job_files", true);
 		put_string(json_object_get(stage, "task"), "schedule", name); /* for lists and results */
 	}
@@ -395,6 +368,8 @@ encode_task(struct zkq_call *call, const json_t *request, struct rec_schedule *r
 		return error;
 	if (get_string(task, "restart"))
 		return reject_service(call);
+	if (get_string(task, "date"))
+		return reject_date(call);
 	record->task = (struct rec_task){ .text = prepared.text, .len = prepared.len };
 	return check_repeatable(call, "task", prepared.key,
 	    has_start_condition(prepared.conditions, prepared.condition_count));
@@ -433,6 +408,10 @@ schedule_encode(struct zkq_call *call, const json_t *request, const char **text)
 	for (int i = 0; i < CATCH_UPS; i++)
 		if (has_string(request, "catch_up", catch_up_word((enum catch_up)i)))
 			record.schedule.catch_up = (enum catch_up)i;
+	if (*get_string_or(request, "follows", ""))
+		record.schedule.follows = get_string(request, "follows");
+	if (record.schedule.follows && !worker_name_ok(record.schedule.follows))
+		return reject(call, "follows", "must be the name of one schedule of the same queue");
 	int error = encode_times(call, request, &record.schedule, &calendar);
 	json_auto_t *spilled = xcheck(json_copy((json_t *)request));
 	if (error == ZKQ_OK)

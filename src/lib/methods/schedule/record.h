@@ -11,6 +11,7 @@
 /* clang-format off */
 #define SCHEDULE_PARAMS \
 	{ "catch_up", PARAM_STRING, .words = "last all none" }, \
+	{ "follows", .type = PARAM_STRING }, \
 	{ "job", .type = PARAM_OBJECT }, \
 	{ "local", .type = PARAM_OBJECT }, \
 	{ "name", PARAM_STRING, .required = true, .check = check_worker_name }, \
@@ -21,12 +22,6 @@
 	{ "times", .type = PARAM_STRING }, \
 	{ "zone", .type = PARAM_STRING }
 /* clang-format on */
-
-/* The parsed times and time zone of a schedule. */
-struct calendar {
-	struct cron_expr times;
-	struct zone zone;
-};
 
 /*
  * Validates a request with SCHEDULE_PARAMS and returns the JSON of the record in *text, in the arena of the call. Adds
@@ -43,8 +38,3 @@ const char *schedule_keep_creation(struct arena *arena, const char *text, const 
 void put_zoned_time(json_t *object, const char *key, int64_t wall_ms, const struct zone *zone);
 /* Adds "upcoming", the first count runs after after_ms. */
 void put_upcoming(json_t *object, const struct calendar *calendar, int64_t after_ms, int count);
-/*
- * Sets *wall_ms to the scheduled time that the request of schedule.run asks for, and adds it to the reply. Returns
- * ZKQ_OK or ZKQ_EINVAL.
- */
-int schedule_find_run(struct zkq_call *call, const struct rec_schedule *record, int64_t *wall_ms);

@@ -276,7 +276,8 @@ dependency_remedy(struct arena *arena, const struct found_task *found)
 	const char *needed = "end", *state = "has ended, but there is no leader";
 
 	if (!first && condition_find(run->conditions, CONDITION_TURN))
-		return "the unfinished run of its schedule must end, because the runs must not overlap";
+		return "runs of its schedule must not overlap, or it needs "
+		       "a run of the schedule that is followed; see 'zkq cron show'";
 	if (!first)
 		return "the members that it waits for, or the dependencies of its job, must end";
 	for (int i = 0;

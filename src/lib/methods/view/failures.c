@@ -214,32 +214,6 @@ add_open_failure(struct open_failures *open, const struct ended *ended, const st
 		facts->job = job->failure.id;
 }
 
-/* A retry repeats only the latest failed run of a schedule, so it also stands for earlier runs with that error. */
-static void
-share_fate_of_latest_run(struct grouping *grouping)
-{
-	json_auto_t *latest = json_object(); /* by schedule and error: an index into grouping->ended */
-
-	for (int pass = 0; pass < 2; pass++)
-		for (int i = 0; i < grouping->ended_count; i++) {
-			struct ended *ended = &grouping->ended[i];
-			const struct failure *failure = &ended->failure;
-			const struct ended *job = find_job(grouping, &failure->id);
-
-			if (!failure->schedule || failure->dismissed ||
-			    (job && (job == ended || job->failure.dismissed)))
-				continue;
-			const char *key = arena_printf(&grouping->call->arena, "%s/%s/%s", failure->id.queue,
-			    failure->schedule, failure->hash);
-			const struct ended *other = &grouping->ended[get_int(latest, key, i)];
-
-			if (pass == 1)
-				ended->fate = MAX(ended->fate, other->fate);
-			else if (failure->attempt.ended_wall_ms >= other->failure.attempt.ended_wall_ms)
-				put_int(latest, key, i);
-		}
-}
-
 static void
 collect_open_failures(struct grouping *grouping, struct open_failures *open)
 {
@@ -253,7 +227,6 @@ collect_open_failures(struct grouping *grouping, struct open_failures *open)
 			ended->fate = MAX(ended->fate, job->fate);
 		}
 	}
-	share_fate_of_latest_run(grouping);
 	for (int i = 0; i < grouping->ended_count; i++) {
 		const struct ended *ended = &grouping->ended[i], *job = find_job(grouping, &ended->failure.id);
 

@@ -124,8 +124,8 @@ put_retry_step(json_t *row, const struct problem *problem)
 	if (problem->error_hash) {
 		put_string(request, "error", problem->error_hash);
 		put_time(copy_members(request, row, "queue since"), "until", problem->newest_ms + 1);
-	} else if (problem->code == PROBLEM_ALWAYS_FAILS) {
-		put_string(copy_members(request, row, "queue since"), "schedule", problem->subject);
+	} else if (problem->whole_schedule) {
+		put_string(copy_members(request, row, "queue"), "schedule", problem->subject);
 	} else {
 		add_string(ensure_array(request, "ids"), get_string(row, "id"));
 	}
@@ -177,6 +177,13 @@ put_step(json_t *row, const struct problem_list *list, const struct problem *pro
 		break;
 	case PROBLEM_SCHEDULE_MISSED:
 		put_schedule_step(row, problem->queue, subject, "run");
+		/* A run without a date ends the problem of several times at once, but fills no gap. */
+		if (problem->count == 1) {
+			put_time(json_object_get(json_object_get(row, "action"), "request"), "scheduled_time",
+			    problem->since_ms);
+			add_string(json_object_get(row, "command"), "--date");
+			add_string(json_object_get(row, "command"), start_rule_time(list->arena, problem->since_ms));
+		}
 		break;
 	case PROBLEM_SCHEDULE_PAUSED:
 		put_schedule_step(row, problem->queue, subject, "resume");

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * schedules.c: evaluates the runs of schedules, and implements the method schedule.list. The cursor of a schedule names
- * the tasks of its last runs; the snapshot has those that are live, and the others have results.
+ * schedules.c: evaluates the runs of schedules, and implements the method schedule.list. The table of a schedule has
+ * the outcomes; the snapshot adds the states of unfinished tries, and the results add errors and durations.
  */
 #include "config.h"
 
@@ -12,6 +12,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/time/schedule.h"
 #include "core/tree/claim.h"
 #include "core/tree/job.h"
 #include "core/tree/waiting.h"
@@ -19,22 +20,20 @@
 #include "lib/methods/view/failures.h"
 #include "lib/methods/view/row.h"
 #include "lib/reader/describe.h"
-#include "lib/reader/locate.h"
 
 #define UPCOMING_MAX 10000
+#define HISTORY_MAX 10000
 #define PAGE_SCHEDULES 100
 /* A page ends early after this many runs, each of which costs a read and up to 80 bytes. */
 #define PAGE_RUNS 1000
 /* The runs of the last day are shown, but at least this many. */
 #define RUNS_SHOWN_MIN 14
-/* A run this recent without a result counts as waiting, even if its task is not found. */
-#define NEW_RUN_MS 60000
+#define TIMES_SHOWN 3 /* in a problem */
 
 struct evaluation {
 	struct zkq_call *call;
 	const struct tree_snapshot *snapshot;
 	json_t *schedules;
-	bool all_runs; /* otherwise only the runs since the last one that has ended without failing */
 };
 
 /* ---- runs: the elements of "last", the newest first ---- */
@@ -55,53 +54,9 @@ has_runs(json_t *schedules)
 }
 
 static bool
-is_missed(const json_t *run)
-{
-	return has_any(run, "state", "missed expired");
-}
-
-static bool
 is_failed(const json_t *run)
 {
 	return has_any(run, "state", "failed timeout lost");
-}
-
-/* Sets the state of a run from the cursor and the snapshot. Returns false if its task has to be looked up. */
-static bool
-describe_known_run(const struct evaluation *evaluation, json_t *run)
-{
-	struct task_id id;
-
-	if (!get_string(run, "id") || !id_parse(get_string(run, "id"), &id)) {
-		const bool skipped = has_any(run, "reason_code", "Overlap Paused ClockSetBack");
-
-		put_string(run, "state", skipped ? "skipped" : "missed");
-		return true;
-	}
-	const struct task *task = tree_snapshot_task(evaluation->snapshot, &id);
-
-	if (!task)
-		return false;
-	put_string(run, "state", task_state_word(waiting_state(task)));
-	if (task->is_job && task->job)
-		put_time(run, "started", task->job->started_ms);
-	if (task->phase == TASK_CLAIMED && evaluation->all_runs)
-		plan_exists(&evaluation->call->plan, 0, (uintptr_t)run, claim_node(task->aux.claim), false);
-	return true;
-}
-
-/* Adds the runs of a schedule that are to be looked up next. Unless all runs are wanted, that is at most one. */
-static void
-find_unread_runs(const struct evaluation *evaluation, const json_t *schedule, json_t *unread)
-{
-	EACH_ITEM (run, json_object_get(schedule, "last")) {
-		if (describe_known_run(evaluation, run))
-			continue;
-		if (!get_string(run, "state"))
-			json_array_append(unread, run);
-		if (!evaluation->all_runs && !is_failed(run) && !has_string(run, "state", "waiting"))
-			return;
-	}
 }
 
 static void
@@ -114,46 +69,51 @@ on_claim(void *context, const struct zk_reply *reply)
 static void
 on_result(void *runs, const struct zk_reply *reply)
 {
-	json_auto_t *result = describe_ended(reply);
+	json_auto_t *result = reply->rc == RC_OK ? describe_ended(reply) : NULL;
 
 	copy_members(json_array_get(runs, reply->arg), result, "state started ended exit reason error_line");
 }
 
+/* Adds the facts from their results to runs that have ended. */
 static int
 look_up_runs(struct zkq_call *call, json_t *runs)
 {
-	struct location *tasks = arena_alloc(&call->arena, json_array_size(runs) * sizeof *tasks);
+	struct task_id id;
 
 	EACH_ITEM (run, runs)
-		id_parse(get_string(run, "id"), &tasks[run_index].id);
-	const int error = locate_tasks(call, tasks, (int)json_array_size(runs), REC_RESULT, on_result, runs);
-
-	/* A task that is live was created after the snapshot was taken. */
-	EACH_ITEM (run, runs) {
-		const bool is_new = tasks[run_index].place == LOCATION_LIVE ||
-		    get_time(run, "at") > ensemble_clock_now(call->handle) - NEW_RUN_MS;
-
-		if (tasks[run_index].place != LOCATION_ENDED)
-			put_string(run, "state", is_new ? "waiting" : "unknown");
-	}
-	return error;
+		if (id_parse(get_string(run, "id"), &id))
+			plan_get(&call->plan, 0, run_index, node_of_token(NODE_RESULT, id.queue, id.seg, id.token),
+			    REC_RESULT, false);
+	return call_read(call, on_result, runs);
 }
 
+/* Adds the states of unfinished runs, and when each run started. */
 static int
-read_runs(struct evaluation *evaluation)
+read_runs(const struct evaluation *evaluation)
 {
-	for (;;) {
-		json_auto_t *unread = json_array();
+	json_auto_t *ended = json_array();
+	struct task_id id;
 
-		EACH_ITEM (schedule, evaluation->schedules)
-			find_unread_runs(evaluation, schedule, unread);
-		int error = call_read(evaluation->call, on_claim, NULL);
+	EACH_ITEM (schedule, evaluation->schedules)
+		EACH_ITEM (run, json_object_get(schedule, "last")) {
+			if (!get_string(run, "id") || !id_parse(get_string(run, "id"), &id))
+				continue;
+			const struct task *task = tree_snapshot_task(evaluation->snapshot, &id);
 
-		if (error == ZKQ_OK)
-			error = look_up_runs(evaluation->call, unread);
-		if (error != ZKQ_OK || evaluation->all_runs || json_array_size(unread) == 0)
-			return error;
-	}
+			if (!task) {
+				json_array_append(ended, run);
+				continue;
+			}
+			put_string(run, "state", task_state_word(waiting_state(task)));
+			if (task->is_job && task->job)
+				put_time(run, "started", task->job->started_ms);
+			if (task->phase == TASK_CLAIMED)
+				plan_exists(&evaluation->call->plan, 0, (uintptr_t)run, claim_node(task->aux.claim),
+				    false);
+		}
+	const int error = call_read(evaluation->call, on_claim, NULL);
+
+	return error == ZKQ_OK ? look_up_runs(evaluation->call, ended) : error;
 }
 
 /* Adds to each schedule why its newest live task waits. */
@@ -164,53 +124,28 @@ find_reasons(void *context)
 	struct task_id id;
 
 	EACH_ITEM (schedule, evaluation->schedules)
-		EACH_ITEM (run, json_object_get(schedule, "last")) {
-			if (!get_string(run, "id") || !id_parse(get_string(run, "id"), &id))
-				continue;
-			const struct task *task = tree_snapshot_task(evaluation->snapshot, &id);
+		EACH_ITEM (text, json_object_get(schedule, "unfinished")) {
+			const struct task *task = id_parse(json_string_value(text), &id)
+			    ? tree_snapshot_task(evaluation->snapshot, &id)
+			    : NULL;
+
 			if (task)
 				put_string(schedule, "reason",
 				    reason_word(tree_snapshot_reason(evaluation->snapshot, task)));
-			put_bool(schedule, "live", task != NULL);
-			break;
+			put_bool(schedule, "live", true);
 		}
 }
 
 /* ---- problems ---- */
 
-/* Returns the index of the newest run that was missed or has ended. The run may not exist. */
-static size_t
-find_outcome(const json_t *schedule)
+/* Returns the open failure that the problem of a schedule is about: the newest failed task, or else the newest one. */
+static json_t *
+find_failure(const json_t *schedule)
 {
-	size_t index = 0;
-
-	for (const json_t *run; (run = run_at(schedule, index)); index++)
-		if (is_missed(run) || get_time(run, "ended") || has_string(run, "state", "unknown"))
-			break;
-	return index;
-}
-
-static void
-on_dismissal(void *runs, const struct zk_reply *reply)
-{
-	put_bool(json_array_get(runs, reply->arg), "dismissed", reply->rc == RC_OK);
-}
-
-static int
-read_dismissals(struct zkq_call *call, json_t *schedules)
-{
-	json_auto_t *runs = json_array();
-	struct task_id id;
-
-	EACH_ITEM (schedule, schedules)
-		EACH_ITEM (run, json_object_get(schedule, "last"))
-			if ((is_failed(run) || has_string(run, "state", "expired")) &&
-			    id_parse(get_string(run, "id"), &id)) {
-				plan_exists(&call->plan, 0, json_array_size(runs), node_label(&id, LABEL_DISMISSED),
-				    false);
-				json_array_append(runs, run);
-			}
-	return call_read(call, on_dismissal, runs);
+	EACH_ITEM (run, json_object_get(schedule, "open_failures"))
+		if (is_failed(run) && get_string(run, "id"))
+			return run;
+	return get_element(schedule, "open_failures", 0);
 }
 
 static const char *
@@ -225,24 +160,29 @@ find_error(struct arena *arena, const struct open_failures *failures, const stru
 	return line ? problem_error_text(arena, line, (int)get_int(run, "exit", 0)) : get_string(run, "state");
 }
 
-/* Counts the runs that have failed in a row, of which index is the newest. */
+/* Counts the open failures of one kind, and lists the times of the newest. */
 static void
-count_failed_runs(struct schedule_facts *facts, const json_t *schedule, size_t index)
+count_failures(struct arena *arena, struct schedule_facts *facts, const json_t *schedule, bool failed)
 {
-	for (const json_t *run; (run = run_at(schedule, index)) && !get_bool(run, "dismissed"); index++)
-		if (is_failed(run)) {
-			facts->runs++;
-			facts->since_ms = get_time(run, "at");
-		} else if (get_string(run, "id")) {
-			break;
-		}
+	EACH_ITEM (run, json_object_get(schedule, "open_failures")) {
+		const char *at = get_string(run, "at"); /* in the zone of the schedule */
+
+		if (is_failed(run) != failed)
+			continue;
+		facts->dated |= has_string(run, "trigger", "dated");
+		facts->since_ms = get_time(run, has_string(run, "trigger", "dated") ? "ended" : "at");
+		if (++facts->runs <= TIMES_SHOWN)
+			facts->times = arena_printf(arena, "%s%s%.10s %.5s", facts->times ? facts->times : "for ",
+			    facts->times ? ", " : "", at, at + 11);
+	}
+	if (facts->runs > TIMES_SHOWN)
+		facts->times = arena_printf(arena, "%s and earlier", facts->times);
 }
 
 static struct schedule_facts
 gather_facts(struct arena *arena, const json_t *schedule, const struct open_failures *failures)
 {
-	const size_t index = find_outcome(schedule);
-	const json_t *run = run_at(schedule, index);
+	const json_t *run = find_failure(schedule);
 	struct schedule_facts facts = { .queue = get_string(schedule, "queue"),
 		.name = get_string(schedule, "name"),
 		.since_ms = get_time(schedule, "last_done"),
@@ -259,30 +199,56 @@ gather_facts(struct arena *arena, const json_t *schedule, const struct open_fail
 		facts.state = SCHEDULE_IS_INVALID;
 		facts.since_ms = get_time(schedule, "set");
 		facts.cause = get_string(schedule, "invalid_reason");
-	} else if (is_failed(run) && !get_bool(run, "dismissed") &&
-	    id_parse(get_string(run, "id"), &facts.failed_run)) {
+	} else if (get_string(schedule, "missing_schedule")) {
+		facts.state = SCHEDULE_IS_INVALID;
+		facts.since_ms = 0;
+		facts.cause = arena_printf(arena, NO_FOLLOWED_MESSAGE, get_string(schedule, "missing_schedule"));
+	} else if (is_failed(run) && id_parse(get_string_or(run, "id", ""), &facts.failed_run)) {
 		facts.state = SCHEDULE_HAS_FAILED;
 		facts.cause = find_error(arena, failures, &facts.failed_run, run);
-		count_failed_runs(&facts, schedule, index);
-	} else if (is_missed(run) && !get_bool(run, "dismissed")) {
+		count_failures(arena, &facts, schedule, true);
+	} else if (run && !is_failed(run)) {
 		facts.state = SCHEDULE_HAS_MISSED;
-		facts.since_ms = get_time(run, "at");
 		facts.cause = get_string(run, get_string(run, "detail") ? "detail" : "reason");
+		count_failures(arena, &facts, schedule, false);
 	}
 	return facts;
 }
 
-/* Removes the failures before the last success of the schedule, and that of a run that is reported as missed. */
+/* Returns whether the task is the try with this id, which may be NULL, or a member of it. */
+static bool
+belongs_to(const struct task_id *task, const char *text)
+{
+	struct task_id id;
+
+	return text && id_parse(text, &id) && strncmp(id.token, task->token, TOKEN_LEN) == 0;
+}
+
+/* The members of a job can also have failed if the job is unfinished or was cancelled. */
+static bool
+is_current_failure(const json_t *schedule, const struct failure_facts *failure)
+{
+	EACH_ITEM (run, json_object_get(schedule, "open_failures"))
+		if (belongs_to(&failure->id, get_string(run, "id")))
+			return !has_string(run, "state", "expired"); /* that is reported as missed */
+	EACH_ITEM (id, json_object_get(schedule, "unfinished"))
+		if (belongs_to(&failure->id, json_string_value(id)))
+			return true;
+	EACH_ITEM (run, json_object_get(schedule, "last"))
+		if (has_string(run, "state", "cancelled") && belongs_to(&failure->id, get_string(run, "id")))
+			return get_time(run, "ended") > get_time(schedule, "last_done");
+	return false;
+}
+
+/* Removes the failures of the schedule's tasks that have ended according to its table. */
 static void
 remove_past_failures(struct open_failures *failures, const json_t *schedule, const struct schedule_facts *facts)
 {
-	const int64_t until_ms = schedule_superseded_ms(schedule);
-
 	for (int i = failures->count - 1; i >= 0; i--) {
 		const struct failure_facts *failure = &failures->list[i];
 
-		if (failure->schedule && failure->ended_ms <= until_ms && strcmp(failure->schedule, facts->name) == 0 &&
-		    strcmp(failure->id.queue, facts->queue) == 0)
+		if (failure->schedule && strcmp(failure->schedule, facts->name) == 0 &&
+		    strcmp(failure->id.queue, facts->queue) == 0 && !is_current_failure(schedule, failure))
 			failures->list[i] = failures->list[--failures->count];
 	}
 }
@@ -291,11 +257,14 @@ int
 schedules_evaluate(struct zkq_call *call, const struct tree_snapshot *snapshot, json_t *schedules,
     struct open_failures *failures, struct problem_list *list)
 {
-	struct evaluation evaluation = { call, snapshot, schedules, false };
-	int error = read_runs(&evaluation);
+	struct evaluation evaluation = { call, snapshot, schedules };
+	json_auto_t *failed = json_array();
 
-	if (error == ZKQ_OK)
-		error = read_dismissals(call, schedules);
+	EACH_ITEM (schedule, schedules)
+		if (get_string(find_failure(schedule), "id"))
+			json_array_append(failed, find_failure(schedule));
+	const int error = look_up_runs(call, failed);
+
 	if (error != ZKQ_OK)
 		return error;
 	if (has_runs(schedules))
@@ -371,7 +340,8 @@ take_page(struct zkq_call *call, json_t *schedules)
 		json_t *schedule = add_value(page, json_incref(json_array_get(schedules, next)));
 		json_t *runs = json_object_get(schedule, "last");
 
-		for (size_t size; (size = json_array_size(runs)) > RUNS_SHOWN_MIN &&
+		for (size_t size; !get_count(call->request, "history") &&
+		     (size = json_array_size(runs)) > RUNS_SHOWN_MIN &&
 		     get_time(json_array_get(runs, size - 1), "at") < ensemble_clock_now(call->handle) - 24 * HOUR_MS;)
 			json_array_remove(runs, size - 1);
 		total_runs += json_array_size(runs);
@@ -394,7 +364,7 @@ emit_brief(struct zkq_call *call, json_t *schedules)
 
 	if (error == ZKQ_OK)
 		error = schedules_evaluate(call, &snapshot, schedules, &failures, &problems);
-	struct evaluation page = { call, &snapshot, take_page(call, schedules), true };
+	struct evaluation page = { call, &snapshot, take_page(call, schedules) };
 	if (error == ZKQ_OK)
 		error = read_runs(&page);
 	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(page.schedules); i++)
@@ -413,8 +383,9 @@ run_list(struct zkq_call *call, const json_t *request)
 		.queue = get_string(request, "queue"),
 		.name = get_string(request, "name"),
 		.upcoming = (int)get_count(request, "upcoming"),
-		.history = brief ? RUNS_KEPT : (int)get_int(request, "history", 1),
+		.history = (int)get_int(request, "history", brief ? RUNS_KEPT : 1),
 		.no_states = brief,
+		.waiting = get_string(request, "name") && get_count(request, "history") > 1,
 		.upcoming_series = brief,
 	};
 	json_t *items;
@@ -438,7 +409,7 @@ const struct method method_schedule_list = {
 	    (const struct param[]){
 		{ "brief", .type = PARAM_BOOLEAN, .console = true },
 		{ "count", PARAM_INTEGER, .min = 1, .max = PAGE_SCHEDULES, .console = true },
-		{ "history", PARAM_INTEGER, .max = RUNS_KEPT },
+		{ "history", PARAM_INTEGER, .max = HISTORY_MAX },
 		{ "name", PARAM_STRING, .check = check_worker_name },
 		{ "offset", PARAM_INTEGER, .max = INT32_MAX, .console = true },
 		{ "queue", PARAM_STRING, .check = check_queue_name },

@@ -8,8 +8,9 @@
 
 /*
  * Adds the problem of each schedule to the list, and as "problem" to the schedule. schedules come from
- * describe_schedules() with a history and without states. Removes the failures that a later success of their schedule
- * has made up for. snapshot and failures are not used if no schedule has a run. Returns an error of call_read().
+ * describe_schedules() with a history and without states. Removes the failures that the table of their
+ * schedule does not have as open. snapshot and failures are not used if no schedule has a run. Returns an error of
+ * call_read().
  */
 int schedules_evaluate(struct zkq_call *call, const struct tree_snapshot *snapshot, json_t *schedules,
     struct open_failures *failures, struct problem_list *list);

@@ -1,0 +1,360 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tries.c: tracks the live tries of a schedule until their outcomes are known, and admits waiting ones.
+ *
+ * A try that is missing from the tree has usually ended, but the listing of its segment may also be older than the
+ * task. It counts as ended only if it has a result, or has none after a new listing has not shown it either.
+ */
+#include "core/leader/tries.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <utlist.h>
+
+#include "core/tree/awaited.h"
+#include "core/tree/condition.h"
+#include "core/tree/queue.h"
+#include "core/tree/read.h"
+#include "core/tree/segment.h"
+#include "core/tree/task.h"
+#include "core/util/alloc.h"
+
+struct tracked {
+	struct tracked *next;
+	struct tries *tries;
+	struct task_id id;
+	enum {
+		TRACKED_LISTING, /* waits for a listing whose read.sent exceeds mark */
+		TRACKED_LIVE,
+		TRACKED_READING,
+		TRACKED_ENDED
+	} phase;
+	uint32_t mark;
+	bool unlisted; /* READING: a new listing has not shown the task */
+	struct read *result;
+	enum task_state state; /* ENDED: as for run_table_end_try() */
+	int64_t ended_ms;
+};
+
+/* Tests whether the result of an open failure, or its label "dismissed", exists. */
+struct probe {
+	struct probe *next;
+	struct read *read;
+	int64_t at_ms;
+	bool ends_failure;
+	int64_t dismissed_ms;
+};
+
+const struct task *
+tries_find_task(const struct queue *queue, const struct task_id *id)
+{
+	const struct segment *segment = segment_find(queue, id->seg);
+
+	return segment ? segment_by_token(segment, id->token) : NULL;
+}
+
+static bool
+is_live(const struct rec_cursor *table, const char *token)
+{
+	for (int i = 0; table && i < table->live_count; i++)
+		if (strcmp(table->live[i].id.token, token) == 0)
+			return true;
+	return false;
+}
+
+/* ---- dismissals ---- */
+
+static void
+on_probe(struct tree *tree, struct read *read, const struct zk_reply *reply)
+{
+	struct probe *probe = read->owner;
+
+	(void)tree;
+	probe->ends_failure = reply->rc == (read->node.kind == NODE_LABEL ? RC_OK : RC_NONODE);
+	probe->dismissed_ms = probe->ends_failure && reply->rc == RC_OK ? reply->stat.ctime_ms : 0;
+}
+
+static void
+add_probe(struct tree *tree, struct tries *tries, const struct rec_run *run, struct node node)
+{
+	struct probe *probe = xcalloc(1, sizeof *probe);
+
+	probe->at_ms = run->at_ms;
+	probe->read = read_start(tree, REQ_EXISTS, node, REC_NONE, false, on_probe, probe);
+	LL_PREPEND(tries->probes, probe);
+}
+
+/* After a failure, only the newest open one is tested, because a schedule that always fails has many. */
+static void
+start_probes(struct tree *tree, struct tries *tries, bool all)
+{
+	for (int i = tries->table->run_count - 1; i >= 0 && (all || !tries->probes); i--) {
+		const struct rec_run *run = &tries->table->runs[i];
+
+		if (!run->open || !run->id)
+			continue;
+		const struct task_id id = task_id_from_text(run->id);
+
+		add_probe(tree, tries, run, node_label(&id, LABEL_DISMISSED));
+		add_probe(tree, tries, run, node_of_token(NODE_RESULT, id.queue, id.seg, id.token));
+	}
+}
+
+static bool
+is_probing(const struct tries *tries)
+{
+	for (const struct probe *probe = tries->probes; probe; probe = probe->next)
+		if (!probe->read->answered)
+			return true;
+	return false;
+}
+
+static void
+free_probes(struct tree *tree, struct tries *tries)
+{
+	for (struct probe *probe; (probe = tries->probes); free(probe)) {
+		tries->probes = probe->next;
+		read_free(tree, probe->read);
+	}
+}
+
+/* ---- outcomes ---- */
+
+static void
+await_listing(struct tracked *tracked)
+{
+	const struct segment *segment = segment_find(tracked->tries->queue, tracked->id.seg);
+
+	tracked->phase = TRACKED_LISTING;
+	tracked->mark = segment && segment->list ? segment->list->sent : 0;
+}
+
+/* Returns whether the tree is recent enough to contain the task, and otherwise requests the missing listing. */
+static bool
+has_listing(struct tree *tree, const struct tracked *tracked)
+{
+	const struct queue *queue = tracked->tries->queue;
+	const struct segment *segment = segment_find(queue, tracked->id.seg);
+	const bool exists = segment && !segment->gone && segment->list;
+
+	if (exists ? segment->list->answered > tracked->mark : tracked->id.seg <= queue->tail_seg)
+		return true;
+	if (!exists || segment->list->sent <= tracked->mark)
+		read_want(tree, exists ? segment->list : queue->tail);
+	return false;
+}
+
+static void
+on_result_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
+{
+	struct tracked *tracked = read->owner;
+	const bool valid = reply->rc == RC_OK && !reply->bad;
+
+	read_free(tree, read);
+	tracked->result = NULL;
+	if (reply->rc != RC_OK && !tracked->unlisted) {
+		await_listing(tracked);
+		return;
+	}
+	tracked->phase = TRACKED_ENDED;
+	tracked->state = valid ? reply->record.result.outcome.state : STATE_WAITING;
+	tracked->ended_ms = valid ? reply->stat.ctime_ms : 0;
+	if (!tracked->tries->probes)
+		start_probes(tree, tracked->tries, tracked->state == STATE_DONE);
+}
+
+static void
+poll_try(struct tree *tree, struct tracked *tracked)
+{
+	const struct task_id *id = &tracked->id;
+
+	if (tracked->phase > TRACKED_LIVE)
+		return;
+	if (tries_find_task(tracked->tries->queue, id)) {
+		tracked->phase = TRACKED_LIVE;
+	} else if (tracked->phase == TRACKED_LIVE || has_listing(tree, tracked)) {
+		tracked->unlisted = tracked->phase == TRACKED_LISTING;
+		tracked->phase = TRACKED_READING;
+		tracked->result = read_start(tree, REQ_GET, node_of_token(NODE_RESULT, id->queue, id->seg, id->token),
+		    REC_RESULT, false, on_result_read, tracked);
+	}
+}
+
+enum tries_state
+tries_poll(struct tree *tree, struct tries *tries)
+{
+	enum tries_state state = TRIES_LIVE;
+
+	for (struct tracked *tracked = tries->tracked; tracked; tracked = tracked->next) {
+		poll_try(tree, tracked);
+		if (tracked->phase == TRACKED_ENDED && !is_probing(tries))
+			state = TRIES_ENDED;
+		else if (tracked->phase != TRACKED_LIVE)
+			state = MAX(state, TRIES_UNKNOWN);
+	}
+	return state;
+}
+
+bool
+tries_record(struct arena *arena, const struct tries *tries, struct rec_cursor *table)
+{
+	const int live_count = table->live_count;
+
+	if (is_probing(tries))
+		return false;
+	for (const struct probe *probe = tries->probes; probe; probe = probe->next) {
+		struct rec_run *run = run_table_find(table, probe->at_ms);
+
+		if (probe->ends_failure && run && run->id && strstr(run->id, probe->read->node.task.token))
+			run_table_dismiss(table, run);
+		table->dismissed_ms = MAX(table->dismissed_ms, probe->dismissed_ms);
+	}
+	for (const struct tracked *tracked = tries->tracked; tracked; tracked = tracked->next)
+		if (tracked->phase == TRACKED_ENDED)
+			run_table_end_try(arena, table, tracked->id.token, tracked->state, tracked->ended_ms);
+	return table->live_count < live_count;
+}
+
+void
+tries_track(struct tree *tree, struct tries *tries, const struct rec_cursor *table)
+{
+	struct tracked *tracked, *next;
+	bool has_outcome = false;
+
+	tries->table = table;
+	LL_FOREACH_SAFE(tries->tracked, tracked, next)
+	{
+		if (is_live(table, tracked->id.token)) {
+			has_outcome |= tracked->phase == TRACKED_ENDED;
+			continue;
+		}
+		LL_DELETE(tries->tracked, tracked);
+		read_free(tree, tracked->result);
+		free(tracked);
+	}
+	if (!has_outcome)
+		free_probes(tree, tries);
+	for (int i = 0; table && i < table->live_count; i++) {
+		for (tracked = tries->tracked; tracked && strcmp(tracked->id.token, table->live[i].id.token) != 0;)
+			tracked = tracked->next;
+		if (tracked)
+			continue;
+		tracked = xcalloc(1, sizeof *tracked);
+		*tracked = (struct tracked){ .tries = tries, .id = table->live[i].id };
+		await_listing(tracked);
+		LL_APPEND(tries->tracked, tracked);
+	}
+}
+
+/* ---- admission ---- */
+
+struct candidate {
+	const struct condition_znode *znode;
+	struct turn turn;
+};
+
+bool
+tries_parse_turn(const struct tree *tree, const struct condition_znode *znode, struct turn *turn)
+{
+	const struct task *task = znode->conditions->task;
+
+	/* A try that still waits for something else must not delay the regular runs. */
+	return task && task->phase == TASK_BLOCKED && !condition_has_dependency(task) &&
+	    !condition_start_ms(tree, task) && turn_parse(znode->value.text, turn);
+}
+
+static int
+compare_candidates(const void *a, const void *b)
+{
+	const struct candidate *one = a, *other = b;
+	const struct task *task = one->znode->conditions->task, *other_task = other->znode->conditions->task;
+
+	if (one->turn.backfill != other->turn.backfill)
+		return one->turn.backfill < other->turn.backfill ? -1 : 1;
+	if (one->turn.at_ms != other->turn.at_ms)
+		return one->turn.at_ms < other->turn.at_ms ? -1 : 1;
+	if (task->segment != other_task->segment)
+		return task->segment->seg < other_task->segment->seg ? -1 : 1;
+	return segment_order(task->seq, task->token, other_task->seq, other_task->token);
+}
+
+/* Returns whether a try of this run waits for its turn. */
+static bool
+has_turn(const struct queue *queue, const char *name, int64_t at_ms)
+{
+	char prefix[TURN_PREFIX_SIZE];
+	const size_t len = turn_prefix(name, at_ms, prefix);
+
+	for (const struct condition_znode *znode = queue->turns; znode; znode = znode->waiting_next)
+		if (strncmp(znode->value.text, prefix, len) == 0)
+			return true;
+	return false;
+}
+
+static bool
+waits_for_followed(const struct queue *queue, const char *name, const struct followed *followed,
+    const struct turn *turn)
+{
+	if (!followed || turn->wait == TURN_NO_WAIT)
+		return false;
+	const int64_t needed_ms = followed_needed_ms(followed, turn->at_ms);
+	const bool is_exempt =
+	    turn->wait == TURN_WAIT_IF_KNOWN && needed_ms && run_table_has_forgotten(followed->table, needed_ms);
+
+	return (!is_exempt && !followed_is_done(followed, turn->at_ms)) || has_turn(queue, name, needed_ms);
+}
+
+static int
+count_peers(const struct rec_cursor *table, const struct turn *turn)
+{
+	int count = 0;
+
+	for (int i = 0; turn->backfill && i < table->live_count; i++)
+		count += table->live[i].backfill == turn->backfill;
+	return count;
+}
+
+int
+tries_admit(struct tree *tree, const struct queue *queue, const char *name, const struct rec_schedule *record,
+    const struct followed *followed, struct rec_cursor *table, struct node **conditions)
+{
+	struct arena *arena = &tree->plan->arena;
+	const struct condition_znode *znode;
+	int room, count = 0, admitted = 0, by_users = 0;
+
+	LL_COUNT2(queue->turns, znode, room, waiting_next);
+	if (room == 0)
+		return 0;
+	struct candidate *candidates = arena_alloc(arena, (size_t)room * sizeof *candidates);
+
+	for (znode = queue->turns; znode; znode = znode->waiting_next)
+		if (tries_parse_turn(tree, znode, &candidates[count].turn) &&
+		    strcmp(candidates[count].turn.schedule, name) == 0 && !is_live(table, znode->conditions->token))
+			candidates[count++].znode = znode;
+	qsort(candidates, (size_t)count, sizeof *candidates, compare_candidates);
+	for (int i = 0; i < table->live_count; i++)
+		by_users += table->live[i].by_user;
+	*conditions = arena_alloc(arena, (size_t)MIN(room, BACKFILL_WIDTH_MAX) * sizeof **conditions);
+	for (int i = 0; i < count && by_users + admitted < BACKFILL_WIDTH_MAX; i++) {
+		const struct turn *turn = &candidates[i].turn;
+		const int peers = count_peers(table, turn);
+
+		if ((turn->backfill && peers >= turn->width) ||
+		    waits_for_followed(queue, record->follows, followed, turn))
+			continue;
+		/* The later ones must not overtake it, or a backfill would keep it waiting. */
+		if (record->overlap != OVERLAP_ALLOW && table->live_count > peers)
+			break;
+		if (run_table_find_live(table, turn->at_ms))
+			continue;
+		struct node *node = &(*conditions)[admitted++];
+
+		*node = condition_node(candidates[i].znode->conditions, candidates[i].znode);
+		node->condition.text = arena_string(arena, node->condition.text);
+		run_table_start_try(arena, table,
+		    &(struct rec_try){ task_id_of(node->queue, node->seg, node->task.token), turn->at_ms, turn->origin,
+			.by_user = true, .backfill = turn->backfill });
+	}
+	return admitted;
+}

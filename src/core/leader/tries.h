@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tries.h: the part of schedule.c that admits the tries of a schedule's runs, and finds out how they have ended. See
+ * "Runs" in PROTOCOL.md.
+ */
+#pragma once
+
+#include "core/leader/rule.h"
+#include "core/model/turn.h"
+#include "core/time/run_table.h"
+
+struct condition_znode;
+
+/* The live tries of one schedule. Set queue, and zero the other members. */
+struct tries {
+	struct queue *queue;
+	const struct rec_cursor *table; /* from tries_track() */
+	struct tracked *tracked;        /* list: one for each live try of the table */
+	struct probe *probes;           /* list: reads that show which open failures have been dismissed */
+};
+
+/* In the order of precedence: */
+enum tries_state {
+	TRIES_LIVE,    /* all tries are unfinished, if there are any */
+	TRIES_UNKNOWN, /* one may have ended; call tries_poll() again soon */
+	TRIES_ENDED,   /* tries_record() has an outcome to record */
+};
+
+/* Tracks the live tries of a stored table, which must stay valid until the next call. NULL frees all memory. */
+void tries_track(struct tree *tree, struct tries *tries, const struct rec_cursor *table);
+/* Looks for tries that have left the tree, and starts to read their results. */
+enum tries_state tries_poll(struct tree *tree, struct tries *tries);
+/* Applies the known outcomes and dismissals to a copy of the table. Returns false if there are no outcomes. */
+bool tries_record(struct arena *arena, const struct tries *tries, struct rec_cursor *table);
+/* Returns the unfinished task with this id in the queue, or NULL. */
+const struct task *tries_find_task(const struct queue *queue, const struct task_id *id);
+
+/* Parses a condition from queue.turns. Returns false if its task is unknown, or waits for something else as well. */
+bool tries_parse_turn(const struct tree *tree, const struct condition_znode *znode, struct turn *turn);
+/*
+ * Adds those waiting tries of the named schedule to the table that may start now. followed is NULL unless the schedule
+ * follows another. Returns their number, and sets *conditions to the znodes to delete, in the arena of the plan.
+ */
+int tries_admit(struct tree *tree, const struct queue *queue, const char *name, const struct rec_schedule *record,
+    const struct followed *followed, struct rec_cursor *table, struct node **conditions);

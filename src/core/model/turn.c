@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * turn.c: formats and parses "<schedule>.<time>.<origin><wait>.<backfill>.<width>".
+ */
+#include "core/model/turn.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "core/util/arena.h"
+
+#define DIGITS_MAX 14 /* keeps a time in milliseconds within the years that a record can hold */
+
+static const char origin_letters[RUN_ORIGINS] = { [RUN_REGULAR] = 'r', [RUN_MANUAL] = 'm', [RUN_DATED] = 'd' };
+static const char wait_letters[TURN_WAITS] = { [TURN_NO_WAIT] = 'n', [TURN_WAIT] = 'w', [TURN_WAIT_IF_KNOWN] = 'k' };
+
+const char *
+turn_format(struct arena *arena, const struct turn *turn)
+{
+	return arena_printf(arena, "%s.%lld.%c%c.%lld.%d", turn->schedule, (long long)turn->at_ms,
+	    origin_letters[turn->origin], wait_letters[turn->wait], (long long)turn->backfill, turn->width);
+}
+
+size_t
+turn_prefix(const char *schedule, int64_t at_ms, char prefix[TURN_PREFIX_SIZE])
+{
+	return (size_t)snprintf(prefix, TURN_PREFIX_SIZE, "%s.%lld.", schedule, (long long)at_ms);
+}
+
+/* Reads a dot and a number, and advances *text. */
+static bool
+read_number(const char **text, int64_t *number)
+{
+	const size_t len = **text == '.' ? strspn(*text + 1, "0123456789") : 0;
+
+	if (len == 0 || len > DIGITS_MAX)
+		return false;
+	*number = 0;
+	for (size_t i = 1; i <= len; i++)
+		*number = *number * 10 + (*text)[i] - '0';
+	*text += 1 + len;
+	return true;
+}
+
+bool
+turn_parse(const char *text, struct turn *turn)
+{
+	const size_t len = strcspn(text, ".");
+	int64_t width;
+
+	if (len > SCHEDULE_NAME_MAX)
+		return false;
+	*turn = (struct turn){ 0 };
+	memcpy(turn->schedule, text, len);
+	text += len;
+	if (!read_number(&text, &turn->at_ms) || text[0] != '.' || !text[1])
+		return false;
+	const char *origin = memchr(origin_letters, text[1], RUN_ORIGINS);
+	const char *wait = memchr(wait_letters, text[2], TURN_WAITS);
+
+	if (!origin || !wait)
+		return false;
+	text += 3;
+	if (!read_number(&text, &turn->backfill) || !read_number(&text, &width) || *text || width > BACKFILL_WIDTH_MAX)
+		return false;
+	turn->origin = (enum run_origin)(origin - origin_letters);
+	turn->wait = (enum turn_wait)(wait - wait_letters);
+	turn->width = (int)width;
+	return turn->at_ms > 0 && (turn->origin == RUN_MANUAL) == (turn->at_ms % 1000 != 0);
+}

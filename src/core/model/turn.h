@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * turn.h: the text of a CONDITION_TURN, with which a user's try of a run waits until the leader admits it. See "Runs"
+ * in PROTOCOL.md.
+ */
+#pragma once
+
+#include "core/model/record.h"
+
+#define TURN_PREFIX_SIZE (SCHEDULE_NAME_MAX + 24)
+
+/* How a try depends on the schedule that its own schedule follows. */
+enum turn_wait {
+	TURN_NO_WAIT,
+	TURN_WAIT,          /* the run that it needs must have succeeded */
+	TURN_WAIT_IF_KNOWN, /* the same, unless that run is no longer remembered */
+	TURN_WAITS
+};
+
+struct turn {
+	char schedule[SCHEDULE_NAME_MAX + 1];
+	int64_t at_ms;
+	enum run_origin origin;
+	enum turn_wait wait;
+	int64_t backfill; /* as in struct rec_try */
+	int width;        /* at most this many tries of the backfill run at once */
+};
+
+/* Returns the text, such as "nightly.1767225600000.dw.0.0", in arena. */
+const char *turn_format(struct arena *arena, const struct turn *turn);
+/* Writes the text with which all turns of one run begin, and returns its length. */
+size_t turn_prefix(const char *schedule, int64_t at_ms, char prefix[TURN_PREFIX_SIZE]);
+/* Returns false if the text is invalid. Does not validate the name of the schedule. */
+bool turn_parse(const char *text, struct turn *turn);

@@ -1,0 +1,308 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * run_table.c: the rules R1 to R3 and R6 of "Runs" in PROTOCOL.md.
+ */
+#include "core/time/run_table.h"
+
+#include <string.h>
+#include <sys/param.h>
+
+#define LIVE_MAX (2 * BACKFILL_WIDTH_MAX) /* bounds the cursor if overlapping runs never end */
+
+/* Returns a copy of an array with space for room elements. */
+static void *
+copy_array(struct arena *arena, const void *array, int count, int room, size_t size)
+{
+	void *copy = arena_alloc(arena, (size_t)room * size);
+
+	return count ? memcpy(copy, array, (size_t)count * size) : copy;
+}
+
+struct rec_cursor
+run_table_copy(struct arena *arena, const struct rec_cursor *table)
+{
+	struct rec_cursor copy = table ? *table : (struct rec_cursor){ 0 };
+
+	copy.times = arena_string(arena, copy.times);
+	copy.zone = arena_string(arena, copy.zone);
+	copy.run_room = copy.run_count + 1;
+	copy.runs = copy_array(arena, copy.runs, copy.run_count, copy.run_room, sizeof *copy.runs);
+	copy.live = copy_array(arena, copy.live, copy.live_count, copy.live_count + 1, sizeof *copy.live);
+	for (struct rec_run *run = copy.runs; run < copy.runs + copy.run_count; run++) {
+		run->id = arena_string(arena, run->id);
+		run->why = arena_string(arena, run->why);
+	}
+	return copy;
+}
+
+/* ---- queries ---- */
+
+/* Returns the number of rows before a time. */
+static int
+count_before(const struct rec_cursor *table, int64_t at_ms)
+{
+	int low = 0, high = table->run_count;
+
+	while (low < high) {
+		const int middle = (low + high) / 2;
+
+		if (table->runs[middle].at_ms < at_ms)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+struct rec_run *
+run_table_find(const struct rec_cursor *table, int64_t at_ms)
+{
+	const int index = count_before(table, at_ms);
+
+	return index < table->run_count && table->runs[index].at_ms == at_ms ? &table->runs[index] : NULL;
+}
+
+const struct rec_try *
+run_table_find_live(const struct rec_cursor *table, int64_t at_ms)
+{
+	for (int i = table->live_count - 1; i >= 0; i--)
+		if (table->live[i].at_ms == at_ms)
+			return &table->live[i];
+	return NULL;
+}
+
+const struct rec_run *
+run_table_open_failure(const struct rec_cursor *table)
+{
+	for (int i = table->run_count - 1; i >= 0; i--)
+		if (table->runs[i].open)
+			return &table->runs[i];
+	return NULL;
+}
+
+bool
+run_table_has_forgotten(const struct rec_cursor *table, int64_t at_ms)
+{
+	return at_ms <= table->forgotten_ms && !run_table_find(table, at_ms) && !run_table_find_live(table, at_ms);
+}
+
+bool
+run_table_excludes(const struct rec_cursor *table, int64_t at_ms)
+{
+	return at_ms > MAX(table->since_ms, table->forgotten_ms) && at_ms <= table->at_ms &&
+	    !run_table_find(table, at_ms);
+}
+
+/* ---- changes ---- */
+
+/* Adds a row, or replaces that of the same time. */
+static void
+put_row(struct arena *arena, struct rec_cursor *table, struct rec_run run)
+{
+	const int index = count_before(table, run.at_ms);
+
+	if (!run_table_find(table, run.at_ms)) {
+		if (table->run_count == table->run_room) {
+			table->run_room *= 2;
+			table->runs = copy_array(arena, table->runs, table->run_count, table->run_room, sizeof run);
+		}
+		memmove(&table->runs[index + 1], &table->runs[index],
+		    (size_t)(table->run_count++ - index) * sizeof run);
+	}
+	table->runs[index] = run;
+}
+
+static struct rec_run
+describe_try(struct arena *arena, const struct rec_try *try)
+{
+	return (struct rec_run){ .at_ms = try->at_ms,
+		.id = arena_printf(arena, "%s.%u.%s", try->id.queue, (unsigned)try->id.seg, try->id.token),
+		.origin = try->origin };
+}
+
+static void
+remove_live(struct rec_cursor *table, int index)
+{
+	memmove(&table->live[index], &table->live[index + 1],
+	    (size_t)(--table->live_count - index) * sizeof *table->live);
+}
+
+void
+run_table_add_no_task(struct arena *arena, struct rec_cursor *table, int64_t at_ms, enum no_task_reason reason,
+    const char *why)
+{
+	const struct rec_run *old = run_table_find(table, at_ms);
+
+	if (old && !old->reason)
+		return;
+	put_row(arena, table,
+	    (struct rec_run){ .at_ms = at_ms,
+		.why = why,
+		.reason = reason,
+		.origin = at_ms % 1000 ? RUN_MANUAL : RUN_REGULAR,
+		.open = reason == NO_TASK_LATE || reason == NO_TASK_QUEUE_FULL || reason == NO_TASK_INVALID });
+}
+
+void
+run_table_start_try(struct arena *arena, struct rec_cursor *table, const struct rec_try *try)
+{
+	const struct rec_run *old = run_table_find(table, try->at_ms);
+
+	/* An outcome stays until the try has one of its own. */
+	if (!old || (old->reason && !old->open))
+		put_row(arena, table, describe_try(arena, try));
+	for (struct rec_run *run = table->runs; try->origin != RUN_MANUAL && run->at_ms < try->at_ms; run++)
+		if (run->reason == NO_TASK_WAITING) {
+			run->reason = NO_TASK_SUPERSEDED;
+			run->why = "a later time ran while this one was waiting for the schedule that it follows";
+		}
+	for (int i = 0; i < table->live_count && table->live_count >= LIVE_MAX; i++)
+		if (!table->live[i].by_user)
+			remove_live(table, i);
+	table->live = copy_array(arena, table->live, table->live_count, table->live_count + 1, sizeof *try);
+	table->live[table->live_count++] = *try;
+}
+
+/* With overlapping runs, a regular run can fail after a later one has succeeded. */
+static bool
+has_later_success(const struct rec_cursor *table, int64_t at_ms)
+{
+	for (int i = count_before(table, at_ms + 1); i < table->run_count; i++)
+		if (table->runs[i].state == STATE_DONE && table->runs[i].id && table->runs[i].origin != RUN_DATED)
+			return true;
+	return false;
+}
+
+static void
+record_success(struct rec_cursor *table, const struct rec_try *try, int64_t ended_ms)
+{
+	for (struct rec_run *run = table->runs; try->origin != RUN_DATED && run->at_ms < try->at_ms; run++)
+		run->open &= run->origin == RUN_DATED;
+	if (!try->by_user || try->origin == RUN_MANUAL || try->at_ms >= table->at_ms)
+		table->done_ms = MAX(table->done_ms, ended_ms);
+}
+
+void
+run_table_end_try(struct arena *arena, struct rec_cursor *table, const char *token, enum task_state state,
+    int64_t ended_ms)
+{
+	int index = 0;
+
+	while (index < table->live_count && strcmp(table->live[index].id.token, token) != 0)
+		index++;
+	if (index == table->live_count)
+		return;
+	const struct rec_try try = table->live[index];
+	const struct rec_run *old = run_table_find(table, try.at_ms);
+	const bool failed = task_state_is_failure(state);
+	struct rec_run run = describe_try(arena, &try);
+
+	remove_live(table, index);
+	if (state != STATE_DONE && !failed && old && old->open)
+		return;
+	run.state = state;
+	run.ended_ms = ended_ms;
+	run.open = failed && (try.by_user || !has_later_success(table, try.at_ms));
+	put_row(arena, table, run);
+	if (state == STATE_DONE)
+		record_success(table, &try, ended_ms);
+}
+
+void
+run_table_dismiss(struct rec_cursor *table, struct rec_run *run)
+{
+	/* The earlier failures without an id cannot be dismissed by themselves. */
+	for (struct rec_run *earlier = table->runs; run->origin != RUN_DATED && earlier < run; earlier++)
+		earlier->open &= earlier->id != NULL;
+	run->open = false;
+}
+
+/* ---- limits ---- */
+
+static bool
+has_details(const struct rec_run *run)
+{
+	return run->id || run->why;
+}
+
+static int64_t
+written_ms(const struct rec_run *run)
+{
+	return MAX(run->at_ms, run->ended_ms);
+}
+
+/* Returns the row whose details are to be dropped next, or NULL. A user needs the id of a failure to end it. */
+static struct rec_run *
+find_excess_details(struct rec_cursor *table)
+{
+	struct rec_run *oldest = NULL, *oldest_failure = NULL;
+	int count = 0, failures = 0;
+	bool has_regular_failure = false;
+
+	for (int i = table->run_count - 1; i >= 0; i--) {
+		struct rec_run *run = &table->runs[i];
+		const bool needed = run->open && run->id && (run->origin == RUN_DATED || !has_regular_failure);
+		struct rec_run **choice = needed ? &oldest_failure : &oldest;
+
+		if (!has_details(run))
+			continue;
+		has_regular_failure |= needed && run->origin != RUN_DATED;
+		failures += needed;
+		count += !needed;
+		if (!*choice || written_ms(run) <= written_ms(*choice))
+			*choice = run;
+	}
+	if (failures > RUN_TIMES_KEPT)
+		return oldest_failure;
+	return count > RUNS_KEPT ? oldest : NULL;
+}
+
+void
+run_table_trim(struct rec_cursor *table)
+{
+	int times_left = 0, kept = 0;
+
+	for (struct rec_run *run; (run = find_excess_details(table));)
+		run->id = run->why = NULL;
+	for (int i = 0; i < table->run_count; i++)
+		times_left += table->runs[i].origin != RUN_MANUAL;
+	for (int i = 0; i < table->run_count; i++) {
+		const struct rec_run *run = &table->runs[i];
+		const bool is_scheduled = run->origin != RUN_MANUAL;
+
+		if (has_details(run) || (is_scheduled && times_left <= RUN_TIMES_KEPT))
+			table->runs[kept++] = *run;
+		else if (is_scheduled)
+			table->forgotten_ms = MAX(table->forgotten_ms, run->at_ms);
+		times_left -= is_scheduled;
+	}
+	table->run_count = kept;
+}
+
+/* ---- following ---- */
+
+int64_t
+followed_needed_ms(const struct followed *followed, int64_t at_ms)
+{
+	const struct rec_cursor *table = followed->table;
+
+	if (!table)
+		return 0;
+	const int64_t needed_ms =
+	    calendar_latest(&followed->calendar->times, &followed->calendar->zone, at_ms / 1000) * 1000;
+
+	/* If the schedule had other times then, its rows show which. */
+	for (int i = count_before(table, at_ms + 1) - 1; i >= 0 && run_table_excludes(table, needed_ms); i--)
+		if (table->runs[i].origin != RUN_MANUAL && table->runs[i].at_ms > table->forgotten_ms)
+			return table->runs[i].at_ms;
+	return needed_ms;
+}
+
+bool
+followed_is_done(const struct followed *followed, int64_t at_ms)
+{
+	const int64_t needed_ms = followed_needed_ms(followed, at_ms);
+	const struct rec_run *run = needed_ms ? run_table_find(followed->table, needed_ms) : NULL;
+
+	return run && run->state == STATE_DONE && !run_table_find_live(followed->table, needed_ms);
+}

@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * run_table.h: the table of a schedule's runs, which is part of its cursor; see "Runs" in PROTOCOL.md. The leader
+ * applies these functions to the stored table, and clients to their own copy. Times are on the server clock.
+ *
+ * The functions that change a table need one from run_table_copy(), with the same arena. They invalidate pointers to
+ * its rows and tries.
+ */
+#pragma once
+
+#include "core/model/record.h"
+#include "core/time/schedule.h"
+#include "core/util/arena.h"
+
+/* Returns a deep copy in arena. table may be NULL, which gives an empty one. */
+struct rec_cursor run_table_copy(struct arena *arena, const struct rec_cursor *table);
+/* Returns the row of a time, or NULL. */
+struct rec_run *run_table_find(const struct rec_cursor *table, int64_t at_ms);
+/* Returns the newest live try of a time, or NULL. */
+const struct rec_try *run_table_find_live(const struct rec_cursor *table, int64_t at_ms);
+/* Returns the row of the latest time whose failure is open, or NULL. */
+const struct rec_run *run_table_open_failure(const struct rec_cursor *table);
+/* Returns whether the table may have had a row for this time, but has none now. */
+bool run_table_has_forgotten(const struct rec_cursor *table, int64_t at_ms);
+/* Returns whether the table proves that this time was not scheduled, as happens after a change of the times. */
+bool run_table_excludes(const struct rec_cursor *table, int64_t at_ms);
+
+/* Records that a time gets no task, unless it has had one. why is borrowed, and may be NULL. */
+void run_table_add_no_task(struct arena *arena, struct rec_cursor *table, int64_t at_ms, enum no_task_reason reason,
+    const char *why);
+/* Adds a try to the live ones. */
+void run_table_start_try(struct arena *arena, struct rec_cursor *table, const struct rec_try *try);
+/*
+ * Records the final state of the live try with this token, if there is one. STATE_WAITING means that it has no result.
+ */
+void run_table_end_try(struct arena *arena, struct rec_cursor *table, const char *token, enum task_state state,
+    int64_t ended_ms);
+/* Ends the failure of a row, because its result was dismissed or removed. */
+void run_table_dismiss(struct rec_cursor *table, struct rec_run *run);
+/* Drops the ids and rows that exceed the limits. Call it before the table is stored. */
+void run_table_trim(struct rec_cursor *table);
+
+/* What is known about the schedule that another one follows. Both members are NULL if it is missing or invalid. */
+struct followed {
+	const struct rec_cursor *table;
+	const struct calendar *calendar;
+};
+
+/* Returns the time of the followed schedule that the follower's run at at_ms needs, or 0 if there is none. */
+int64_t followed_needed_ms(const struct followed *followed, int64_t at_ms);
+/* Returns whether that run has succeeded, and is not being tried again. */
+bool followed_is_done(const struct followed *followed, int64_t at_ms);

@@ -1,0 +1,340 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * run.c: submits tries of a schedule's runs. Each is an ordinary task or job that waits until the leader gives it its
+ * turn, so a backfill continues without its client.
+ */
+#include "config.h"
+
+#include "lib/methods/schedule/run.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "lib/methods/job/lineage.h"
+#include "lib/methods/job/submit.h"
+#include "lib/methods/schedule/merge.h"
+#include "lib/methods/schedule/record.h"
+#include "lib/methods/schedule/table.h"
+
+#define DAY_SECONDS 86400
+
+struct runs {
+	struct zkq_call *call;
+	const char *queue, *name;
+	int64_t now_ms;
+	struct loaded_schedule schedule, followed;
+	struct waiting_tries waiting;
+	struct turn turn;                  /* what the tries have in common */
+	int64_t times[RUN_TIMES_KEPT + 1]; /* ascending */
+	int count;
+};
+
+/* ---- choosing the times ---- */
+
+static int64_t
+local_day(const struct runs *runs, int64_t at_ms)
+{
+	return (at_ms / 1000 + zone_at(&runs->schedule.calendar.zone, at_ms / 1000).offset_s) / DAY_SECONDS;
+}
+
+/* Returns the first time of the calendar after at_ms, or NEVER. */
+static int64_t
+next_time(const struct runs *runs, int64_t at_ms)
+{
+	const struct calendar *calendar = &runs->schedule.calendar;
+	const int64_t next_s = calendar_next(&calendar->times, &calendar->zone, at_ms / 1000);
+
+	return next_s == CALENDAR_NEVER ? NEVER : next_s * 1000;
+}
+
+/* Returns whether this is the only time of its day, and the day has a row. The times may have been changed since. */
+static bool
+day_has_row(const struct runs *runs, int64_t at_ms)
+{
+	const struct rec_cursor *table = &runs->schedule.table;
+	const struct calendar *calendar = &runs->schedule.calendar;
+	const int64_t day = local_day(runs, at_ms), next_ms = next_time(runs, at_ms);
+
+	for (int i = 0; i < table->run_count && at_ms <= table->since_ms; i++)
+		if (table->runs[i].origin != RUN_MANUAL && local_day(runs, table->runs[i].at_ms) == day)
+			return (next_ms == NEVER || local_day(runs, next_ms) != day) &&
+			    local_day(runs,
+				calendar_latest(&calendar->times, &calendar->zone, at_ms / 1000 - 1) * 1000) != day;
+	return false;
+}
+
+static int
+compare_times(const void *a, const void *b)
+{
+	const int64_t *one = a, *other = b;
+
+	return *one < *other ? -1 : *one > *other;
+}
+
+/* Finds the scheduled times from since_ms and before until_ms. Stops when there are more than RUN_TIMES_KEPT. */
+static void
+find_times(struct runs *runs, int64_t since_ms, int64_t until_ms)
+{
+	const struct rec_cursor *table = &runs->schedule.table;
+
+	for (const struct rec_run *run = table->runs; run < table->runs + table->run_count; run++)
+		if (run->origin != RUN_MANUAL && run->at_ms >= since_ms && run->at_ms < until_ms &&
+		    runs->count <= RUN_TIMES_KEPT)
+			runs->times[runs->count++] = run->at_ms;
+	for (int64_t at_ms = next_time(runs, since_ms - 1); at_ms < until_ms && runs->count <= RUN_TIMES_KEPT;
+	     at_ms = next_time(runs, at_ms)) {
+		if (run_table_excludes(table, at_ms))
+			at_ms = table->at_ms; /* the rows are complete up to there */
+		else if (!run_table_find(table, at_ms) && !day_has_row(runs, at_ms))
+			runs->times[runs->count++] = at_ms;
+	}
+	qsort(runs->times, (size_t)runs->count, sizeof *runs->times, compare_times);
+}
+
+static int
+reject_future(struct runs *runs, int64_t at_ms)
+{
+	return call_fail(runs->call, ZKQ_EINVAL, "%s: %s is in the future; give an earlier date, or none to run it now",
+	    runs->name, format_run_time(&runs->call->arena, &runs->schedule.calendar.zone, at_ms));
+}
+
+static int
+choose_single_time(struct runs *runs)
+{
+	const int64_t day_ms = get_time(runs->call->request, "day");
+	const int64_t given_ms = get_time(runs->call->request, "scheduled_time");
+	int64_t end_ms = day_ms + 22 * HOUR_MS;
+
+	runs->turn.origin = day_ms || given_ms ? RUN_DATED : RUN_MANUAL;
+	if (!day_ms) {
+		runs->times[runs->count++] = given_ms ? given_ms / 1000 * 1000 : runs->now_ms | 1;
+		return given_ms > runs->now_ms ? reject_future(runs, given_ms) : ZKQ_OK;
+	}
+	/* A change of the clocks makes a day shorter or longer. */
+	while (local_day(runs, end_ms) == local_day(runs, day_ms))
+		end_ms += HOUR_MS / 4;
+	find_times(runs, day_ms, end_ms);
+	if (day_ms > runs->now_ms || (runs->count == 1 && runs->times[0] > runs->now_ms))
+		return reject_future(runs, runs->count ? runs->times[0] : day_ms);
+	const char *date = schedule_date(&runs->call->arena, &runs->schedule.calendar.zone, day_ms);
+
+	if (runs->count == 0)
+		return call_fail(runs->call, ZKQ_EINVAL,
+		    "%s has no run on that day; add the time of day, as in '%s 12:00'", runs->name, date);
+	if (runs->count > 1)
+		return call_fail(runs->call, ZKQ_EINVAL,
+		    "%s has several runs on that day; add the time of day, as in '%s', or give the range %s..%s",
+		    runs->name, format_run_time(&runs->call->arena, &runs->schedule.calendar.zone, runs->times[0]),
+		    date, date);
+	return ZKQ_OK;
+}
+
+static bool
+needs_forgotten_run(const struct runs *runs, int64_t at_ms)
+{
+	const struct followed followed = schedule_as_followed(&runs->followed);
+	const int64_t needed_ms = followed_needed_ms(&followed, at_ms);
+
+	return needed_ms && run_table_has_forgotten(followed.table, needed_ms);
+}
+
+/* Returns the member of the reply that counts this time as left out of a backfill, or NULL if it is to run. */
+static const char *
+find_exclusion(const struct runs *runs, int64_t at_ms)
+{
+	const struct rec_cursor *table = &runs->schedule.table;
+	const struct rec_run *run = run_table_find(table, at_ms);
+
+	/* A time after the cursor is about to get its regular run. */
+	if (run_table_find_live(table, at_ms) || waiting_tries_find(&runs->waiting, runs->name, at_ms) ||
+	    (run ? run->reason == NO_TASK_WAITING : at_ms > table->at_ms))
+		return "unfinished";
+	if (get_bool(runs->call->request, "again"))
+		return NULL;
+	if (run && run->state == STATE_DONE)
+		return "succeeded";
+	if (run_table_has_forgotten(table, at_ms) || (run && !run->reason && run->state == STATE_WAITING) ||
+	    needs_forgotten_run(runs, at_ms))
+		return "forgotten";
+	return NULL;
+}
+
+static int
+check_room(struct runs *runs)
+{
+	const struct zk_reply *queue = call_get(runs->call, node_of_queue(NODE_QUEUE, runs->queue), REC_QUEUE);
+	const struct job_plan *job = runs->schedule.record.job;
+	const long long needed = (long long)runs->count * (job ? job->size + 1 : 1);
+	const int error = call_await(runs->call);
+
+	if (error != ZKQ_OK || !has_record(queue))
+		return error;
+	const long long room = MAX(0, queue->record.queue.waiting_max - runs->waiting.queue_tasks);
+
+	if (needed <= room)
+		return ZKQ_OK;
+	return call_fail(runs->call, ZKQ_ESIZE,
+	    "%s: the backfill has %lld tasks, but the queue %s has room for %lld; give a shorter range", runs->name,
+	    needed, runs->queue, room);
+}
+
+static int
+choose_range(struct runs *runs)
+{
+	struct zkq_call *call = runs->call;
+	const int64_t since_ms = get_time(call->request, "since"), until_ms = get_time(call->request, "until");
+	int count = 0;
+
+	if (until_ms <= since_ms || !since_ms)
+		return call_fail(call, ZKQ_EINVAL,
+		    "%s: the range needs a beginning and a later end; give the earlier date first", runs->name);
+	if (since_ms > runs->now_ms || local_day(runs, until_ms - 1) > local_day(runs, runs->now_ms))
+		return reject_future(runs, since_ms > runs->now_ms ? since_ms : until_ms - 1000);
+	find_times(runs, since_ms, MIN(until_ms, runs->now_ms));
+	if (runs->count > RUN_TIMES_KEPT)
+		return call_fail(call, ZKQ_ESIZE, "%s: the range has more than %d scheduled times; give a shorter one",
+		    runs->name, RUN_TIMES_KEPT);
+	if (runs->count == 0)
+		return call_fail(call, ZKQ_EINVAL, "%s: the range has no past scheduled time; see 'zkq cron show %s'",
+		    runs->name, runs->name);
+	for (int i = 0; i < runs->count; i++) {
+		const char *excluded = find_exclusion(runs, runs->times[i]);
+
+		if (excluded)
+			put_int(call->reply, excluded, get_count(call->reply, excluded) + 1);
+		else
+			runs->times[count++] = runs->times[i];
+	}
+	runs->count = count;
+	runs->turn.origin = RUN_DATED;
+	runs->turn.backfill = runs->now_ms;
+	runs->turn.width = (int)get_int(call->request, "max_running", 1);
+	return check_room(runs);
+}
+
+/* ---- submitting ---- */
+
+/* Adds what belongs to this try to a task, or to the entry of a job. */
+static void
+prepare_try(struct zkq_call *call, const struct turn *turn, json_t *times, json_t *task)
+{
+	json_object_update(task, times);
+	put_string(task, "turn", turn_format(&call->arena, turn));
+	put_string(task, "by", call->handle->by);
+	put_time(task, "at", link_wall_ms());
+	if (json_object_size(json_object_get(call->request, "env")))
+		put_value(lineage_edit(task), "corrections", copy_members(json_object(), call->request, "env"));
+	if (get_element(call->request, "args", 0))
+		copy_members(lineage_edit(task), call->request, "args");
+}
+
+static int
+submit_job(struct runs *runs, json_t *times, json_t *item)
+{
+	struct zkq_call *call = runs->call;
+	json_auto_t *job = parse_json(runs->schedule.record.job_text, 0, NULL);
+	struct job_plan plan;
+	int error = ZKQ_OK;
+
+	if (get_element(call->request, "args", 0) && get_element(job, "stages", 1))
+		return call_fail(call, ZKQ_EINVAL, "%s runs several stages; pass a variable instead of arguments",
+		    runs->name);
+	prepare_try(call, &runs->turn, times, job);
+	json_object_update_missing(times, json_object_get(job, "shared"));
+	json_object_set(job, "shared", times);
+	EACH_ITEM (stage, json_object_get(job, "stages"))
+		if (error == ZKQ_OK)
+			error = merge_run_options(call, json_object_get(stage, "task"));
+	if (error == ZKQ_OK)
+		error = job_prepare(call, runs->queue, job, TASK_STORED, &plan, NULL);
+	return error == ZKQ_OK && !get_bool(call->request, "dry_run") ? job_submit(call, runs->queue, &plan, item)
+								      : error;
+}
+
+static int
+submit_task(struct runs *runs, json_t *times, json_t *item)
+{
+	struct zkq_call *call = runs->call;
+	const struct rec_task *stored = &runs->schedule.record.task;
+	json_auto_t *task = parse_json_bytes(stored->text, stored->len, JSON_ALLOW_NUL, NULL);
+	struct submit_task prepared;
+
+	json_object_del(task, "sig");
+	prepare_try(call, &runs->turn, times, task);
+	int error = merge_run_options(call, task);
+
+	if (error == ZKQ_OK)
+		error = submit_prepare(call, task, TASK_STORED, &prepared);
+	if (error != ZKQ_OK || get_bool(call->request, "dry_run"))
+		return error;
+	json_auto_t *items = submit_tasks(call, runs->queue, &prepared, 1, &error);
+
+	put_string(item, "id", get_string(json_array_get(items, 0), "id"));
+	return error == ZKQ_OK ? error : submit_fail(call, json_array_get(items, 0), error);
+}
+
+static int
+submit_try(struct runs *runs, int64_t at_ms, json_t *item)
+{
+	struct arena *arena = &runs->call->arena;
+	const struct zone *zone = &runs->schedule.calendar.zone;
+	const char *follows = runs->schedule.record.follows;
+	json_auto_t *times = json_pack("{ss ss ss}", "schedule", runs->name, "scheduled_time",
+	    start_rule_time(arena, at_ms), "date", schedule_date(arena, zone, at_ms));
+
+	runs->turn.at_ms = at_ms;
+	if (runs->turn.origin == RUN_DATED)
+		runs->turn.wait = needs_forgotten_run(runs, at_ms) ? TURN_WAIT_IF_KNOWN : TURN_WAIT;
+	if (follows && runs->turn.wait == TURN_WAIT)
+		put_string(item, "detail", describe_wait(arena, follows, &runs->followed, &runs->waiting, at_ms));
+	put_zoned_time(item, "scheduled_time", at_ms / 1000 * 1000, zone);
+	return runs->schedule.record.job ? submit_job(runs, times, item) : submit_task(runs, times, item);
+}
+
+static int
+submit_range(struct runs *runs)
+{
+	struct zkq_call *call = runs->call;
+	json_t *items = put_value(call->reply, "runs", json_array());
+	int error = ZKQ_OK;
+
+	for (int i = 0; i < runs->count && error == ZKQ_OK; i++) {
+		call_progress(call);
+		error = submit_try(runs, runs->times[i], add_value(items, json_object()));
+		if (error != ZKQ_OK && i > 0)
+			put_format(call->error, "hint",
+			    "%d of %d runs were submitted; repeat the backfill from %s to submit the others", i,
+			    runs->count, format_run_time(&call->arena, &runs->schedule.calendar.zone, runs->times[i]));
+	}
+	return error;
+}
+
+int
+submit_runs(struct zkq_call *call, const char *queue, const char *name)
+{
+	const json_t *request = call->request;
+	const bool is_range = get_time(request, "since") || get_time(request, "until");
+	struct runs *runs = arena_alloc(&call->arena, sizeof *runs);
+
+	if (is_range + !!get_time(request, "day") + !!get_time(request, "scheduled_time") > 1)
+		return call_fail(call, ZKQ_EREQUEST,
+		    "day, scheduled_time and a range cannot be combined; give one of them");
+	*runs = (struct runs){ .call = call, .queue = queue, .name = name };
+	strcpy(runs->turn.schedule, name);
+	int error = is_range ? waiting_tries_read(call, queue, &runs->waiting) : ZKQ_OK;
+
+	if (error == ZKQ_OK)
+		error = schedule_load(call, queue, name, &runs->schedule);
+	if (error == ZKQ_OK && !runs->schedule.is_valid)
+		error = ZKQ_ENOENT;
+	if (error == ZKQ_OK && runs->schedule.record.follows)
+		error = schedule_load(call, queue, runs->schedule.record.follows, &runs->followed);
+	runs->now_ms = ensemble_clock_now(call->handle);
+	if (error == ZKQ_OK)
+		error = is_range ? choose_range(runs) : choose_single_time(runs);
+	if (error == ZKQ_OK)
+		error = is_range ? submit_range(runs) : submit_try(runs, runs->times[0], call->reply);
+	free(runs->waiting.list);
+	return error;
+}

@@ -1,0 +1,164 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * table.c: the client's view of the table of a schedule's runs.
+ */
+#include "config.h"
+
+#include "lib/methods/schedule/table.h"
+
+#include <string.h>
+
+#include "core/util/array.h"
+#include "lib/handle/method.h"
+
+/* ---- tables ---- */
+
+/* The arg of a request has the index of its table in the upper half, and that of a row in the lower one. */
+struct update {
+	struct arena *arena;
+	struct rec_cursor *const *tables;
+};
+
+static void
+on_live_result(void *context, const struct zk_reply *reply)
+{
+	const struct update *update = context;
+
+	if (has_record(reply))
+		run_table_end_try(update->arena, update->tables[reply->arg >> 32], reply->node.task.token,
+		    reply->record.result.outcome.state, reply->stat.ctime_ms);
+}
+
+static void
+on_open_failure(void *context, const struct zk_reply *reply)
+{
+	struct rec_cursor *table = ((const struct update *)context)->tables[reply->arg >> 32];
+
+	if (reply->rc == (reply->node.kind == NODE_LABEL ? RC_OK : RC_NONODE))
+		run_table_dismiss(table, &table->runs[(uint32_t)reply->arg]);
+}
+
+static struct node
+result_node(const struct task_id *id)
+{
+	return node_of_token(NODE_RESULT, id->queue, id->seg, id->token);
+}
+
+int
+tables_update(struct zkq_call *call, struct arena *arena, struct rec_cursor *const *tables, int count)
+{
+	struct update update = { arena, tables };
+	struct task_id id;
+
+	for (int i = 0; i < count; i++)
+		for (int j = 0; j < tables[i]->live_count; j++)
+			plan_get(&call->plan, 0, (uint64_t)i << 32, result_node(&tables[i]->live[j].id), REC_RESULT,
+			    false);
+	const int error = call_read(call, on_live_result, &update);
+
+	if (error != ZKQ_OK)
+		return error;
+	for (int i = 0; i < count; i++)
+		for (int row = 0; row < tables[i]->run_count; row++) {
+			const struct rec_run *run = &tables[i]->runs[row];
+			const uint64_t arg = (uint64_t)i << 32 | (uint32_t)row;
+
+			if (!run->open || !run->id || !id_parse(run->id, &id))
+				continue;
+			plan_exists(&call->plan, 0, arg, node_label(&id, LABEL_DISMISSED), false);
+			plan_exists(&call->plan, 0, arg, result_node(&id), false);
+		}
+	return call_read(call, on_open_failure, &update);
+}
+
+int
+schedule_load(struct zkq_call *call, const char *queue, const char *name, struct loaded_schedule *schedule)
+{
+	const struct zk_reply *znode = call_get(call, node_schedule(NODE_SCHEDULE, queue, name), REC_SCHEDULE);
+	const struct zk_reply *cursor = call_get(call, node_schedule(NODE_CURSOR, queue, name), REC_CURSOR);
+	const int error = call_await(call);
+	struct calendar *calendar = &schedule->calendar;
+	char why[CRON_EXPR_WHY_SIZE];
+
+	*schedule = (struct loaded_schedule){ 0 };
+	if (error != ZKQ_OK || !has_record(znode) || znode->record.schedule.removed ||
+	    !schedule_calendar(&znode->record.schedule, name, &calendar->times, &calendar->zone, why))
+		return error;
+	schedule->is_valid = true;
+	schedule->record = znode->record.schedule;
+	schedule->table = run_table_copy(&call->arena, has_record(cursor) ? &cursor->record.cursor : NULL);
+	if (!has_record(cursor))
+		schedule->table.since_ms = schedule->table.at_ms = znode->stat.mtime_ms;
+	return tables_update(call, &call->arena, &(struct rec_cursor *){ &schedule->table }, 1);
+}
+
+struct followed
+schedule_as_followed(const struct loaded_schedule *schedule)
+{
+	return schedule->is_valid ? (struct followed){ &schedule->table, &schedule->calendar } : (struct followed){ 0 };
+}
+
+const char *
+format_run_time(struct arena *arena, const struct zone *zone, int64_t at_ms)
+{
+	const int64_t local_s = at_ms / 1000 + zone_at(zone, at_ms / 1000).offset_s;
+
+	return arena_printf(arena, "%s %.*s", schedule_date(arena, zone, at_ms), local_s % 60 ? 8 : 5,
+	    strchr(start_rule_time(arena, local_s * 1000), 'T') + 1);
+}
+
+/* ---- waiting tries ---- */
+
+struct search {
+	struct zkq_call *call;
+	struct waiting_tries *tries;
+};
+
+static void
+on_listing(void *context, const struct zk_reply *reply)
+{
+	const struct search *search = context;
+	struct waiting_tries *tries = search->tries;
+	struct waiting_try try;
+
+	EACH_CHILD (segment, reply, NODE_SEGMENT)
+		plan_list(&search->call->plan, 0, 0, *segment, false);
+	tries->queue_tasks += reply_count_children(reply, NODE_TASK);
+	EACH_CHILD (node, reply, NODE_CONDITION) {
+		if (node->condition.kind != CONDITION_TURN || !turn_parse(node->condition.text, &try.turn))
+			continue;
+		try.id = task_id_of(node->queue, node->seg, node->task.token);
+		*(struct waiting_try *)array_add(&tries->list, &tries->count, &tries->room, sizeof try) = try;
+	}
+}
+
+int
+waiting_tries_read(struct zkq_call *call, const char *queue, struct waiting_tries *tries)
+{
+	plan_list(&call->plan, 0, 0, node_of_queue(NODE_TASKS, queue), false);
+	return call_read(call, on_listing, &(struct search){ call, tries });
+}
+
+const struct waiting_try *
+waiting_tries_find(const struct waiting_tries *tries, const char *name, int64_t at_ms)
+{
+	for (int i = 0; i < tries->count; i++)
+		if (tries->list[i].turn.at_ms == at_ms && strcmp(tries->list[i].turn.schedule, name) == 0)
+			return &tries->list[i];
+	return NULL;
+}
+
+const char *
+describe_wait(struct arena *arena, const char *name, const struct loaded_schedule *followed,
+    const struct waiting_tries *tries, int64_t at_ms)
+{
+	const struct followed other = schedule_as_followed(followed);
+	const int64_t needed_ms = followed_needed_ms(&other, at_ms);
+
+	if (!needed_ms)
+		return arena_printf(arena, "waits for the schedule %s", name);
+	if (followed_is_done(&other, at_ms) && !waiting_tries_find(tries, name, needed_ms))
+		return NULL;
+	return arena_printf(arena, "waits for the run of %s for %s", name,
+	    format_run_time(arena, &followed->calendar.zone, needed_ms));
+}

@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * table.h: reads the tables of runs (core/time/run_table.h), and the tries that wait to enter them. The functions
+ * return ZKQ_OK or an error of call_read().
+ */
+#pragma once
+
+#include "core/model/turn.h"
+#include "core/time/run_table.h"
+#include "lib/handle/requests.h"
+
+/*
+ * Applies the outcomes and dismissals that the leader has not recorded yet. The tables are from run_table_copy(), with
+ * this arena.
+ */
+int tables_update(struct zkq_call *call, struct arena *arena, struct rec_cursor *const *tables, int count);
+
+struct loaded_schedule {
+	bool is_valid; /* otherwise the other members are empty */
+	struct rec_schedule record;
+	struct calendar calendar;
+	struct rec_cursor table;
+};
+
+/* Reads a schedule and its updated table into the arena of the call. */
+int schedule_load(struct zkq_call *call, const char *queue, const char *name, struct loaded_schedule *schedule);
+/* Returns the table and calendar of a schedule that is followed. They point into *schedule. */
+struct followed schedule_as_followed(const struct loaded_schedule *schedule);
+/* Formats a time as "2026-12-24 02:30" in the zone, with the seconds if there are any. */
+const char *format_run_time(struct arena *arena, const struct zone *zone, int64_t at_ms);
+
+/* The tries in a queue that wait for their turns. */
+struct waiting_tries {
+	struct waiting_try {
+		struct task_id id;
+		struct turn turn;
+	} * list; /* the caller frees it */
+	int count, room;
+	int64_t queue_tasks; /* the number of all unfinished tasks in the queue */
+};
+
+/* Reads them into *tries, which must be zero. Call it before a table is read, so that no try is missed on its way. */
+int waiting_tries_read(struct zkq_call *call, const char *queue, struct waiting_tries *tries);
+/* Returns a waiting try of this run, or NULL. */
+const struct waiting_try *waiting_tries_find(const struct waiting_tries *tries, const char *name, int64_t at_ms);
+/*
+ * Returns a text such as "waits for the run of load for 2026-12-24 02:30", or NULL if the follower's run at at_ms does
+ * not have to wait for the named schedule.
+ */
+const char *describe_wait(struct arena *arena, const char *name, const struct loaded_schedule *followed,
+    const struct waiting_tries *tries, int64_t at_ms);

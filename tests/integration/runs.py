@@ -1,0 +1,171 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tests the table of a schedule's runs: backfills, dates, and schedules that follow each other."""
+import datetime
+import json
+import os
+import shlex
+import unittest
+
+import stories
+from files import Client
+from stories import Cluster
+
+# Fails while a file bad-DATE exists, and runs until the file hold is gone. Logs the runs that overlap it.
+LOAD = """cd "$0"; mkdir running/$ZKQ_INSTANT; echo $ZKQ_DATE $(ls running) >>log
+while [ -e hold ]; do sleep 0.05; done; rmdir running/$ZKQ_INSTANT
+[ ! -e bad-$ZKQ_DATE ] || { echo "error: no input" >&2; exit 3; }"""
+NOVEMBER = "--date=2025-11-01..2025-11-30"
+
+
+def daily(hours_ago):
+    """Returns the options for a daily schedule that does not fall due during a test."""
+    now = datetime.datetime.now(datetime.timezone.utc)
+    return "--tz=UTC", "--at=" + (now - datetime.timedelta(hours=hours_ago)).strftime("%H:%M")
+
+
+class Runs(unittest.TestCase):
+    def setUp(self):
+        self.cluster = self.enterContext(Cluster())
+        self.cluster.dispatcher("d1")
+        self.cluster.worker("w1", 4)
+        self.cluster.ready(1)
+        self.client = Client(self.cluster, "user")
+        self.zkq = self.client.zkq
+        self.client.write("log", "")
+        os.mkdir(self.client.path("running"))
+
+    def set_load(self, *options, name="load"):
+        self.zkq("cron", "set", name, *options, "--", "sh", "-c", LOAD, self.client.directory)
+
+    def logged(self):
+        return [line.split() for line in self.client.read("log").splitlines()]
+
+    def schedule(self, name):
+        return json.loads(self.zkq("cron", "show", "--json", name).stdout)["items"][0]
+
+    def problems(self):
+        return json.loads(self.zkq("status", "--json").stdout)["problems"]
+
+    @stories.sanitized
+    @stories.short
+    def test_backfill_while_the_regular_run_falls_due(self):
+        self.set_load(*daily(2), "--start-within=1s")
+        for name in "hold", "bad-2025-11-05", "bad-2025-11-09":
+            self.client.write(name, "")
+        runs = self.zkq("cron", "run", NOVEMBER, "-j", "3", "load").stdout.split()
+        self.assertEqual(len(runs), 30)
+        self.cluster.wait(lambda: len(self.logged()) == 3, 60, "three days run")
+        self.assertIn("30 that are already waiting", self.zkq("cron", "run", NOVEMBER, "load").stderr)
+
+        # The first regular time is delayed beyond its deadline, and the following ones are skipped behind it.
+        self.zkq("cron", "set", "load", "--every=1s", "--start-within=3s")
+        self.cluster.wait(lambda: self.schedule("load")["skipped"] >= 4, 60, "regular times fall due")
+        self.zkq("cron", "pause", "load")
+        os.remove(self.client.path("hold"))
+        self.zkq("wait", *runs, code=3)
+        self.zkq("cron", "set", "load", *daily(2))
+        self.zkq("cron", "resume", "load")
+        log = self.logged()
+        self.assertEqual((len(log), max(len(line) - 1 for line in log)), (31, 3))
+        self.assertEqual((log[3][0] > "2025-12", len(log[3])), (True, 2), log)
+
+        problem, = self.problems()
+        self.assertRegex(problem["detail"], "no input.*2025-11-09 .*, 2025-11-05 ")
+        self.assertRegex(self.zkq("status", "--failed", "--schedule=load").stdout, "FAILED +2025-11-0[456] ")
+        os.remove(self.client.path("bad-2025-11-05"))
+        self.assertEqual(len(self.zkq(*problem["command"][1:], "--wait", code=3).stdout.split()), 2)
+        problem, = self.problems()
+        self.zkq("dismiss", problem["id"])
+        self.assertEqual(self.problems(), [])
+        self.cluster.audit()
+
+    @stories.short
+    def test_missing_days(self):
+        """The table shows the gaps, also after a change of the times and without the results."""
+        self.set_load(*daily(2), "--array=1")
+        for name in "bad-2025-11-02", "bad-2025-11-04":
+            self.client.write(name, "")
+        self.zkq("cron", "run", "--wait", "--date=2025-11-01..2025-11-05", "-j2", "load", code=3)
+        self.set_load(*daily(3), "--array=1")
+        self.assertRegex(self.zkq("cron", "run", "--dry-run", "--date=2025-11-01..2025-11-06", "load").stdout,
+                         r"^Sun 2025-11-02 .*\nTue 2025-11-04 .*\nThu 2025-11-06 .*\n$")
+        shown = self.zkq("cron", "show", "load").stdout
+        self.assertRegex(shown, r"2025-11-04 \S+ +\S+ +FAILED\n.*2025-11-03 \S+ +\S+ +DONE\n")
+        for name in "bad-2025-11-02", "bad-2025-11-04":
+            os.remove(self.client.path(name))
+        command, = (line.partition(": ")[2] for line in shown.splitlines() if line.startswith("Missing   2 times"))
+        self.zkq(*shlex.split(command)[1:], "--wait")
+        self.assertEqual([line[0] for line in self.logged()[5:]], ["2025-11-02", "2025-11-04"])
+        self.assertEqual(self.problems(), [])
+
+        self.client.write("hold", "")
+        first, *rest = self.zkq("cron", "run", "--again", "--date=2025-11-01..2025-11-05", "load").stdout.split()
+        self.cluster.wait(lambda: len(self.logged()) == 8, 60, "the first day runs again")
+        self.assertIn("cancelled 4 waiting runs", self.zkq("cron", "cancel", "load").stderr)
+        self.assertEqual({self.cluster.result(run)["state"] for run in rest}, {"cancelled"})
+        os.remove(self.client.path("hold"))
+        self.zkq("wait", first)
+        self.zkq("cron", "cancel", "load", code=1)
+        self.cluster.audit()
+
+    @stories.sanitized
+    @stories.short
+    def test_mart_follows_the_repaired_warehouse(self):
+        """The time of the warehouse has passed, and the mart's falls due once."""
+        zkq = self.zkq
+        options = daily(2)
+        night = (datetime.datetime.now(datetime.timezone.utc) - datetime.timedelta(hours=2)).date().isoformat()
+        self.assertIn("not a schedule", zkq("cron", "set", "mart", "--at=@yearly", "--follows=load", "printenv", "ZKQ_DATE").stderr)
+        self.assertIn("load, which does not exist", self.problems()[0]["detail"])
+        self.set_load(*options)
+        self.assertIn("load follows mart follows load", zkq("cron", "set", "load", "--follows=mart", code=65).stderr)
+        self.client.write("bad-" + night, "")
+        failed = zkq("cron", "run", "--wait", "--date=" + night, "load", code=3).stdout.strip()
+
+        zkq("cron", "set", "mart", "--every=1s")
+        self.cluster.wait(lambda: self.schedule("mart")["last"], 60, "the mart falls due")
+        zkq("cron", "set", "mart", "--at=@yearly")
+        self.assertIn("no task: waits for the run of load for " + night, zkq("cron", "show", "mart").stdout)
+        self.assertEqual(zkq("status", "--schedule=mart", "-o", "id", "--no-header").stdout, "")
+        os.remove(self.client.path("bad-" + night))
+        zkq("retry", "--wait", failed)
+        self.cluster.wait(lambda: {run["state"] for run in self.schedule("mart")["last"]} == {"done"}, 60, "the mart is loaded")
+
+        # In a backfill, a day whose warehouse has failed holds up no other.
+        zkq("cron", "set", "mart", *options)
+        self.client.write("bad-2025-11-01", "")
+        first, second = zkq("cron", "run", "--date=2025-11-01..2025-11-02", "mart").stdout.split()
+        zkq("cron", "run", "--date=2025-11-01..2025-11-02", "load")
+        zkq("wait", second)
+        self.assertIn(first + "  BLOCKED: waits for the run of load for 2025-11-01", zkq("cron", "show", "mart").stdout)
+        os.remove(self.client.path("bad-2025-11-01"))
+        zkq("cron", "run", "--date=2025-11-01", "load")
+        zkq("wait", first)
+        self.assertEqual(zkq("logs", "--no-header", first).stdout, "2025-11-01\n")
+        self.cluster.audit()
+
+    def test_files_may_reverse_the_order(self):
+        def apply(first, second, code=0):
+            self.client.write("s.yaml", "at: 02:30\nschedules:\n  a: {command: 'true'%s}\n  b: {command: 'true'%s}\n" % (first, second))
+            return self.zkq("cron", "apply", "s.yaml", code=code).stderr
+
+        self.assertNotIn("warning", apply(", follows: b", ""))
+        self.assertIn("follows: b", self.zkq("cron", "export").stdout)
+        apply("", ", follows: a")
+        self.assertNotIn("warning", apply(", follows: b", ""))
+        self.assertIn("cycle", apply(", follows: b", ", follows: a", code=65))
+        self.zkq("cron", "set", "a", "--follows=")
+        self.assertNotIn("follows", self.schedule("a"))
+
+    def test_dates(self):
+        zkq = self.zkq
+        self.client.write("p.yaml", "env: {OUT: day-$ZKQ_DATE}\nstages:\n  a: {shell: 'echo $OUT $ZKQ_INSTANT'}\n")
+        zkq("cron", "set", "tokyo", "--at=02:30", "--tz=Asia/Tokyo", "--file=p.yaml")
+        self.assertIn("day-2025-11-03 2025-11-02T17:30:00Z", zkq("cron", "run", "-f", "--date=2025-11-03", "tokyo").stdout)
+        self.assertIn("day-2025-11-03 2025-11-02T17:30:00Z",
+                      zkq("run", "--date=2025-11-03 02:30", "--file=p.yaml", env={"TZ": "Asia/Tokyo"}).stdout)
+        self.assertIn("a schedule sets the date", zkq("cron", "set", "x", "--at=02:30", "--date=2025-11-03", "true", code=64).stderr)
+        self.cluster.client.set(stories.QUEUE, b'{"v":1,"waiting_max":20}')
+        for date, problem in (("2099-01-01", "future"), ("2025-11-01..2099-01-01", "future"), ("2023-01-01..2025-01-01", "more than 400"),
+                              ("2025-11-02..2025-11-01", "earlier date first"), ("2025-11-01..2025-11-30", "has room for 20")):
+            self.assertIn(problem, zkq("cron", "run", "--date=" + date, "tokyo", code=65).stderr)

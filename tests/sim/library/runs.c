@@ -1,0 +1,276 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Manual runs and backfills, and a reference for the table of runs. The reference is built from the requests, tasks and
+ * results; the cursor shows only when the leader admits a try and records its outcome. The rules are R1 to R6 of "Runs"
+ * in src/PROTOCOL.md. The simulated runs are too short to reach the limits of a table, which test_run_table.c covers.
+ */
+#include <string.h>
+
+#include "core/util/array.h"
+#include "parts.h"
+
+#define PAST_MAX_S 300 /* dates are this recent, so that they meet each other and the regular runs */
+
+void
+runs_on_created(struct library *library, struct known_task *try, const struct known_task *old, const json_t *definition)
+{
+	const struct operation *call =
+	    operation_of_label(library, get_string(json_object_get(definition, "env"), "CALL"));
+
+	try->at_ms = get_time(definition, "scheduled_time");
+	try->is_dated = old ? old->is_dated : call != NULL;
+	try->is_manual = old ? old->is_manual : try->is_own && !call;
+	try->must_follow = old ? false : !try->is_manual;
+	try->backfill = !old && call && get_string(call->request, "since") ? call : NULL;
+}
+
+void
+runs_on_assigned(struct library *library, struct known_task *task)
+{
+	/* A schedule that is created again does not know the earlier runs. */
+	const struct known_task *first = task;
+
+	while (first->retry_of)
+		first = first->retry_of;
+	if (task->schedule && task->schedule->exists.value &&
+	    first->accepted_zxid > task->schedule->exists.changed_zxid && !task->is_live)
+		VIOLATION(library, "R1: the run %s is assigned although it is not live", task->id);
+	task->has_run = true;
+	if (!task->is_live || library->overlap == OVERLAP_ALLOW)
+		return;
+	EACH_KNOWN_TASK (library, other)
+		if (other != task && other->schedule == task->schedule && other->is_live && other->has_run &&
+		    !other->end && (!task->backfill || task->backfill != other->backfill))
+			VIOLATION(library, "R4: the runs %s and %s overlap", other->id, task->id);
+}
+
+/* ---- the reference ---- */
+
+static struct known_run *
+find_run(const struct known_schedule *schedule, int64_t at_ms)
+{
+	for (int i = 0; i < schedule->run_count; i++)
+		if (schedule->runs[i].at_ms == at_ms)
+			return &schedule->runs[i];
+	return NULL;
+}
+
+static void
+record_outcome(struct known_schedule *schedule, const struct known_task *try, int64_t at_ms)
+{
+	struct known_run *run = find_run(schedule, at_ms);
+	const bool failed = task_state_is_failure(try->end);
+
+	if (!run)
+		run = array_add(&schedule->runs, &schedule->run_count, &schedule->run_room, sizeof *run);
+	else if (run->open && !failed && try->end != STATE_DONE)
+		return;
+	*run = (struct known_run){ at_ms, try, failed };
+	for (struct known_run *other = schedule->runs; other < schedule->runs + schedule->run_count; other++) {
+		if (try->end == STATE_DONE && !try->is_dated && other->at_ms < at_ms && !other->try->is_dated)
+			other->open = false;
+		if (!try->is_own && other->at_ms > at_ms && other->try->end == STATE_DONE && !other->try->is_dated)
+			run->open = false;
+	}
+	if (try->end == STATE_DONE && !try->is_manual) {
+		schedule->successes = schedule->successes ? schedule->successes : json_array();
+		add_value(schedule->successes, json_integer(at_ms));
+	}
+}
+
+static const struct rec_run *
+find_row(const struct rec_cursor *table, int64_t at_ms)
+{
+	for (int i = 0; i < table->run_count; i++)
+		if (table->runs[i].at_ms == at_ms)
+			return &table->runs[i];
+	return NULL;
+}
+
+/* The leader notices a dismissal at a time of its own choice. */
+static void
+accept_dismissals(struct known_schedule *schedule, const struct rec_cursor *table)
+{
+	for (struct known_run *run = schedule->runs; run < schedule->runs + schedule->run_count; run++) {
+		const struct rec_run *row = find_row(table, run->at_ms);
+
+		if ((run->try->dismissed.changed_zxid || !run->try->has_result.value) &&
+		    (!row || !row->open || !row->id || strcmp(row->id, run->try->id) != 0))
+			run->open = false;
+	}
+}
+
+static void
+compare_tables(struct library *library, const struct known_schedule *schedule, const struct rec_cursor *table)
+{
+	for (const struct known_run *run = schedule->runs; run < schedule->runs + schedule->run_count; run++) {
+		const struct rec_run *row = find_row(table, run->at_ms);
+
+		/* A jump of the clock fills the table with missed times. */
+		if (!row ? run->try->is_manual || run->at_ms <= table->forgotten_ms
+			 : !row->id && !row->reason && row->state == run->try->end)
+			continue;
+		if (!row || !row->id || strcmp(row->id, run->try->id) != 0 || row->state != run->try->end)
+			VIOLATION(library, "R2: the table lacks the outcome of %s", run->try->id);
+		else if (row->open != run->open)
+			VIOLATION(library, "R3: the failure of %s is %s in the table", run->try->id,
+			    row->open ? "open" : "not open");
+	}
+}
+
+/* ---- admission ---- */
+
+/* The leader may not know the present times of the followed schedule yet, so any that it has had count. */
+static bool
+has_needed_success(const struct known_schedule *followed, int64_t at_ms)
+{
+	int64_t latest_ms = 0;
+
+	for (int i = 0; i < followed->run_count; i++)
+		if (!followed->runs[i].try->is_manual && followed->runs[i].at_ms <= at_ms &&
+		    followed->runs[i].at_ms > latest_ms)
+			latest_ms = followed->runs[i].at_ms;
+	EACH_ITEM (success, followed->successes) {
+		if (json_integer_value(success) == latest_ms && json_array_size(followed->intervals) > 1)
+			return true;
+		EACH_ITEM (interval, followed->intervals)
+			if (json_integer_value(success) == at_ms - at_ms % (json_integer_value(interval) * 1000))
+				return true;
+	}
+	return false;
+}
+
+static void
+check_admission(struct library *library, const struct known_task *try, const struct rec_cursor *table)
+{
+	const bool may_overlap = library->overlap == OVERLAP_ALLOW;
+	int peers = 0;
+
+	if (try->must_follow && get_string(try->schedule->record, "follows") && !table->forgotten_ms &&
+	    !invariant_has_jumped(library->cluster->invariant) &&
+	    !has_needed_success(&library->schedules[0], try->at_ms))
+		VIOLATION(library, "R6: %s starts before the run that it follows has succeeded", try->id);
+	EACH_KNOWN_TASK (library, other) {
+		const bool is_peer = try->backfill && other->backfill == try->backfill;
+
+		if (other->schedule != try->schedule || !other->is_live)
+			continue;
+		peers += is_peer;
+		if (try->is_own &&
+		    (!(may_overlap || is_peer) || (!try->is_manual && !other->is_manual && other->at_ms == try->at_ms)))
+			VIOLATION(library, "R5: %s gets its turn beside %s", try->id, other->id);
+		if (!try->is_own && other->is_own && !may_overlap && try->conditions & 1u << CONDITION_START_BY &&
+		    !invariant_has_jumped(library->cluster->invariant))
+			VIOLATION(library, "R4: %s can expire while it waits for %s", try->id, other->id);
+	}
+	if (try->backfill && peers >= get_count(try->backfill->request, "max_running"))
+		VIOLATION(library, "R5: %s exceeds the limit of its backfill", try->id);
+}
+
+static void
+check_skips(struct library *library, const struct known_schedule *schedule, const struct rec_cursor *old,
+    const struct rec_cursor *new)
+{
+	EACH_KNOWN_TASK (library, try)
+		if (try->schedule == schedule && try->is_live && !try->is_own)
+			return;
+	for (const struct rec_run *row = new->runs; row < new->runs + new->run_count; row++)
+		if (row->reason == NO_TASK_OVERLAP && !find_row(old, row->at_ms))
+			VIOLATION(library, "R4: a regular run is skipped although no other is unfinished");
+}
+
+/* ---- transactions ---- */
+
+static struct rec_cursor
+decode_cursor(struct arena *arena, const struct blob *blob)
+{
+	struct record record;
+	const char *why;
+
+	return blob && record_decode(arena, REC_CURSOR, blob->data, blob->len, &record, &why)
+	    ? record.cursor
+	    : (struct rec_cursor){ 0 };
+}
+
+static struct known_task *
+find_try(const struct library *library, const struct rec_try *try)
+{
+	char id[ID_MAX + 1];
+
+	id_write(&try->id, id);
+	return need(tasks_find(library, id));
+}
+
+static bool
+lists_try(const struct rec_cursor *table, const struct rec_try *try)
+{
+	for (int i = 0; i < table->live_count; i++)
+		if (strcmp(table->live[i].id.token, try->id.token) == 0)
+			return true;
+	return false;
+}
+
+void
+runs_on_cursor(struct library *library, const struct txn *txn, const struct change *change, const struct node *node)
+{
+	struct known_schedule *schedule = schedules_find(library, node->schedule);
+	struct arena arena = { 0 };
+
+	if (!schedule)
+		return;
+	const struct rec_cursor old = decode_cursor(&arena, change->old), new = decode_cursor(&arena, change->blob);
+
+	if (change->kind == CHANGE_DELETE)
+		schedule->run_count = 0;
+	accept_dismissals(schedule, &new);
+	for (const struct rec_try *live = old.live; live < old.live + old.live_count; live++) {
+		struct known_task *try = find_try(library, live);
+
+		try->is_live = lists_try(&new, live);
+		if (try->is_live || change->kind == CHANGE_DELETE)
+			continue;
+		if (!try->end)
+			VIOLATION(library, "R1: %s is no longer live, but has not ended", try->id);
+		record_outcome(schedule, try, try->is_manual ? live->at_ms : try->at_ms);
+	}
+	accept_dismissals(schedule, &new);
+	compare_tables(library, schedule, &new);
+	check_skips(library, schedule, &old, &new);
+	for (const struct rec_try *live = new.live; live < new.live + new.live_count; live++) {
+		struct known_task *try = find_try(library, live);
+
+		if (!try->is_live)
+			check_admission(library, try, &new);
+		try->is_live = true;
+	}
+	arena_free(&arena);
+}
+
+/* ---- actions ---- */
+
+/* Runs a schedule for one past time or for a range. */
+void
+act_run(struct library *library, struct program *program, struct rng *rng)
+{
+	const int number = (int)pick(rng, 0, SCHEDULE_NAMES - 1);
+	const struct known_schedule *schedule = &library->schedules[number];
+
+	if (!schedule->exists.value) {
+		schedules_start_change(library, program, rng, number);
+		return;
+	}
+	const int64_t interval_ms =
+	    1000 * json_integer_value(json_array_get(schedule->intervals, json_array_size(schedule->intervals) - 1));
+	const int64_t at_ms = ensemble_time_ms(library->cluster->ensemble) - 1000 * pick(rng, 1, PAST_MAX_S);
+	json_t *request = make_json("{'name':'own%d','env':{'CALL':'L%d'}}", number, library->operation_count);
+
+	if (odds(rng, 50)) {
+		put_time(request, "scheduled_time", at_ms - at_ms % interval_ms);
+	} else {
+		put_time(request, "since", at_ms);
+		put_time(request, "until", at_ms + pick(rng, 1, 5) * interval_ms);
+		put_int(request, "max_running", pick(rng, 1, 3));
+		put_bool(request, "again", odds(rng, 30));
+	}
+	operation_start(library, program, rng, "schedule.run", request, NULL);
+}

@@ -1,0 +1,173 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Tests the limits and the encoding of the table of runs (core/time/run_table.c). tests/sim/library/runs.c has the
+ * rules.
+ */
+#include <check.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "codec/json.h"
+#include "core/time/run_table.h"
+#include "core/util/rng.h"
+
+#define DAY_MS 86400000LL
+#define FIRST_MS (19000 * DAY_MS)
+
+static struct arena arena;
+static struct rec_cursor table;
+static struct calendar calendar;
+static const char *encoded;
+
+static void
+setup(void)
+{
+	table = run_table_copy(&arena, &(struct rec_cursor){ .times = "0 0 * * *" });
+}
+
+static void
+teardown(void)
+{
+	arena_free(&arena);
+}
+
+static void
+set_times(const char *times)
+{
+	char why[CRON_EXPR_WHY_SIZE];
+
+	ck_assert(schedule_calendar(&(struct rec_schedule){ .times = times,
+					.zone = "Europe/Berlin",
+					.rule = "CET-1CEST,M3.5.0,M10.5.0/3" },
+	    "s", &calendar.times, &calendar.zone, why));
+}
+
+/* Records a try, and stores and reads the table as the leader does. */
+static void
+run(int64_t at_ms, enum run_origin origin, enum task_state state)
+{
+	static int number;
+	struct rec_try try = {
+		.id = { "default" }, .at_ms = at_ms, .origin = origin, .by_user = origin != RUN_REGULAR
+	};
+	struct record record = { .kind = REC_CURSOR };
+	struct arena next = { 0 };
+	const char *why;
+	size_t len;
+
+	snprintf(try.id.token, sizeof try.id.token, "%012d", ++number);
+	table.at_ms = origin == RUN_REGULAR ? at_ms : table.at_ms;
+	run_table_start_try(&arena, &table, &try);
+	run_table_end_try(&arena, &table, try.id.token, state, table.at_ms + number);
+	run_table_trim(&table);
+	record.cursor = table;
+	encoded = record_encode(&next, &record, &len);
+	arena_free(&arena);
+	ck_assert_msg(record_decode(&next, REC_CURSOR, encoded, len, &record, &why), "%s", why);
+	table = run_table_copy(&next, &record.cursor);
+	arena = next;
+}
+
+/* The times are irregular, with weekends and changes of the clocks. */
+START_TEST(keeps_the_outcomes_of_400_times)
+{
+	int64_t times[450], at_s = FIRST_MS / 1000;
+
+	set_times("30 2 * * mon-fri");
+	for (int i = 0; i < 450; i++) {
+		at_s = calendar_next(&calendar.times, &calendar.zone, at_s);
+		run(times[i] = at_s * 1000, RUN_REGULAR, i % 7 ? STATE_DONE : STATE_TIMEOUT);
+	}
+	for (int i = 0; i < 450; i++) {
+		const struct rec_run *row = run_table_find(&table, times[i]);
+
+		ck_assert_int_eq(run_table_has_forgotten(&table, times[i]), i < 50);
+		ck_assert(i < 50 || (row->state == (i % 7 ? STATE_DONE : STATE_TIMEOUT) && !row->id == (i < 400)));
+	}
+	ck_assert_int_lt(strstr(encoded, "\"last\"") - encoded, 2048);
+}
+END_TEST
+
+/* The date is older than the table, and many runs follow. */
+START_TEST(keeps_the_failure_of_a_date_until_it_ends)
+{
+	for (int i = 1; i <= 500; i++) {
+		run(FIRST_MS + i * DAY_MS, RUN_REGULAR, STATE_DONE);
+		if (i == 420)
+			run(FIRST_MS, RUN_DATED, STATE_FAILED);
+	}
+	ck_assert(run_table_open_failure(&table)->at_ms == FIRST_MS && run_table_open_failure(&table)->id);
+	run(FIRST_MS, RUN_DATED, STATE_DONE);
+	ck_assert_ptr_null(run_table_open_failure(&table));
+	ck_assert_int_eq(run_table_find(&table, FIRST_MS)->state, STATE_DONE);
+}
+END_TEST
+
+START_TEST(a_backfill_does_not_displace_the_latest_failure)
+{
+	run(FIRST_MS, RUN_REGULAR, STATE_FAILED);
+	for (int i = 100; i > 0; i--)
+		run(FIRST_MS - i * DAY_MS, RUN_DATED, STATE_DONE);
+	ck_assert_ptr_nonnull(run_table_open_failure(&table)->id);
+	run(FIRST_MS + 1, RUN_MANUAL, STATE_DONE);
+	ck_assert_ptr_null(run_table_open_failure(&table));
+	ck_assert_int_eq(run_table_find(&table, FIRST_MS)->state, STATE_FAILED);
+}
+END_TEST
+
+/* The followed schedule ran at 00:00 UTC, and has other times now. */
+START_TEST(follower_needs_the_time_that_was_scheduled_then)
+{
+	const struct followed followed = { &table, &calendar };
+
+	for (int i = 0; i < 3; i++)
+		run(FIRST_MS + i * DAY_MS, RUN_REGULAR, i == 1 ? STATE_FAILED : STATE_DONE);
+	set_times("0 20 * * *");
+	table.at_ms += DAY_MS / 2;
+	ck_assert(!followed_is_done(&followed, FIRST_MS + 2 * DAY_MS - 1000));
+	ck_assert(followed_is_done(&followed, FIRST_MS + 2 * DAY_MS));
+	ck_assert(!followed_is_done(&followed, FIRST_MS + 3 * DAY_MS));
+}
+END_TEST
+
+START_TEST(latest_time_agrees_with_the_next)
+{
+	static const char *const times[] = { "30 2 * * *", "*/20 * * * *", "@every 7s", "0 0 29 2 *" };
+	struct rng rng;
+
+	set_times(times[_i]);
+	rng_seed(&rng, 1);
+	for (int i = 0; i < 200; i++) {
+		const int64_t at_s = calendar_next(&calendar.times, &calendar.zone,
+		    FIRST_MS / 1000 + (int64_t)rng_below(&rng, 40000000));
+		const int64_t next_s = calendar_next(&calendar.times, &calendar.zone, at_s);
+
+		ck_assert_int_eq(calendar_latest(&calendar.times, &calendar.zone, at_s), at_s);
+		ck_assert_int_eq(calendar_latest(&calendar.times, &calendar.zone, next_s - 1), at_s);
+	}
+}
+END_TEST
+
+int
+main(void)
+{
+	Suite *suite = suite_create("run_table");
+	TCase *tcase = tcase_create("run_table");
+
+	tcase_set_timeout(tcase, 60);
+	tcase_add_checked_fixture(tcase, setup, teardown);
+	tcase_add_test(tcase, keeps_the_outcomes_of_400_times);
+	tcase_add_test(tcase, keeps_the_failure_of_a_date_until_it_ends);
+	tcase_add_test(tcase, a_backfill_does_not_displace_the_latest_failure);
+	tcase_add_test(tcase, follower_needs_the_time_that_was_scheduled_then);
+	tcase_add_loop_test(tcase, latest_time_agrees_with_the_next, 0, 4);
+	suite_add_tcase(suite, tcase);
+	SRunner *runner = srunner_create(suite);
+
+	srunner_run_all(runner, CK_ENV);
+	const int failed = srunner_ntests_failed(runner);
+
+	srunner_free(runner);
+	return failed ? EXIT_FAILURE : EXIT_SUCCESS;
+}
