@@ -99,6 +99,12 @@ static const struct field moved_fields[] = { { ROW(rec_moved, "id", FIELD_ID, id
 static const struct field remark_fields[] = { FIELD(rec_remark, "by", by), FIELD(rec_remark, "reason", reason),
 	TIME(rec_remark, "at", at_wall_ms), END };
 
+static const struct field changes_fields[] = { LIST(rec_changes, "changes", list, count, remark_fields,
+						   .most = SCHEDULE_CHANGES_KEPT, .phrase = "is invalid"),
+	END };
+
+static const struct field store_fields[] = { FIELD(rec_store, "problem", problem), END };
+
 static void
 write_changes(struct text *text, const void *record)
 {
@@ -265,6 +271,8 @@ static const struct field *const fields_of[REC_KINDS] = {
 	[REC_CLOCK] = clock_fields,
 	[REC_HOOK] = hook_record_fields,
 	[REC_HISTORY] = history_fields,
+	[REC_CHANGES] = changes_fields,
+	[REC_STORE] = store_fields,
 };
 
 /* Returns the record version (the field "v") that is written, which is also the highest one accepted. */
@@ -433,6 +441,7 @@ record_decode(struct arena *arena, enum record_kind kind, const char *data, size
 		return true;
 	case REC_TASK:
 		decode_task(arena, data, len, &record->task);
+		record->task.notification = decode_notification(arena, &record->task);
 		return true;
 	case REC_BATCH:
 		return batch_decode(arena, data, len, 0, MULTI_TASKS_MAX, &record->batch, why);

@@ -305,6 +305,8 @@ void decode_task(struct arena *arena, const char *data, size_t len, struct rec_t
  * for a task that a schedule creates, the schedule's name, scheduled time, missed runs and start deadline.
  */
 const char *encode_changed_task(struct arena *arena, const struct rec_task *task, size_t *len);
+/* Returns the target and the events of a decoded task, in arena, or NULL unless it is a valid notification. */
+const struct rec_hook *decode_notification(struct arena *arena, const struct rec_task *task);
 /* Returns the JSON, in arena, of a task that runs a hook command or sends a notification. */
 const char *encode_hook_task(struct arena *arena, const struct hook_task *task, size_t *len);
 /* Implements batch_decode() for a JSON array of tasks. */

@@ -9,6 +9,7 @@
 #include "codec/json.h"
 #include "codec/json_fields.h"
 #include "codec/path.h"
+#include "core/model/plan.h"
 #include "core/model/problem.h"
 
 #define BRIEF_VALUE_MAX 256 /* bytes of a field of a short event; longer ones are left out */
@@ -97,7 +98,7 @@ static void
 write_ended(struct text *text, const struct rec_hook *hook)
 {
 	text_append(text, "{");
-	text_string(text, "event", "ended");
+	text_string(text, "event", hook->early ? "failing" : "ended");
 	text_string(text, "queue", hook->result->id.queue);
 	text_string(text, "schedule", hook->problem_subject);
 	write_result(text, *hook->result);
@@ -110,12 +111,11 @@ static void
 write_problem(struct text *text, const struct rec_hook *hook)
 {
 	const struct problem_event *event = hook->problem_event;
-	const bool of_schedule = strcmp(problem_types[hook->problem].kind, "schedule") == 0;
 
 	text_append(text, "{");
 	text_string(text, "event", "problem");
 	text_string(text, "queue", event->queue);
-	text_string(text, of_schedule ? "schedule" : "name", event->name);
+	text_string(text, problem_is_of_schedule(hook->problem) ? "schedule" : "name", event->name);
 	text_string(text, "code", problem_code_word(hook->problem));
 	if (hook->state != STATE_DONE) {
 		text_string(text, "title", event->title);
@@ -173,15 +173,15 @@ format_line(struct arena *arena, const json_t *event)
 	return arena_printf(arena, "%s\n", jansson_format(arena, event, &len));
 }
 
-/* Returns a line with the fields of an event that a digest shows. A job takes them from its first failed member. */
-static const char *
-format_brief(struct arena *arena, const json_t *event)
+/* Returns a new object with the fields of an event that a digest shows. A job adds those of its first failed member. */
+static json_t *
+abbreviate_event(const json_t *event)
 {
 	static const char *const keys[] = { "event", "queue", "schedule", "id", "name", "state", "exit", "signal",
 		"reason", "error_line", "error_hash", "worker", "stage", "item", "hook_of", "code", "title", "detail",
-		"missed" };
+		"missed", "scheduled_time", "reason_code" };
 	const json_t *member = json_array_get(json_object_get(event, "failed_members"), 0);
-	json_auto_t *brief = json_object();
+	json_t *brief = json_object();
 
 	for (size_t i = 0; i < sizeof keys / sizeof *keys; i++) {
 		json_t *value = json_object_get(json_object_get(event, keys[i]) ? event : member, keys[i]);
@@ -189,43 +189,70 @@ format_brief(struct arena *arena, const json_t *event)
 		if (json_is_integer(value) || (json_is_string(value) && json_string_length(value) <= BRIEF_VALUE_MAX))
 			jansson_set(brief, keys[i], json_incref(value));
 	}
-	return format_line(arena, brief);
+	return brief;
+}
+
+static const char *
+string_of(const json_t *event, const char *key)
+{
+	return json_string_value(json_object_get(event, key));
+}
+
+static struct hook_event
+describe_event(struct arena *arena, const json_t *event)
+{
+	const char *id = string_of(event, "id"), *schedule = string_of(event, "schedule");
+	const char *name = string_of(event, "name"), *code = string_of(event, "code");
+	const bool of_service = code && strcmp(code, problem_code_word(PROBLEM_SERVICE_CRASHING)) == 0;
+	json_auto_t *brief = abbreviate_event(event);
+
+	return (struct hook_event){ .line = format_line(arena, event),
+		.brief = format_line(arena, brief),
+		.subject = !id && schedule ? arena_printf(arena, "schedule %s", schedule)
+					   : arena_string(arena, id ? id : code),
+		.topic = arena_string(arena, of_service ? id : schedule),
+		.name_hash = name_hash(name ? name : "") };
+}
+
+/* Parallel members fail in any order, so only the error of a job counts, and not the member or its stage. */
+static uint32_t
+hash_cause(struct arena *arena, const json_t *event)
+{
+	const json_t *member = json_array_get(json_object_get(event, "failed_members"), 0);
+	const json_t *failed = member ? member : event;
+	const char *error = string_of(failed, "error_hash"), *reason = string_of(failed, "reason_code");
+
+	return name_hash(arena_printf(arena, "%s %lld",
+	    error        ? error
+		: reason ? reason
+			 : "",
+	    json_integer_value(json_object_get(failed, "exit"))));
 }
 
 static void
 read_events(struct reader *reader, void *record)
 {
 	struct rec_hook *hook = record;
-	json_t *array = read_field(reader, "events"), *first = json_array_get(array, 0), *event;
-	const char *id = json_string_value(json_object_get(first, "id"));
-	const char *schedule = json_string_value(json_object_get(first, "schedule"));
-	const char *name = json_string_value(json_object_get(first, "name"));
-	const char *code = json_string_value(json_object_get(first, "code"));
-	struct text lines;
+	json_t *array = read_field(reader, "events"), *event;
+	struct hook_event *messages = arena_alloc(reader->arena, (json_array_size(array) + 1) * sizeof *messages);
+	const char *name = string_of(json_array_get(array, 0), "name");
+	struct text lines = { .arena = reader->arena };
 	size_t i;
 
-	if (!id && !schedule && !code) {
+	json_array_foreach (array, i, event) {
+		text_append(&lines, format_line(reader->arena, event));
+		if (hook->state == STATE_DONE && json_is_object(event))
+			jansson_set(event, "event", json_string("recovered"));
+		messages[i] = describe_event(reader->arena, event);
+	}
+	if (!messages[0].subject)
 		reader_fail(reader, "events",
 		    "must be an array that begins with the event of a task, schedule or queue");
-		return;
-	}
-	text_open(&lines, reader->arena, 1);
-	lines.len = 0;
-	json_array_foreach (array, i, event)
-		text_append(&lines, format_line(reader->arena, event));
 	hook->events = lines.data;
+	hook->messages = messages;
 	hook->event_count = (int)json_array_size(array);
-	hook->brief = hook->event_count == 1 ? format_brief(reader->arena, first) : hook->events;
-	if (!id && schedule)
-		hook->subject = arena_printf(reader->arena, "schedule %s", schedule);
-	else
-		hook->subject = arena_string(reader->arena, id ? id : code);
 	hook->name = name && task_name_ok(name) ? arena_string(reader->arena, name) : NULL;
-	if (hook->state != STATE_DONE)
-		return;
-	jansson_set(first, "event", json_string("recovered"));
-	hook->recovered = format_line(reader->arena, first);
-	hook->brief = format_brief(reader->arena, first);
+	hook->cause = hash_cause(reader->arena, json_array_get(array, 0));
 }
 
 const struct field hook_record_fields[] = { FIELD(rec_hook, "queue_commands", queue_commands),
@@ -233,10 +260,35 @@ const struct field hook_record_fields[] = { FIELD(rec_hook, "queue_commands", qu
 	WORD(rec_hook, "state", state, task_state_word, STATES - 1, .least = STATE_DONE, .omit_default = true),
 	FIELD(rec_hook, "subject", problem_subject, .ok = worker_name_ok, .phrase = "must be a name"),
 	WORD(rec_hook, "problem", problem, problem_code_word, PROBLEM_CODES - 1, .omit_default = true),
-	OWN(write_events, read_events), FIELD(rec_hook, "omitted", omitted, .most = INT64_MAX >> 20),
-	FIELD(rec_hook, "sig", signature), END };
+	FIELD(rec_hook, "job", job, .ok = worker_name_ok, .phrase = "must be a name"), FIELD(rec_hook, "early", early),
+	FIELD(rec_hook, "digest", digest), OWN(write_events, read_events),
+	FIELD(rec_hook, "omitted", omitted, .most = INT64_MAX >> 20), FIELD(rec_hook, "sig", signature), END };
 
 /* ---- hook tasks ---- */
+
+const struct rec_hook *
+decode_notification(struct arena *arena, const struct rec_task *task)
+{
+	struct task_spec spec;
+	const char *why;
+
+	if (!task->hooks || !task->hooks->notification || !task_decode(arena, task->text, task->len, &spec, &why) ||
+	    !spec.input || spec.input_len > 2 * DIGEST_MAX)
+		return NULL;
+	struct rec_hook *hook = arena_alloc(arena, sizeof *hook);
+	struct hook_event *messages = arena_alloc(arena, DIGEST_EVENTS_MAX * sizeof *messages);
+	const char *const end = spec.input + spec.input_len;
+
+	*hook = (struct rec_hook){ .targets = { spec.argv[2] }, .target_count = 1, .messages = messages };
+	for (const char *line = spec.input, *next; (next = memchr(line, '\n', (size_t)(end - line))); line = next + 1) {
+		json_auto_t *event = json_read_parse(arena, line, (size_t)(next - line), NULL);
+
+		if (!event || hook->event_count == DIGEST_EVENTS_MAX)
+			return NULL;
+		messages[hook->event_count++] = describe_event(arena, event);
+	}
+	return hook;
+}
 
 const char *
 encode_hook_task(struct arena *arena, const struct hook_task *task, size_t *len)
@@ -256,6 +308,7 @@ encode_hook_task(struct arena *arena, const struct hook_task *task, size_t *len)
 		.time_limit_ms = task->target ? NOTIFY_TIME_LIMIT_MS : 0,
 		.policy = { .retries = task->target ? NOTIFY_RETRIES : 0, .delay_ms = -1, .max_delay_ms = -1 },
 		.priority = PRIORITY_MAX,
+		.when.at_ms = task->start_at_ms,
 	};
 
 	task_set_default_durations(&spec);

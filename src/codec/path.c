@@ -395,6 +395,9 @@ write_reported(struct out *out, const struct node *node)
 {
 	out_text(out, worker_name_ok(node->subject), node->subject);
 	out_add(out, ".%s.%08" PRIx32, problem_code_word(node->problem), (uint32_t)node->hash);
+	if (node->report.at_ms)
+		out_add(out, ".%" PRIu64 ".%" PRIu32 ".%" PRIu32, node->report.at_ms, node->report.cause,
+		    node->report.minute);
 }
 
 static void
@@ -811,14 +814,20 @@ read_schedule(struct in in, struct node *node)
 static bool
 read_reported(struct in in, struct node *node)
 {
-	struct in subject, code;
+	struct in subject, code, hash, time, cause;
 
 	if (!in_until(&in, '.', &subject) || !in_until(&in, '.', &code) || !read_worker(subject, node))
 		return false;
-	for (node->problem = 0; node->problem < PROBLEM_CODES; node->problem++)
-		if (in_is(code, problem_code_word(node->problem)))
-			return in_hex(in, 8, &node->hash);
-	return false;
+	node->problem = 0;
+	while (!in_is(code, problem_code_word(node->problem)))
+		if (++node->problem == PROBLEM_CODES)
+			return false;
+	if (!in_until(&in, '.', &hash))
+		return in_hex(in, 8, &node->hash);
+	return in_hex(hash, 8, &node->hash) && in_until(&in, '.', &time) && in_until(&in, '.', &cause) &&
+	    in_number(time, 1, INT64_MAX, &node->report.at_ms) &&
+	    in_number32(cause, 0, UINT32_MAX, &node->report.cause) &&
+	    in_number32(in, 0, UINT32_MAX, &node->report.minute);
 }
 
 static bool

@@ -125,7 +125,7 @@ wire_matches_path(const struct node *node, const struct record *record)
 		char text[ID_MAX + 1];
 
 		id_write(&id, text);
-		return record->hook.event_count == 1 && strcmp(record->hook.subject, text) == 0;
+		return record->hook.event_count == 1 && strcmp(record->hook.messages->subject, text) == 0;
 	}
 	if (record->kind == REC_RESULT && node->kind == NODE_RESULT)
 		return strcmp(record->result.queue, node->queue) == 0 && record->result.seg == node->seg &&

@@ -129,10 +129,14 @@
  */
 #define HOOKS_BEYOND_LIMIT 4
 /*
- * Notifications of one queue that a worker runs beyond its slots. With two, one slow target does not delay the others.
+ * Notifications of one queue that a worker runs beyond its slots. A target that hangs occupies one for each of its
+ * undelivered messages, and must not delay the others.
  */
-#define NOTIFICATIONS_PER_WORKER 2
-#define FAILED_MEMBERS_SHOWN 5 /* in the event of a failed job; each costs the leader a read */
+#define NOTIFICATIONS_PER_WORKER 16
+#define SCHEDULE_CHANGES_KEPT 50 /* per queue; far more than users make before the leader has logged them */
+#define DIGEST_MAX (24 * 1024) /* bytes of events; with escapes, HOOK_TARGETS_MAX digests still fit into one request */
+#define DIGEST_EVENTS_MAX (DIGEST_MAX / 48) /* no event is shorter */
+#define FAILED_MEMBERS_SHOWN 5              /* in the event of a failed job; each costs the leader a read */
 /* Notifications are retried for about a day, so that they outlast an outage of the receiver. */
 #define NOTIFY_RETRIES 30
 #define NOTIFY_TIME_LIMIT_MS (5 * 60 * 1000) /* per attempt; a receiver that hangs must not occupy a slot */

@@ -12,6 +12,7 @@ libcore_a_SOURCES = \
 	%D%/leader/condition.c \
 	%D%/leader/create_task.c %D%/leader/create_task.h \
 	%D%/leader/dependency.c %D%/leader/dependency.h \
+	%D%/leader/digest.c %D%/leader/digest.h \
 	%D%/leader/dispatcher.c \
 	%D%/leader/election.c %D%/leader/election.h \
 	%D%/leader/end_task.c \
@@ -46,6 +47,7 @@ libcore_a_SOURCES = \
 	%D%/leader/sweep.c %D%/leader/sweep.h \
 	%D%/leader/tries.c %D%/leader/tries.h \
 	%D%/leader/txn.c %D%/leader/txn.h \
+	%D%/leader/undelivered.c %D%/leader/undelivered.h \
 	%D%/leader/update.c \
 	%D%/limits.h \
 	%D%/model/class_limit.c \

@@ -210,7 +210,7 @@ class Alerts(unittest.TestCase):
             self.wait_until_idle(cluster)
             self.assertNotEqual(cluster.leader_pid(), leader)
             (mail,), (post,) = to.mails, to.posts
-            self.assertEqual(mail["Subject"], "zkq: backup exceeded its time limit")
+            self.assertRegex(mail["Subject"], r"^zkq: backup exceeded its time limit; scheduled for \S+Z$")
             for text in ("  copying /home", "zkq logs " + task, "zkq cron show -Q default backup"):
                 self.assertIn(text, mail.get_content())
             self.assertEqual([(event["id"], event["state"], event["schedule"]) for event in post["events"]], [(task, "timeout", "backup")])
@@ -218,7 +218,7 @@ class Alerts(unittest.TestCase):
             self.zkq(cluster, "cron", "run", "backup")
             cluster.wait(lambda: to.mails[1:], 60, "the notification of the recovery")
             self.wait_until_idle(cluster)
-            self.assertEqual([mail["Subject"] for mail in to.mails[1:]], ["zkq: backup has recovered"])
+            self.assertEqual([mail["Subject"].split(";")[0] for mail in to.mails[1:]], ["zkq: backup has recovered"])
             cluster.judge()
 
     def wait_for_text(self, cluster, to, text):

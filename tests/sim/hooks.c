@@ -2,15 +2,25 @@
 /* Checks the invariants of hooks; see hooks.h. */
 #include "hooks.h"
 
+#include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+#include <utlist.h>
 
 #include "codec/json.h"
 #include "codec/path.h"
 #include "codec/signature.h"
 #include "core/leader/reported.h"
+#include "core/model/task_end.h"
 
 #define OMITTED "{\"event\":\"omitted\",\"count\":"
+
+struct decoded {
+	struct decoded *next;
+	const struct blob *blob;
+	const struct rec_hook *message;
+};
 
 struct check {
 	struct invariant *invariant;
@@ -18,9 +28,11 @@ struct check {
 	const char *root;
 	const struct txn *txn;
 	struct arena arena;
+	struct decoded *decoded;  /* the results of decode_message() */
 	int64_t commands, events; /* that deleted records ask for, minus those that are created */
-	int64_t recoveries;       /* the most that may be sent: one for each marker that is deleted */
+	json_t *jobs;             /* the set of jobs whose first report has been counted */
 	bool consumes;            /* a record is deleted */
+	bool jumped;              /* the servers' clock has jumped */
 };
 
 int64_t
@@ -96,7 +108,9 @@ check_end(struct check *check, const struct change *change, const struct node *n
 
 	if ((!hooks && !recorded) || !decode(check, change->blob, REC_RESULT, &record))
 		return;
-	const enum task_state state = record.result.outcome.state;
+	/* The label of a cancelled job shows that a member has failed. */
+	const enum task_state state =
+	    result_label(&record.result) == STATE_CANCELLED ? STATE_FAILED : record.result.outcome.state;
 	const bool silent = state == STATE_CANCELLED || state == STATE_SKIPPED || (hooks && hooks->notification);
 	const bool fires = hooks && !silent &&
 	    (hooks->on_end || (state == STATE_DONE ? hooks->on_done != NULL : hooks->on_fail || hooks->notify_count));
@@ -107,35 +121,238 @@ check_end(struct check *check, const struct change *change, const struct node *n
 		invariant_break(check->invariant, "%s fires a hook, although it must not", change->path);
 }
 
-/* Returns whether the marker exists after the transaction, or has existed during it. */
-static bool
-has_marker(const struct check *check, struct node marker, enum problem_code code)
+/* ---- notifications ---- */
+
+static const struct znode *
+find_znode(const struct check *check, struct node node)
 {
 	char path[PATH_BUFFER];
 
-	marker.problem = code;
-	path_write(check->root, &marker, false, path, sizeof path);
-	for (int i = 0; i < check->txn->change_count; i++)
-		if (strcmp(check->txn->changes[i].path, path) == 0)
-			return true;
+	path_write(check->root, &node, false, path, sizeof path);
 	return tree_find(check->tree, path);
 }
 
-/* Each new marker must come with an event, so this proves that every target has heard of the problem. */
-static void
-check_markers(struct check *check, const char *queue, const struct rec_hook *hook)
+/* Returns the target and the events of a notification task or of a stored digest, or NULL for any other data. */
+static const struct rec_hook *
+decode_message(struct check *check, const struct blob *blob)
 {
+	const bool is_digest = blob && strstr(blob->data, "\"digest\":true");
+	struct decoded *decoded;
+
+	if (!is_digest && !(blob && strstr(blob->data, "[\"zkq\",\"notify\",")))
+		return NULL;
+	LL_SEARCH_SCALAR(check->decoded, decoded, blob, blob);
+	if (decoded)
+		return decoded->message;
+	struct record *record = arena_alloc(&check->arena, sizeof *record);
+
+	decoded = arena_alloc(&check->arena, sizeof *decoded);
+	decoded->blob = blob;
+	if (decode(check, blob, is_digest ? REC_HOOK : REC_TASK, record))
+		decoded->message = is_digest ? &record->hook : record->task.notification;
+	LL_PREPEND(check->decoded, decoded);
+	return decoded->message;
+}
+
+static const struct hook_event *
+find_event(const struct rec_hook *message, const char *target, const char *topic)
+{
+	for (int i = 0; message && strcmp(message->targets[0], target) == 0 && i < message->event_count; i++)
+		if (message->messages[i].topic && strcmp(message->messages[i].topic, topic) == 0)
+			return &message->messages[i];
+	return NULL;
+}
+
+static int64_t
+count_without_topic(const struct rec_hook *message)
+{
+	int64_t count = message->omitted;
+
+	for (int i = 0; i < message->event_count; i++)
+		count += message->messages[i].topic ? 0 : hooks_count_events(message->messages[i].line);
+	return count;
+}
+
+/* The events with one topic that are on their way to one target. */
+struct pending {
+	const struct hook_event *stored;  /* in a digest */
+	const struct hook_event *current; /* in a task that has no request to cancel it */
+	const struct hook_event *in_task; /* in any task */
+	int current_count;
+	bool differ; /* two tasks have different events */
+};
+
+static struct pending
+find_pending(struct check *check, const char *queue, const char *target, const char *topic)
+{
+	const struct znode *hooks = find_znode(check, node_of_queue(NODE_HOOKS, queue));
+	const struct znode *tasks = find_znode(check, node_of_queue(NODE_TASKS, queue));
+	struct pending pending = { 0 };
+	struct node node;
+
+	for (const struct znode *at = hooks ? hooks->children : NULL; at && !pending.stored; at = at->next)
+		pending.stored = find_event(decode_message(check, at->blob), target, topic);
+	for (const struct znode *segment = tasks ? tasks->children : NULL; segment; segment = segment->next)
+		for (const struct znode *task = segment->children; task; task = task->next) {
+			const struct hook_event *event = find_event(decode_message(check, task->blob), target, topic);
+
+			if (!event || !path_parse(check->root, task->path, &node))
+				continue;
+			pending.differ |= pending.in_task && strcmp(pending.in_task->line, event->line) != 0;
+			pending.in_task = event;
+			if (!find_znode(check, node_of_token(NODE_REQUEST, queue, node.seg, node.task.token))) {
+				pending.current = event;
+				pending.current_count++;
+			}
+		}
+	return pending;
+}
+
+static bool
+is_recovery(const struct hook_event *event)
+{
+	return strstr(event->line, "\"event\":\"recovered\"");
+}
+
+/* Returns whether path is a marker with the subject and the target of wanted, and then sets *marker. */
+static bool
+is_marker(const struct check *check, const char *path, const struct node *wanted, struct node *marker)
+{
+	return path_parse(check->root, path, marker) && marker->kind == NODE_REPORTED && marker->hash == wanted->hash &&
+	    strcmp(marker->subject, wanted->subject) == 0;
+}
+
+/* Returns whether the target has been told of a problem of the schedule, and not of its end. */
+static bool
+is_reported(const struct check *check, const char *queue, const char *target, const char *schedule)
+{
+	const struct znode *hooks = find_znode(check, node_of_queue(NODE_HOOKS, queue));
+	const struct node wanted = reported_marker(queue, schedule, PROBLEM_SCHEDULE_FAILED, target);
+	struct node marker;
+
+	for (const struct znode *at = hooks ? hooks->children : NULL; at; at = at->next)
+		if (is_marker(check, at->path, &wanted, &marker))
+			return true;
+	return false;
+}
+
+/* Checks each topic of a message that the transaction creates, or that it takes out of a digest or task. */
+static void
+check_topics(struct check *check, const char *queue, const struct rec_hook *message, bool delivered)
+{
+	const char *target = message->targets[0];
+
+	for (const struct hook_event *event = message->messages; event < message->messages + message->event_count;
+	     event++) {
+		if (!event->topic)
+			continue;
+		const struct pending pending = find_pending(check, queue, target, event->topic);
+		const struct hook_event *last = pending.stored ? pending.stored : pending.current;
+
+		if (!last && delivered)
+			last = event;
+		if (!last)
+			invariant_break(check->invariant, "the event about %s for %s is lost", event->topic, target);
+		else if (pending.differ || pending.current_count > 1)
+			invariant_break(check->invariant, "%s may get two events about %s in any order", target,
+			    event->topic);
+		else if (is_recovery(last) && !strchr(event->topic, '.') &&
+		    is_reported(check, queue, target, event->topic))
+			invariant_break(check->invariant, "%s last hears that %s has recovered", target, event->topic);
+	}
+}
+
+/* The events of a notification that the leader replaces count like those of a record. */
+static void
+count_replaced(struct check *check, const struct node *request)
+{
+	const struct znode *segment = find_znode(check, node_of_segment(NODE_SEGMENT, request->queue, request->seg));
+
+	for (const struct znode *task = segment ? segment->children : NULL; task; task = task->next) {
+		const struct rec_hook *message =
+		    strstr(task->name, request->task.token) ? decode_message(check, task->blob) : NULL;
+
+		if (message) {
+			check->events += count_without_topic(message);
+			check_topics(check, request->queue, message, false);
+		}
+	}
+}
+
+static void
+check_delivery(struct check *check, const struct change *result, const struct node *node)
+{
+	const struct change *task = find_change(check, CHANGE_DELETE, NODE_TASK, node);
+	const struct rec_hook *message = task ? decode_message(check, task->old) : NULL;
+
+	if (message && strstr(result->blob->data, "\"state\":\"done\""))
+		check_topics(check, node->queue, message, true);
+}
+
+/* ---- records ---- */
+
+/* Returns the newest time in a marker for the problem that exists after the transaction or during it; -1 = none. */
+static int64_t
+find_marker(const struct check *check, const struct node *wanted, enum problem_code code)
+{
+	const struct znode *hooks = find_znode(check, node_of_queue(NODE_HOOKS, wanted->queue));
+	int64_t at_ms = -1;
+	struct node marker;
+
+	for (int i = 0; i < check->txn->change_count; i++)
+		if (is_marker(check, check->txn->changes[i].path, wanted, &marker) && marker.problem == code)
+			at_ms = MAX(at_ms, (int64_t)marker.report.at_ms);
+	for (const struct znode *at = hooks->children; at; at = at->next)
+		if (is_marker(check, at->path, wanted, &marker) && marker.problem == code)
+			at_ms = MAX(at_ms, (int64_t)marker.report.at_ms);
+	return at_ms;
+}
+
+/* Each new marker comes with an event, so this proves that every target has heard of the problem since its change. */
+static void
+check_markers(struct check *check, const char *queue, const struct rec_hook *hook, bool repeated)
+{
+	const struct znode *schedule = find_znode(check, node_schedule(NODE_SCHEDULE, queue, hook->problem_subject));
+	struct task_id id;
+	const struct znode *result =
+	    id_parse(hook->messages->subject, &id) && hook->problem == PROBLEM_SCHEDULE_FAILED && !hook->early
+	    ? find_znode(check, node_of_token(NODE_RESULT, queue, id.seg, id.token))
+	    : NULL;
+	const bool changed =
+	    schedule && result && schedule->stat.mzxid < result->stat.czxid && !check->jumped && !repeated;
+
 	for (int i = 0; i < hook->target_count; i++) {
 		const struct node marker =
 		    reported_marker(queue, hook->problem_subject, hook->problem, hook->targets[i]);
 		const bool explained = hook->problem == PROBLEM_SCHEDULE_OVERDUE &&
-		    (has_marker(check, marker, PROBLEM_SCHEDULE_FAILED) ||
-			has_marker(check, marker, PROBLEM_SCHEDULE_MISSED));
+		    (find_marker(check, &marker, PROBLEM_SCHEDULE_FAILED) >= 0 ||
+			find_marker(check, &marker, PROBLEM_SCHEDULE_MISSED) >= 0);
+		const int64_t changed_ms = changed ? schedule->stat.mtime_ms : 0;
 
-		if (!explained && !has_marker(check, marker, hook->problem))
+		if (!explained && !(repeated && hook->early) && find_marker(check, &marker, hook->problem) < changed_ms)
 			invariant_break(check->invariant, "%s does not hear of the problem of %s", hook->targets[i],
 			    hook->problem_subject);
 	}
+}
+
+/* Returns whether another record has reported the failure of the job, in this transaction or earlier. */
+static bool
+is_repeated(struct check *check, const char *queue, const struct rec_hook *hook)
+{
+	if (!hook->job)
+		return false;
+	const struct node marker = reported_marker(queue, hook->job, PROBLEM_JOB_FAILED, "");
+	struct node node;
+	bool created = false;
+
+	for (int i = 0; i < check->txn->change_count; i++)
+		created |= check->txn->changes[i].kind == CHANGE_CREATE &&
+		    is_marker(check, check->txn->changes[i].path, &marker, &node);
+	if (created && !json_object_get(check->jobs, hook->job)) {
+		json_object_set_new(check->jobs, hook->job, json_true());
+		return false;
+	}
+	return find_marker(check, &marker, PROBLEM_JOB_FAILED) >= 0;
 }
 
 static void
@@ -149,23 +366,27 @@ count_record(struct check *check, const struct node *node, const struct blob *bl
 	if (!decode(check, blob, REC_HOOK, &record))
 		return;
 	id_write(&id, text);
-	if ((record.hook.command_count || record.hook.queue_commands) && strcmp(record.hook.subject, text) != 0)
+	if ((record.hook.command_count || record.hook.queue_commands) &&
+	    strcmp(record.hook.messages->subject, text) != 0)
 		return;
 	signature_verify_hook(key ? key->data : "", &id, &record.hook);
 	if (decode(check, find_blob(check, node_of_queue(NODE_QUEUE, node->queue)), REC_QUEUE, &config))
 		record.hook = hooks_with_queue(&check->arena, &record.hook, &config.queue.hooks);
-	const int64_t events = (record.hook.event_count + record.hook.omitted) * record.hook.target_count;
+	const bool repeated = is_repeated(check, node->queue, &record.hook);
+
 	check->commands += sign * record.hook.command_count;
+	if (record.hook.digest && record.hook.target_count)
+		check_topics(check, node->queue, &record.hook, false);
 	if (record.hook.state == STATE_DONE)
 		return;
 	if (record.hook.problem_subject)
-		check_markers(check, node->queue, &record.hook);
-	else
-		check->events += sign * events;
+		check_markers(check, node->queue, &record.hook, repeated);
+	else if (!repeated)
+		check->events += sign * count_without_topic(&record.hook) * record.hook.target_count;
 }
 
 static void
-count_task(struct check *check, const struct blob *blob)
+count_task(struct check *check, const char *queue, const struct blob *blob)
 {
 	struct task_spec spec;
 	const char *why;
@@ -176,8 +397,33 @@ count_task(struct check *check, const struct blob *blob)
 		invariant_break(check->invariant, "a hook task is invalid: %s", why);
 	else if (spec.hook_state)
 		check->commands--;
-	else
-		check->events -= hooks_count_events(spec.input);
+	const struct rec_hook *message = decode_message(check, blob);
+
+	if (message) {
+		check->events -= count_without_topic(message);
+		check_topics(check, queue, message, false);
+	}
+}
+
+/* A new marker comes with an event for its target. Markers have only the hash of that, so any message is searched. */
+static void
+check_beginning(struct check *check, const struct node *marker)
+{
+	if (!problem_is_of_schedule(marker->problem) && marker->problem != PROBLEM_SERVICE_CRASHING) {
+		check->events += marker->problem != PROBLEM_JOB_FAILED;
+		return;
+	}
+	for (int i = 0; i < check->txn->change_count; i++) {
+		const struct change *change = &check->txn->changes[i];
+		const struct rec_hook *message =
+		    change->kind == CHANGE_CREATE ? decode_message(check, change->blob) : NULL;
+
+		if (message && name_hash(message->targets[0]) == marker->hash &&
+		    (marker->problem == PROBLEM_SERVICE_CRASHING ||
+			find_event(message, message->targets[0], marker->subject)))
+			return;
+	}
+	invariant_break(check->invariant, "the problem of %s counts as reported, but has no event", marker->subject);
 }
 
 static bool
@@ -191,7 +437,12 @@ is_deleted(const struct check *check, const char *queue)
 void
 hooks_txn(struct invariant *invariant, const struct tree *tree, const char *root, const struct txn *txn)
 {
-	struct check check = { .invariant = invariant, .tree = tree, .root = root, .txn = txn };
+	struct check check = { .invariant = invariant,
+		.tree = tree,
+		.root = root,
+		.txn = txn,
+		.jumped = invariant_has_jumped(invariant),
+		.jobs = json_object() };
 	const bool by_leader =
 	    txn->request && txn->request->op_count && strstr(txn->request->ops[0].path, "/candidates/");
 	struct node node;
@@ -202,24 +453,27 @@ hooks_txn(struct invariant *invariant, const struct tree *tree, const char *root
 		if (change->kind == CHANGE_SET || !path_parse(root, change->path, &node))
 			continue;
 		if (change->kind == CHANGE_DELETE) {
-			check.recoveries += node.kind == NODE_REPORTED;
 			if (node.kind == NODE_HOOK && by_leader && !is_deleted(&check, node.queue)) {
 				check.consumes = true;
 				count_record(&check, &node, change->old, 1);
 			}
 		} else if (node.kind == NODE_RESULT) {
 			check_end(&check, change, &node);
+			check_delivery(&check, change, &node);
 		} else if (node.kind == NODE_REPORTED && by_leader) {
-			check.events++;
+			check_beginning(&check, &node);
+		} else if (node.kind == NODE_REQUEST && by_leader) {
+			count_replaced(&check, &node);
 		} else if (node.kind == NODE_HOOK && check.consumes) {
 			count_record(&check, &node, change->blob, -1);
 		} else if (node.kind == NODE_TASK && !find_change(&check, CHANGE_DELETE, NODE_TASK, &node) &&
 		    by_leader) {
-			count_task(&check, change->blob);
+			count_task(&check, node.queue, change->blob);
 		}
 	}
-	if (check.commands || check.events > 0 || -check.events > check.recoveries)
+	if (check.commands || check.events)
 		invariant_break(invariant, "hook records and hook tasks differ by %lld commands and %lld events",
 		    (long long)check.commands, (long long)check.events);
+	json_decref(check.jobs);
 	arena_free(&check.arena);
 }

@@ -102,6 +102,8 @@ look_at_cursor(struct invariant *invariant, const struct tree *tree, const char 
 	path_write(root, &node, false, path, sizeof path);
 	const struct znode *schedule = tree_find(tree, path);
 	const struct change *task = created_task(txn, root, &tasks);
+	if (new && !schedule && !new->times[0])
+		return; /* the schedule has been removed */
 	if (!new || !schedule) {
 		invariant_break(invariant, "a leader wrote %s, which is no cursor of a schedule", change->path);
 		return;
@@ -136,6 +138,26 @@ look_at_cursor(struct invariant *invariant, const struct tree *tree, const char 
 		    (long long)new->at_ms, (long long)txn->time_ms);
 }
 
+static bool
+is_queue_deleted(const struct tree *tree, const char *root)
+{
+	const struct znode *queue = tree_find(tree, arena_printf(&arena, "%s/queues/default", root));
+
+	return !queue || (queue->blob && strstr(queue->blob->data, "\"deleted\":true"));
+}
+
+/* Later runs wait for the tries in the cursor, even after the schedule has been removed and created again. */
+static void
+check_tries_stay(struct invariant *invariant, const struct tree *tree, const char *root, const struct change *change)
+{
+	const struct rec_cursor *old = cursor_in(change->old);
+
+	for (int i = 0; old && i < old->live_count; i++)
+		if (is_in_tasks(tree, root, &old->live[i].id) &&
+		    (change->kind == CHANGE_DELETE || !strstr(change->blob->data, old->live[i].id.token)))
+			invariant_break(invariant, "%s forgets an unfinished run", change->path);
+}
+
 void
 instants_txn(struct invariant *invariant, const struct tree *tree, const char *root, const struct txn *txn, bool jumped)
 {
@@ -145,6 +167,8 @@ instants_txn(struct invariant *invariant, const struct tree *tree, const char *r
 	for (int i = 0; i < txn->change_count; i++) {
 		const struct change *change = &txn->changes[i];
 
+		if (strstr(change->path, "/cursors/") && !is_queue_deleted(tree, root))
+			check_tries_stay(invariant, tree, root, change);
 		if (strstr(change->path, "/cursors/") && change->kind != CHANGE_DELETE &&
 		    path_parse(root, change->path, &node) && node.kind == NODE_CURSOR) {
 			look_at_cursor(invariant, tree, root, txn, change, jumped);

@@ -12,8 +12,9 @@
 
 /* A notification fails once and then succeeds, also on a broken worker, where it would be retried for a day. */
 #define NOTIFY_ENDS "1,0,0,0,0"
-#define OVER_QUOTA_PPM 10000 /* of the attempts */
-#define GRACE_MS 3000        /* the kill grace of every task */
+#define SLOW_NOTIFY_ENDS "1,1,1,0,0,0" /* for mailto:slow, so that newer messages can overtake */
+#define OVER_QUOTA_PPM 10000           /* of the attempts */
+#define GRACE_MS 3000                  /* the kill grace of every task */
 
 enum attempt_state {
 	ATTEMPT_RUNNING,
@@ -695,7 +696,7 @@ start(struct runner *runner, const struct effect *effect, int64_t limit_ms, cons
 	if (agenda_chance(agenda, cluster->conf.fail_ppm))
 		fail(runner, attempt);
 	plan_outcome(&attempt->outcome, ends, attempt->claim.run);
-	if (!trivial && strcmp(ends, NOTIFY_ENDS) != 0 && cluster->conf.broken &&
+	if (!trivial && strcmp(ends, NOTIFY_ENDS) != 0 && strcmp(ends, SLOW_NOTIFY_ENDS) != 0 && cluster->conf.broken &&
 	    strstr(cluster->conf.broken, actor_name(runner->actor))) {
 		took_us = cluster->conf.broken_us ? cluster->conf.broken_us : 1000;
 		attempt->outcome.run_seconds = (double)took_us / SECOND_US;
@@ -820,7 +821,7 @@ runner_effect(struct runner *runner, const struct effect *effect)
 		if (ends)
 			snprintf(message->ends, sizeof message->ends, "%.*s", (int)strcspn(ends + 8, "\""), ends + 8);
 		else if (strstr(text, "[\"zkq\",\"notify\","))
-			strcpy(message->ends, NOTIFY_ENDS);
+			strcpy(message->ends, strstr(text, "\"mailto:slow\"") ? SLOW_NOTIFY_ENDS : NOTIFY_ENDS);
 		free(text);
 	}
 

@@ -12,7 +12,7 @@
 #define HOOKS SIM_ROOT "/queues/default/hooks"
 #define FAILS "\"ends\":\"1\","
 #define SCHEDULE(fields) "{\"v\":1,\"times\":\"@every 10s\",\"task\":{\"argv\":[\"true\"]," fields "}}"
-#define SEEN_MAX 64
+#define SEEN_MAX 128
 
 static struct cluster_conf conf;
 static struct story *story;
@@ -355,7 +355,7 @@ START_TEST(failing_schedule_is_reported_once_to_each_target)
 	ck_assert_int_eq(count_tasks("mailto:a", "\"ended\"") + count_tasks("mailto:a", "\"problem\""), 1);
 	person_schedule(cluster, "s", SCHEDULE(FAILS "\"notify\":[\"mailto:a\",\"mailto:b\"]"));
 	story_run_ms(story, 60000);
-	ck_assert_int_eq(count_tasks("mailto:a", "\"ended\""), 1);
+	ck_assert_int_eq(count_tasks("mailto:a", "\"ended\""), 2); /* the change has ended the silence */
 	ck_assert_int_eq(count_events("mailto:b"), 1);
 	person_schedule(cluster, "s", SCHEDULE(NOTIFY));
 	story_run_ms(story, 65000); /* until the middle between two runs */
@@ -460,8 +460,8 @@ count_running(void)
 	return count;
 }
 
-/* Eight notifications and a hook command are due in a full cluster. */
-START_TEST(two_notifications_run_beyond_the_slots)
+/* More notifications than the workers take, and hook commands, are due in a full cluster. */
+START_TEST(notifications_run_beyond_the_slots)
 {
 	char soon[25];
 
@@ -470,28 +470,203 @@ START_TEST(two_notifications_run_beyond_the_slots)
 	user_submit_fields(user, conf.workers * conf.slots, true, "\"name\":\"long\"");
 	story_run_ms(story, 5000);
 	time_write(ensemble_time_ms(cluster->ensemble) + 1000, soon);
-	user_submit_fields(user, 1, false,
-	    arena_printf(&arena, "\"start_by\":\"%s\",\"on_fail\":\"F\",\"notify\":[%s]", soon,
-		"\"mailto:1\",\"mailto:2\",\"mailto:3\",\"mailto:4\","
-		"\"mailto:5\",\"mailto:6\",\"mailto:7\",\"mailto:8\""));
+	const int count = conf.workers * NOTIFICATIONS_PER_WORKER + 1;
+
+	for (int i = 0; i < count; i++)
+		user_submit_fields(user, 1, false,
+		    arena_printf(&arena, "\"start_by\":\"%s\",\"on_fail\":\"F\",\"notify\":[\"mailto:%d\"]", soon, i));
 	story_run_ms(story, 40000);
-	ck_assert_int_eq(seen_count, 9);
-	ck_assert_int_eq(count_running(), conf.workers * (conf.slots + 2));
+	ck_assert_int_eq(seen_count, 2 * count);
+	ck_assert_int_eq(count_running(), conf.workers * (conf.slots + NOTIFICATIONS_PER_WORKER));
 	set_run_time(100);
 	end();
 }
 END_TEST
 
-START_TEST(digest_names_every_task)
+/* A storm of one name leaves room for other names. A storm of names is counted, and waits for its interval. */
+START_TEST(full_digest_counts)
 {
+	const int names = _i ? 600 : 20;
+
 	begin();
 	user_submit_fields(user, 200, true, FAILS NOTIFY ",\"name\":\"x\"");
-	for (int i = 0; i < 200; i++)
-		user_submit_fields(user, 1, false, arena_printf(&arena, FAILS NOTIFY ",\"name\":\"n%d\"", i));
+	for (int i = 0; i < names; i++)
+		user_submit_fields(user, 1, false, arena_printf(&arena, FAILS NOTIFY ",\"name\":\"n%d-%080d\"", i, 0));
 	story_run_ms(story, 1200000);
-	for (int i = 0; i < 200; i++)
-		ck_assert_int_eq(count_tasks("mailto:a", arena_printf(&arena, "\"n%d\"", i)), 1);
-	ck_assert_int_eq(count_events("mailto:a"), 400);
+	for (int i = 0; i < names && !_i; i++)
+		ck_assert_int_eq(count_tasks("mailto:a", arena_printf(&arena, "\"n%d-", i)), 1);
+	ck_assert_int_eq(count_events("mailto:a"), 200 + names);
+	ck_assert_int_le(seen_count, 5);
+	end();
+}
+END_TEST
+
+/* ---- the last message ---- */
+
+#define SLOW "\"notify\":[\"mailto:slow\"]"
+
+/* Counts the results that contain text. */
+static int
+count_results(const char *text)
+{
+	const struct znode *done = tree_find(ensemble_tree(cluster->ensemble), SIM_ROOT "/queues/default/done");
+	int count = 0;
+
+	for (const struct znode *segment = done->children; segment; segment = segment->next)
+		for (const struct znode *result = segment->children; result; result = result->next)
+			count += result->blob && strstr(result->blob->data, text);
+	return count;
+}
+
+/* One digest has the failures of two schedules and of a task. One schedule recovers before that is delivered. */
+START_TEST(newer_message_replaces_undelivered_one)
+{
+	begin();
+	story_run_ms(story, 20000 - ensemble_time_ms(cluster->ensemble) % 10000 - 1000);
+	person_schedule(cluster, "s", SCHEDULE(FAILS SLOW));
+	person_schedule(cluster, "t", SCHEDULE(FAILS SLOW));
+	user_submit_fields(user, 1, false, FAILS SLOW);
+	run_until(has_hook_task);
+	user_submit_fields(user, 1, false, FAILS SLOW ",\"name\":\"plain\"");
+	story_run_ms(story, 4000);
+	ck_assert_int_eq(seen_count, 2);
+	ck_assert_int_eq(hooks_count_events(seen[1].spec.input), 3);
+	person_schedule(cluster, "s", SCHEDULE(SLOW));
+	if (_i)
+		actor_kill(cluster_leader(cluster));
+	story_run_ms(story, 200000);
+	ck_assert_int_eq(count_results("replaced by a newer message"), 1);
+	ck_assert_int_eq(seen_count, 4);
+	ck_assert_int_eq(hooks_count_events(seen[2].spec.input), 2);
+	ck_assert(strstr(seen[2].spec.input, "\"plain\"") && strstr(seen[2].spec.input, "\"schedule\":\"t\""));
+	ck_assert(strstr(seen[3].spec.input, "\"recovered\""));
+	person_schedule(cluster, "t", "{\"times\":\"@yearly\",\"task\":{\"argv\":[\"true\"]},\"removed\":true}");
+	end_schedule();
+}
+END_TEST
+
+/* More schedules fail than a digest holds. Each is named, and no message starts before its interval has ended. */
+START_TEST(schedules_are_never_only_counted)
+{
+	const int count = 150;
+	int delayed = 0;
+
+	begin();
+	for (int i = 0; i < count; i++)
+		person_schedule(cluster, arena_printf(&arena, "s%d-%055d", i, 0),
+		    "{\"v\":1,\"times\":\"@every 100s\",\"task\":{\"argv\":[\"true\"]," FAILS NOTIFY "}}");
+	story_run_ms(story, 190000);
+	ck_assert_int_eq(count_events("mailto:a"), count);
+	ck_assert_int_eq(count_tasks("mailto:a", "\"omitted\""), 0);
+	for (int i = 0; i < seen_count; i++)
+		delayed += seen[i].spec.when.at_ms != 0;
+	ck_assert_int_gt(delayed, 0);
+	ck_assert_int_le(seen_count - delayed, 4);
+	person_end_schedules(cluster);
+	end_schedule();
+}
+END_TEST
+
+/* The job goes on, or is cancelled after its report, or before. The leader changes in between. */
+START_TEST(job_notifies_once_at_its_first_failure)
+{
+	begin();
+	const uint64_t job = user_submit_job(user,
+	    "{'notify':['mailto:a'],'on_fail':'F','stages':[{'numbers':'0','task':{'label':'backup','ends':'1'}},"
+	    "{'numbers':'1','task':{'ends':'1,1,0','retries':2,'retry_delay':100,'retry_max_delay':100}}]}");
+
+	story_run_ms(story, _i == 2 ? 500 : 7000);
+	ck_assert_int_eq(count_tasks("mailto:a", "\"stage\":\"backup\""), _i != 2);
+	if (_i != 2)
+		change_leader();
+	ck_assert_int_eq(count_tasks("F", ""), 0);
+	if (_i)
+		ck_assert(user_cancel(user, job));
+	story_run_ms(story, 400000);
+	ck_assert_int_eq(count_events("mailto:a"), 1);
+	ck_assert_int_eq(count_tasks("F", ""), 1);
+	ck_assert(!has_records());
+	end();
+}
+END_TEST
+
+/* Each run fails with one of several errors. */
+START_TEST(new_cause_is_reported_once_an_hour)
+{
+	begin();
+	cluster->conf.fail_ppm = 1000000;
+	cluster->conf.fails_variously = true;
+	person_schedule(cluster, "s", "{\"v\":1,\"times\":\"@every 60s\",\"task\":{\"argv\":[\"true\"]," NOTIFY "}}");
+	story_run_ms(story, 3000000);
+	ck_assert_int_eq(count_events("mailto:a"), 2);
+	change_leader();
+	ck_assert_int_eq(count_events("mailto:a"), 2);
+	story_run_ms(story, 3000000);
+	ck_assert_int_eq(count_events("mailto:a"), 3);
+	end_schedule();
+}
+END_TEST
+
+/* The user dismisses the run that was reported, which is no longer the last one. */
+START_TEST(dismissal_ends_the_silence)
+{
+	struct task_id id;
+	char path[PATH_BUFFER];
+
+	begin();
+	person_schedule(cluster, "s", SCHEDULE(FAILS NOTIFY));
+	story_run_ms(story, 45000);
+	ck_assert_int_eq(count_events("mailto:a"), 1);
+	ck_assert(id_parse(seen[0].spec.hook_of, &id));
+	const struct node label = node_label(&id, LABEL_DISMISSED);
+
+	path_write(SIM_ROOT, &label, false, path, sizeof path);
+	person_make(cluster, path, "");
+	story_run_ms(story, 100000);
+	ck_assert_int_eq(count_events("mailto:a"), 2);
+	end_schedule();
+}
+END_TEST
+
+/* In the second run, the schedule is not created again, and its cursor must go. */
+START_TEST(recreated_schedule_waits)
+{
+	const char *cursor = SIM_ROOT "/queues/default/cursors/s";
+
+	begin();
+	set_run_time(200000);
+	person_schedule(cluster, "s", SCHEDULE(NOTIFY));
+	story_run_ms(story, 15000);
+	set_run_time(100);
+	person_schedule(cluster, "s", "{\"times\":\"@yearly\",\"task\":{\"argv\":[\"true\"]},\"removed\":true}");
+	change_leader();
+	ck_assert_ptr_null(tree_find(ensemble_tree(cluster->ensemble), SIM_ROOT "/queues/default/schedules/s"));
+	if (!_i)
+		person_schedule(cluster, "s", SCHEDULE("\"name\":\"new\""));
+	story_run_ms(story, 100000);
+	ck_assert_int_eq(count_results("\"new\""), 0);
+	story_run_ms(story, 150000);
+	ck_assert_int_eq(count_results("\"new\"") > 0, !_i);
+	ck_assert_int_eq(tree_find(ensemble_tree(cluster->ensemble), cursor) != NULL, !_i);
+	end_schedule();
+}
+END_TEST
+
+START_TEST(full_store_is_reported)
+{
+	const char *path = _i ? "/zkq/queues/default/storekeys" : "/zkq/store/s1";
+
+	begin();
+	person_configure(cluster, "default", "{" NOTIFY "}");
+	person_write(cluster, "/zkq/store", "{}");
+	person_make(cluster, "/zkq/store/s1", "{}");
+	story_run_ms(story, 60000);
+	person_write(cluster, path, "{\"problem\":\"the disk is full\"}");
+	change_leader_at(has_hook_task);
+	ck_assert_int_eq(count_tasks("mailto:a", "the disk is full"), 1);
+	person_write(cluster, path, "{}");
+	story_run_ms(story, 100000);
+	ck_assert(!has_records());
 	end();
 }
 END_TEST
@@ -567,18 +742,6 @@ forge_record(const char *name, const char *actions, const char *id)
 {
 	person_make(cluster, arena_printf(&arena, HOOKS "/%s", name),
 	    arena_printf(&arena, "{%s,\"state\":\"failed\",\"events\":[{\"id\":\"%s\"}]}", actions, id));
-}
-
-static int
-count_results(const char *text)
-{
-	const struct znode *done = tree_find(ensemble_tree(cluster->ensemble), SIM_ROOT "/queues/default/done");
-	int count = 0;
-
-	for (const struct znode *segment = done->children; segment; segment = segment->next)
-		for (const struct znode *result = segment->children; result; result = result->next)
-			count += result->blob && strstr(result->blob->data, text);
-	return count;
 }
 
 START_TEST(worker_forges_hook)
@@ -667,8 +830,15 @@ story_hook(void)
 	tcase_add_loop_test(tcase, crash_loop_and_its_end_are_reported_once, 0, 2);
 	tcase_add_test(tcase, store_without_an_instance_is_reported);
 	tcase_add_test(tcase, task_without_a_worker_is_reported);
-	tcase_add_test(tcase, two_notifications_run_beyond_the_slots);
-	tcase_add_test(tcase, digest_names_every_task);
+	tcase_add_test(tcase, notifications_run_beyond_the_slots);
+	tcase_add_loop_test(tcase, full_digest_counts, 0, 2);
+	tcase_add_loop_test(tcase, newer_message_replaces_undelivered_one, 0, 2);
+	tcase_add_test(tcase, schedules_are_never_only_counted);
+	tcase_add_loop_test(tcase, job_notifies_once_at_its_first_failure, 0, 3);
+	tcase_add_test(tcase, new_cause_is_reported_once_an_hour);
+	tcase_add_test(tcase, dismissal_ends_the_silence);
+	tcase_add_loop_test(tcase, recreated_schedule_waits, 0, 2);
+	tcase_add_loop_test(tcase, full_store_is_reported, 0, 2);
 	tcase_add_test(tcase, worker_forges_hook);
 	tcase_add_test(tcase, worker_forges_event);
 	tcase_add_test(tcase, queue_hook_is_replaced_before_it_fires);

@@ -65,7 +65,7 @@ draw_entry(struct chaos *chaos, struct rng *rng, char *job)
 	if (odds(rng, 10))
 		ADD(job, odds(rng, 50) ? "'hold':true," : "'start_in':3,");
 	if (odds(rng, 20))
-		ADD(job, "'on_end':'E',");
+		ADD(job, "'on_end':'E','notify':['mailto:t'],");
 	if (odds(rng, 20) &&
 	    invariant_accepted(cluster->invariant, (uint64_t)pick(rng, 0, (int64_t)cluster->next_serial), id))
 		ADD(job, "'%s':['%s'],", odds(rng, 70) ? "after" : "after_any", id);
@@ -300,20 +300,21 @@ retry_failure(struct chaos *chaos, struct rng *rng, struct actor *actor)
 static void
 schedule(struct chaos *chaos, struct rng *rng)
 {
-	char name[8], path[64], json[200];
+	char name[8], path[64], json[300];
 	int what = (int)pick(rng, 0, 9);
 
 	snprintf(name, sizeof name, "s%d", (int)pick(rng, 0, 2));
 	snprintf(path, sizeof path, SIM_ROOT "/queues/default/schedules/%s.paused", name);
 	snprintf(json, sizeof json,
 	    "{\"v\":1,\"times\":\"@every "
-	    "%ds\",\"overlap\":\"%s\",\"catch_up\":\"%s\"%s,\"task\":{\"argv\":[\"true\"]}}",
+	    "%ds\",\"overlap\":\"%s\",\"catch_up\":\"%s\"%s,\"task\":{\"argv\":[\"true\"]%s}}",
 	    (int)pick(rng, 20, 60), overlap_word((enum overlap)pick(rng, 0, OVERLAPS - 1)),
 	    catch_up_word((enum catch_up)pick(rng, 0, 2)),
 	    what == 0                         ? ",\"removed\":true"
 		: what <= 2                   ? ",\"start_within\":3"
 		: what <= 4 && name[1] != '0' ? ",\"follows\":\"s0\""
-					      : "");
+					      : "",
+	    what % 2 ? ",\"notify\":[\"mailto:slow\"]" : ",\"notify\":[\"mailto:slow\"],\"ends\":\"1\"");
 	if (what <= 6)
 		person_schedule(chaos->cluster, name, json);
 	else if (what == 7)

@@ -1569,7 +1569,7 @@ START_TEST(hook_records)
 	const char *text = record_encode(&memory, &digest, &len);
 	ck_assert(record_decode(&memory, REC_HOOK, text, len, &stored, &why));
 	ck_assert_str_eq(stored.hook.events, events);
-	ck_assert_str_eq(stored.hook.subject, "schedule s");
+	ck_assert_str_eq(stored.hook.messages->subject, "schedule s");
 	ck_assert(stored.hook.event_count == 2 && stored.hook.omitted == 7);
 	text = record_encode(&memory, &(struct record){ .kind = REC_TASK, .task.hook_task = &contents }, &len);
 	record_decode(&memory, REC_TASK, text, len, &task, &why);

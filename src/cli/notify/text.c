@@ -70,19 +70,24 @@ describe_event(const json_t *event)
 		return xstrdup("has recovered");
 	if (has_string(event, "event", "test"))
 		return xstrdup("notification: delivery works");
+	if (find_cause(event) != event && strcmp(state, "cancelled") == 0)
+		return xstrdup("failed, and was cancelled");
 	if (strcmp(state, "timeout") == 0)
 		return xstrdup("exceeded its time limit");
 	task_outcome(event, outcome);
 	return xasprintf("%s%s%s", state, *outcome ? ": " : "", outcome);
 }
 
-/* Returns a sentence such as "backup failed: exit 2". */
+/* Returns a sentence such as "backup failed: exit 2", with the stage and the scheduled time if there are any. */
 static char *
 format_title(const json_t *event)
 {
 	if (has_string(event, "event", "problem"))
 		return xstrdup(get_string_or(event, "title", "-"));
-	char *what = describe_event(event), *title = xasprintf("%s %s", name_of(event), what);
+	const char *stage = get_string(find_cause(event), "stage"), *time = get_string(event, "scheduled_time");
+	char *what = describe_event(event);
+	char *title = xasprintf("%s %s%s%s%s%s", name_of(event), what, stage ? "; stage " : "", stage ? stage : "",
+	    time ? "; scheduled for " : "", time ? time : "");
 
 	free(what);
 	return title;
@@ -207,7 +212,9 @@ print_next_steps(FILE *out, const json_t *event)
 	}
 	if (id && has_string(event, "code", "ScheduleOverdue"))
 		print_line(out, "Stop the run: zkq cancel %s", id);
-	if (id && task_has_failed(event))
+	if (id && has_string(event, "event", "failing"))
+		print_line(out, "Progress:     zkq show %s", id);
+	else if (id && (task_has_failed(event) || find_cause(event) != event))
 		print_line(out,
 		    has_string(find_cause(event), "reason_code", "InputLost") ? "Next step:    zkq explain %s"
 									      : "Run it again: zkq retry %s",
@@ -323,7 +330,7 @@ print_digest(FILE *out, const json_t *events)
 		left -= (long long)json_array_size(group);
 	}
 	if (left > 0)
-		fprintf(out, "%lld more tasks with these names have failed.\n\n", left);
+		fprintf(out, "%lld more tasks have failed.\n\n", left);
 	print_line(out, "All failures: zkq status --failed -Q %s",
 	    get_word(json_array_get(events, 0), "queue", "default"));
 	json_decref(groups);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * alert.c: reports the problems that begin without the end of a task, such as an overdue schedule or a crash loop.
+ * alert.c: reports the problems that begin without the end of a task, such as an overdue schedule or a crash loop,
+ * and the first failure of a job that is still running.
  *
  * The leader periodically applies the rules of the list of problems (core/model/problem.h) to each queue. It writes a
  * hook record for a problem that has lasted for a while, if a target lacks the marker of that problem. hook.c sends the
@@ -8,7 +9,6 @@
  * this file has to survive a change of the leader.
  */
 #include <assert.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -28,6 +28,7 @@
 #define SCAN_INTERVAL_MS 5000 /* a scan may visit every task of the queue */
 #define CONFIRM_MS 10000      /* a problem that passes within this time needs no operator */
 #define CONFIRM_WAIT_MS 30000 /* the same for tasks that lack a worker, which may be restarting */
+#define CONFIRM_JOB_MS 1000   /* most jobs end right after a failure, and their end is the better report */
 #define GONE_MS 60000         /* a problem that returns within this time is still the same one */
 #define STUCK_TASKS_MAX 1000  /* tasks and jobs without a suitable worker that are examined; each costs a read */
 #define WRITES_MAX 25         /* operations per scan; a record with all targets has up to 20 kB */
@@ -49,16 +50,20 @@ struct alert {
 	} facts;
 	struct read *read;
 	uint32_t batch_index;
-	struct node retry_node;
+	struct node
+	    next_node;      /* what is read after the task: its retry record, or the result of a job's failed member */
 	struct arena arena; /* holds the following members, each of which may be NULL */
 	const struct hooks *hooks;
 	const char *name;
 	const struct rec_attempt *last_attempt;
+	struct rec_result *member;
 };
 
 struct alerts {
 	struct alert *all; /* hash by key */
 	int64_t next_scan_ms;
+	struct read *store;  /* what the file store has published about the queue */
+	char *store_problem; /* NULL = none */
 };
 
 struct scan {
@@ -136,6 +141,21 @@ on_retry_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 }
 
 static void
+on_member_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
+{
+	struct alert *alert = read->owner;
+
+	alert->member = arena_alloc(&alert->arena, sizeof *alert->member);
+	alert->member->id = task_id_of(read->node.queue, read->node.seg, read->node.task.token);
+	alert->member->outcome.state = STATE_FAILED;
+	if (reply->rc == RC_OK && !reply->bad)
+		result_copy(&alert->arena, &reply->record.result, alert->member);
+	read_free(tree, read);
+	alert->read = NULL;
+	alert->facts = FACTS_KNOWN;
+}
+
+static void
 on_task_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
 	struct alert *alert = read->owner;
@@ -154,7 +174,9 @@ on_task_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	if (reply->rc == RC_NONODE)
 		alert->facts = FACTS_UNREAD; /* an update may have renamed the znode */
 	else if (alert->key.code == PROBLEM_SERVICE_CRASHING)
-		alert->read = read_start(tree, REQ_GET, alert->retry_node, REC_RETRY, false, on_retry_read, alert);
+		alert->read = read_start(tree, REQ_GET, alert->next_node, REC_RETRY, false, on_retry_read, alert);
+	else if (alert->key.code == PROBLEM_JOB_FAILED)
+		alert->read = read_start(tree, REQ_GET, alert->next_node, REC_RESULT, false, on_member_read, alert);
 	else
 		alert->facts = FACTS_KNOWN;
 }
@@ -168,7 +190,7 @@ owner_of(const struct task *task)
 
 /* Returns whether the facts are known, and starts to read them if not. */
 static bool
-read_facts(struct tree *tree, struct alert *alert, const struct task *task)
+read_facts(struct tree *tree, struct alert *alert, const struct task *task, struct node next_node)
 {
 	const struct task *owner = owner_of(task);
 	struct node node = task_node(owner);
@@ -181,7 +203,7 @@ read_facts(struct tree *tree, struct alert *alert, const struct task *task)
 	if (batched)
 		node = node_batch(owner->segment->queue->name, owner->segment->seg, batch);
 	alert->facts = FACTS_READING;
-	alert->retry_node = task_retry_node(task);
+	alert->next_node = next_node;
 	alert->read = read_start(tree, REQ_GET, node, batched ? REC_BATCH : REC_TASK, false, on_task_read, alert);
 	read_set_late(tree, alert->read, true);
 	return false;
@@ -200,12 +222,17 @@ open_txn(struct scan *scan)
 	return scan->txn->multi->op_count <= WRITES_MAX ? scan->txn : NULL;
 }
 
-static const struct task *
-find_task(const struct queue *queue, uint32_t seg, const char *token)
+/* Writes a record about a task, which may be NULL. The check keeps the record from arriving after the task's end. */
+static void
+add_record(struct scan *scan, const struct task *task, const struct record *record)
 {
-	const struct segment *segment = segment_find(queue, seg);
+	const struct queue *queue = scan->queue;
+	struct node node = node_of_token(NODE_HOOK, queue->name, task ? task->segment->seg : queue->tail_seg, "");
 
-	return segment ? segment_by_token(segment, token) : NULL;
+	rng_token(&scan->d->rng, node.task.token, TOKEN_LEN);
+	if (task)
+		txn_check(scan->txn, task_node(task), ANY_VERSION);
+	txn_create(scan->txn, node, record);
 }
 
 /* Returns the event for a problem. All of it is in the arena of the plan. */
@@ -214,7 +241,7 @@ describe_problem(struct scan *scan, const struct alert *alert, const struct prob
 {
 	struct arena *arena = &scan->d->plan->arena;
 	struct problem_event *event = arena_alloc(arena, sizeof *event);
-	const struct task *task = find_task(scan->queue, problem->id.seg, problem->id.token);
+	const struct task *task = segment_find_task(scan->queue, &problem->id);
 	const struct rec_attempt *attempt = alert->last_attempt;
 
 	event->queue = arena_string(arena, scan->queue->name);
@@ -243,7 +270,6 @@ write_record(struct scan *scan, const struct alert *alert, const struct problem 
 {
 	const struct queue *queue = scan->queue;
 	struct arena *arena = &scan->d->plan->arena;
-	struct node node = node_of_token(NODE_HOOK, queue->name, queue->tail_seg, "");
 	struct record record = { .kind = REC_HOOK, .hook = { .state = state, .problem = alert->key.code } };
 	struct rec_hook *hook = &record.hook;
 	bool needed = false;
@@ -254,29 +280,32 @@ write_record(struct scan *scan, const struct alert *alert, const struct problem 
 		const struct node marker =
 		    reported_marker(queue->name, alert->key.subject, alert->key.code, hook->targets[i]);
 
-		needed |= reported_covers(scan->reported, &marker) == (state == STATE_DONE);
+		needed |= reported_covers(scan->reported, &marker, problem->changed_ms) == (state == STATE_DONE);
 	}
 	if (!needed || !open_txn(scan))
 		return needed;
 	hook->problem_subject = arena_string(arena, alert->key.subject);
 	hook->problem_event = describe_problem(scan, alert, problem, hooks);
-	rng_token(&scan->d->rng, node.task.token, TOKEN_LEN);
-	txn_create(scan->txn, node, &record);
+	add_record(scan, segment_find_task(queue, &problem->id), &record);
 	return true;
 }
 
 /* ---- problems that begin ---- */
 
+/* Returns the subject of a task or job, as in struct rec_hook. */
+static const char *
+subject_of(struct scan *scan, const struct task *task)
+{
+	return arena_printf(&scan->d->plan->arena, "%u-%s", (unsigned)task->segment->seg, task->token);
+}
+
 static void
 report_task(struct scan *scan, struct problem problem, const struct task *task)
 {
 	const struct task *owner = owner_of(task);
-	char subject[SCHEDULE_NAME_MAX + 1];
+	struct alert *alert = confirm_problem(scan, problem.code, subject_of(scan, owner));
 
-	snprintf(subject, sizeof subject, "%u-%s", (unsigned)owner->segment->seg, owner->token);
-	struct alert *alert = confirm_problem(scan, problem.code, subject);
-
-	if (!alert || !read_facts(scan->d->tree, alert, task))
+	if (!alert || !read_facts(scan->d->tree, alert, task, task_retry_node(task)))
 		return;
 	/* Otherwise each run of a broken schedule would be reported. */
 	if (alert->hooks && alert->hooks->schedule && reported_find_schedule(scan->reported, alert->hooks->schedule))
@@ -309,7 +338,7 @@ report_class(struct scan *scan, const struct problem *problem, const struct clas
 static void
 report_problem(struct scan *scan, const struct problem *problem)
 {
-	const struct task *task = find_task(scan->queue, problem->id.seg, problem->id.token);
+	const struct task *task = segment_find_task(scan->queue, &problem->id);
 
 	if (problem->code == PROBLEM_NOTIFICATIONS_FAILING)
 		return;
@@ -327,6 +356,58 @@ report_problem(struct scan *scan, const struct problem *problem)
 		report_class(scan, problem, task->class);
 	else
 		report_task(scan, *problem, task);
+}
+
+/* Returns the result that a job would have if it ended now, as far as a notification shows it. */
+static const struct rec_result *
+describe_job(struct scan *scan, const struct alert *alert, const struct job *job)
+{
+	struct arena *arena = &scan->d->plan->arena;
+	struct rec_result *result = arena_alloc(arena, sizeof *result);
+
+	result->id = task_id_of(scan->queue->name, job->entry->segment->seg, job->token);
+	result->name = arena_string(arena, alert->name);
+	result->description = alert->hooks ? arena_string(arena, alert->hooks->description) : NULL;
+	result->scheduled_time = alert->hooks ? arena_string(arena, alert->hooks->scheduled_time) : NULL;
+	result->outcome.state = STATE_FAILED;
+	result->outcome.reason_code = END_MEMBERS;
+	result->outcome.reason =
+	    arena_printf(arena, "%d of %d tasks so far; others have not ended", job_failures(job), job->record.size);
+	return result;
+}
+
+static void
+report_job(struct scan *scan, const struct job *job)
+{
+	struct arena *arena = &scan->d->plan->arena;
+	const struct task_id *failed = &job->first_failure;
+	struct record record = { .kind = REC_HOOK,
+		.hook = { .state = STATE_FAILED, .job = subject_of(scan, job->entry), .early = true } };
+	struct rec_hook *hook = &record.hook;
+	const struct node marker = reported_marker(scan->queue->name, hook->job, PROBLEM_JOB_FAILED, "");
+	struct alert *alert = alert_of(scan, PROBLEM_JOB_FAILED, hook->job);
+
+	alert->seen_ms = scan->d->now_ms;
+	if (!job->live || job->stop.state == STATE_EXPIRED || reported_covers(scan->reported, &marker, 0))
+		return;
+	if (!read_facts(scan->d->tree, alert, job->entry,
+		node_of_token(NODE_RESULT, failed->queue, failed->seg, failed->token))) {
+		scan->queue->rules->alert->next_scan_ms = scan->d->now_ms + CONFIRM_JOB_MS;
+		return;
+	}
+	hooks_add_targets(arena, alert->hooks, hook);
+	hooks_add_targets(arena, scan->queue->hooks, hook);
+	if (!hook->target_count || !open_txn(scan))
+		return;
+	struct rec_result *member = arena_alloc(arena, sizeof *member);
+
+	result_copy(arena, alert->member, member);
+	hook->result = describe_job(scan, alert, job);
+	hook->failed_members = member;
+	hook->failed_member_count = 1;
+	hook->problem_subject = alert->hooks ? arena_string(arena, alert->hooks->schedule) : NULL;
+	hook->problem = PROBLEM_SCHEDULE_FAILED;
+	add_record(scan, job->entry, &record);
 }
 
 /* ---- problems that end ---- */
@@ -353,14 +434,15 @@ follow_service(struct scan *scan, struct alert *alert)
 {
 	char *dash;
 	const uint32_t seg = (uint32_t)strtoul(alert->key.subject, &dash, 10);
-	const struct task *task = *dash == '-' ? find_task(scan->queue, seg, dash + 1) : NULL;
+	const struct segment *segment = *dash == '-' ? segment_find(scan->queue, seg) : NULL;
+	const struct task *task = segment ? segment_by_token(segment, dash + 1) : NULL;
 
 	if (!task)
 		return false;
 	const bool repeated = alert->seen_ms == scan->d->now_ms; /* each target has a marker */
 
 	alert->seen_ms = scan->d->now_ms;
-	if (repeated || !runs_steadily(scan->d, task) || !read_facts(scan->d->tree, alert, task))
+	if (repeated || !runs_steadily(scan->d, task) || !read_facts(scan->d->tree, alert, task, task_retry_node(task)))
 		return true;
 	const struct problem problem = {
 		.code = alert->key.code, .subject = alert->name, .id = task_id_of(scan->queue->name, seg, task->token)
@@ -377,7 +459,7 @@ follow_service(struct scan *scan, struct alert *alert)
 static bool
 is_obsolete(struct scan *scan, const struct node *marker)
 {
-	if (reported_is_of_schedule(marker))
+	if (problem_is_of_schedule(marker->problem))
 		return schedule_is_absent(scan->queue, marker->subject);
 	struct alert *alert = alert_of(scan, marker->problem, marker->subject);
 
@@ -389,19 +471,42 @@ is_obsolete(struct scan *scan, const struct node *marker)
 /* ---- the rule ---- */
 
 static void
+on_store_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
+{
+	struct alerts *alerts = read->owner;
+
+	(void)tree;
+	free(alerts->store_problem);
+	alerts->store_problem = xstrdup(reply->rc == RC_OK && !reply->bad ? reply->record.store.problem : NULL);
+}
+
+static void
 scan_queue(struct scan *scan)
 {
 	struct dispatcher *d = scan->d;
 	struct alerts *alerts = scan->queue->rules->alert;
 	struct problem_list list = { &d->plan->arena, clock_for_deadlines(d->tree), NULL };
+	const struct rules *rules = &d->rules;
 	struct alert *alert, *next;
 
 	diagnose_queue(&list, d->tree, scan->queue);
 	schedule_diagnose(&list, scan->queue);
-	if (d->rules.repair_tree.store_down)
+	if (rules->repair_tree.store_down)
 		problem_add_store_down(&list);
+	if (rules->repair_tree.store_problem[0])
+		problem_add(&list,
+		    (struct problem){ .code = PROBLEM_STORE_FAILING,
+			.subject = rules->repair_tree.failing_store,
+			.cause = rules->repair_tree.store_problem });
+	if (rules->repair_tree.stores[0] && scan->queue->hooks) {
+		problem_check_store_limit(&list, scan->queue->name, alerts->store_problem);
+		read_want(d->tree, alerts->store);
+	}
 	for (const struct problem *problem = list.first; problem; problem = problem->next)
 		report_problem(scan, problem);
+	for (const struct job *job = scan->queue->jobs; job; job = job->hh.next)
+		if (job->entry && job->first_failure.token[0])
+			report_job(scan, job);
 	for (alert = alerts->all; alert; alert = alert->hh.next)
 		if (alert->seen_ms != d->now_ms)
 			alert->since_ms = NEVER;
@@ -425,17 +530,21 @@ alert_run(struct dispatcher *d, struct queue *queue)
 
 		if (!scan.reported || !d->tree->workers_ready)
 			return; /* a reply is pending, or hook.c has asked to be woken */
-		scan_queue(&scan);
 		alerts->next_scan_ms = d->now_ms + SCAN_INTERVAL_MS;
+		scan_queue(&scan);
 	}
 	plan_wake(d->plan, alerts->next_scan_ms);
 }
 
 void
-alert_start(struct queue *queue)
+alert_start(struct dispatcher *d, struct queue *queue)
 {
+	struct alerts *alerts = xcalloc(1, sizeof *alerts);
+
 	assert(!queue->rules->alert);
-	queue->rules->alert = xcalloc(1, sizeof *queue->rules->alert);
+	alerts->store = read_new(d->tree, REQ_GET, node_of_queue(NODE_STOREKEYS, queue->name), REC_STORE, false,
+	    on_store_read, alerts);
+	queue->rules->alert = alerts;
 }
 
 void
@@ -443,8 +552,12 @@ alert_end(struct dispatcher *d, struct queue *queue)
 {
 	struct alerts *alerts = queue->rules->alert;
 
-	while (alerts && alerts->all)
+	if (!alerts)
+		return;
+	while (alerts->all)
 		free_alert(d, alerts, alerts->all);
+	read_free(d->tree, alerts->store);
+	free(alerts->store_problem);
 	free(alerts);
 	queue->rules->alert = NULL;
 }

@@ -10,6 +10,9 @@
  * interval. Events that arrive in between are merged into a digest, which is stored as a record with that single
  * target. The intervals exist only in memory, so a new leader sends a stored digest at once.
  *
+ * A newer event about a schedule or service replaces an older one, both in a digest and in a notification that has not
+ * been delivered yet (undelivered.h).
+ *
  * Workers write hook records, so the commands and targets in a record count only with a valid signature. The hooks of
  * the queue are taken from the queue's own record, which workers cannot write.
  *
@@ -19,27 +22,27 @@
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <utlist.h>
 
 #include "core/leader/reported.h"
 #include "core/leader/txn.h"
+#include "core/leader/undelivered.h"
 #include "core/model/task_end.h"
 #include "core/tree/class.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
+#include "core/tree/task.h"
 #include "core/util/alloc.h"
-#include "core/util/array.h"
 #include "core/util/utf8.h"
 
-#define PAGE_MIN 250                  /* the minimum number of records read in one batch */
-#define TXN_BYTES (64 * 1024)         /* a transaction is not extended beyond this size */
-#define DIGEST_FULL_EVENTS (6 * 1024) /* beyond this size, a digest takes the short form of events */
-#define DIGEST_ALL_EVENTS (16 * 1024) /* beyond this, it only counts the failures of names that it already has */
-#define DIGEST_MAX (24 * 1024)        /* with escapes, HOOK_TARGETS_MAX digests still fit into one request */
-#define RECORDING_MS 10000            /* the longest wait for the end of a run to reach the table of its schedule */
-#define DIGEST_REWRITE_MS 100         /* a stored digest is rewritten at most this often, unless records pile up */
-#define FIRST_INTERVAL_MS 2000        /* minimum interval between the first two messages to a target */
-#define INTERVAL_FACTOR 4             /* growth of that interval; an hour of failures gives about ten messages */
+#define PAGE_MIN 250           /* the minimum number of records read in one batch */
+#define TXN_BYTES (64 * 1024)  /* a transaction is not extended beyond this size */
+#define RECORDING_MS 10000     /* the longest wait for the end of a run to reach the table of its schedule */
+#define DIGEST_REWRITE_MS 100  /* a stored digest is rewritten at most this often, unless records pile up */
+#define REPLACE_PAUSE_MS 500   /* a cancelled notification has normally ended after this time */
+#define FIRST_INTERVAL_MS 2000 /* minimum interval between the first two messages to a target */
+#define INTERVAL_FACTOR 4      /* growth of that interval; an hour of failures gives about ten messages */
 #define INTERVAL_MAX_MS (15 * 60 * 1000)
 #define QUIET_MS 60000 /* a target that is idle this long beyond its interval starts again with the first one */
 
@@ -53,20 +56,11 @@ struct entry {
 	struct pending_hooks *hooks;
 	bool quarantined;
 	struct read *read; /* NULL unless it is being read */
-	int64_t czxid, read_ms;
+	int64_t czxid, ctime_ms, read_ms;
 	int32_t version;
+	int64_t changed_ms;     /* if it is about a schedule: as for reported_covers() */
 	struct rec_hook record; /* in arena */
 	struct arena arena;
-};
-
-struct digest {
-	char *subject; /* the subject of the first event */
-	char *events;  /* JSON Lines; NULL = the digest is empty */
-	size_t len;
-	int64_t count, omitted; /* the number of all events, and of those that did not fit into the digest */
-	uint32_t *names;        /* the hashes of the names of the tasks in events */
-	int name_count, name_room;
-	struct entry *stored; /* the hook record in which the digest is stored, or NULL */
 };
 
 struct target {
@@ -74,7 +68,9 @@ struct target {
 	UT_hash_handle hh;
 	int64_t next_ms, interval_ms; /* when the next message may be sent, and the interval after that one */
 	struct digest digest;
-	bool changed, sent; /* whether the current transaction changes or sends the digest */
+	struct entry *stored; /* the hook record in which the digest is stored, or NULL */
+	bool changed, sent;   /* whether the current transaction changes or sends the digest */
+	bool full;            /* the digest has no room for the next record */
 };
 
 struct pending_hooks {
@@ -86,6 +82,7 @@ struct pending_hooks {
 	int reading;
 	struct target *targets;                 /* hash by address */
 	struct class_ref classes[HOOK_CLASSES]; /* zeros until a valid record has been read */
+	struct undelivered undelivered;
 	struct reported reported;
 	bool listed; /* reported is valid */
 	bool sending;
@@ -161,12 +158,10 @@ quarantine_entry(struct dispatcher *d, struct entry *entry, enum rc rc)
 }
 
 static void
-clear_digest(struct digest *digest)
+clear_digest(struct target *target)
 {
-	free(digest->subject);
-	free(digest->events);
-	free(digest->names);
-	*digest = (struct digest){ 0 };
+	digest_free(&target->digest);
+	target->stored = NULL;
 }
 
 /*
@@ -182,7 +177,7 @@ forget_records(struct dispatcher *d, struct pending_hooks *hooks, bool keep_quar
 		if (!entry->quarantined || !keep_quarantined)
 			drop_entry(d, entry);
 	for (struct target *target = hooks->targets; target; target = target->hh.next)
-		clear_digest(&target->digest);
+		clear_digest(target);
 	hooks->listed = false;
 	read_want(d->tree, hooks->list);
 }
@@ -245,11 +240,16 @@ keep_record(struct entry *entry, const struct rec_hook *record)
 	copy->signature = NULL;
 	copy->rejected = arena_string(arena, record->rejected);
 	copy->problem_subject = arena_string(arena, record->problem_subject);
-	copy->brief = arena_string(arena, record->brief);
+	copy->job = arena_string(arena, record->job);
 	copy->events = arena_string(arena, record->events);
-	copy->recovered = arena_string(arena, record->recovered);
-	copy->subject = arena_string(arena, record->subject);
+	copy->messages = hook_events_copy(arena, record->messages, record->event_count);
 	copy->name = arena_string(arena, record->name);
+}
+
+static bool
+is_about_schedule(const struct rec_hook *record)
+{
+	return record->problem_subject && problem_is_of_schedule(record->problem);
 }
 
 static bool
@@ -260,18 +260,41 @@ is_success_of_schedule(const struct rec_hook *record)
 
 /*
  * Returns whether the page has the end of a run whose outcome is not yet in the table of its schedule, which decides
- * whether a success is a recovery. The wait is limited, because a worker can write a record for a run that goes on.
+ * whether a success is a recovery, and shows dismissals. The wait is limited, because a worker can write a record for a
+ * run that goes on.
  */
 static bool
 waits_for_table(struct dispatcher *d, const struct pending_hooks *hooks)
 {
 	for (const struct entry *entry = hooks->page; entry; entry = entry->next)
-		if (is_success_of_schedule(&entry->record) && d->now_ms < entry->read_ms + RECORDING_MS &&
+		if (is_about_schedule(&entry->record) && d->now_ms < entry->read_ms + RECORDING_MS &&
 		    schedule_is_recording(hooks->queue, entry->record.problem_subject, entry->node.task.token)) {
 			plan_wake(d->plan, entry->read_ms + RECORDING_MS);
 			return true;
 		}
 	return false;
+}
+
+static void
+on_schedule_seen(struct tree *tree, struct read *read, const struct zk_reply *reply)
+{
+	struct entry *entry = read->owner;
+
+	read_free(tree, read);
+	entry->read = NULL;
+	entry->hooks->reading--;
+	if (reply->rc == RC_OK && reply->stat.mzxid < entry->czxid)
+		entry->changed_ms = reply->stat.mtime_ms;
+}
+
+/* The rule for schedules notices a change later than a manual run can fail. */
+static void
+inspect_schedule(struct tree *tree, struct entry *entry)
+{
+	const struct node node = node_schedule(NODE_SCHEDULE, entry->node.queue, entry->record.problem_subject);
+
+	entry->read = read_start(tree, REQ_EXISTS, node, REC_NONE, false, on_schedule_seen, entry);
+	entry->hooks->reading++;
 }
 
 static void
@@ -285,6 +308,7 @@ on_record_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	entry->read = NULL;
 	hooks->reading--;
 	entry->czxid = reply->stat.czxid;
+	entry->ctime_ms = reply->stat.ctime_ms;
 	entry->version = reply->stat.version;
 	if (reply->rc == RC_NONODE) {
 		drop_entry(tree->leader, entry);
@@ -297,6 +321,8 @@ on_record_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 		keep_record(entry, &reply->record.hook);
 		memcpy(hooks->classes, entry->record.classes, sizeof hooks->classes);
 		entry->read_ms = tree->now_ms;
+		if (is_about_schedule(&entry->record) && entry->record.state != STATE_DONE)
+			inspect_schedule(tree, entry);
 	}
 }
 
@@ -338,7 +364,7 @@ target_of(struct pending_hooks *hooks, const char *address)
 static void
 drop_target(struct pending_hooks *hooks, struct target *target)
 {
-	assert(!target->digest.events);
+	assert(!target->digest.count);
 	HASH_DEL(hooks->targets, target);
 	free(target->address);
 	free(target);
@@ -355,9 +381,9 @@ check_targets(struct dispatcher *d, struct pending_hooks *hooks)
 	bool due = false;
 
 	HASH_ITER (hh, hooks->targets, target, next) {
-		if (target->digest.events && d->now_ms < target->next_ms)
+		if (target->digest.count && d->now_ms < target->next_ms)
 			plan_wake(d->plan, target->next_ms);
-		else if (target->digest.events)
+		else if (target->digest.count)
 			due = true;
 		else if (d->now_ms >= target->next_ms + QUIET_MS)
 			drop_target(hooks, target);
@@ -365,67 +391,19 @@ check_targets(struct dispatcher *d, struct pending_hooks *hooks)
 	return due;
 }
 
-static uint32_t
-hash_task_name(const struct rec_hook *record)
-{
-	return name_hash(record->name ? record->name : "");
-}
-
-/* Returns the form in which the digest takes the events of a record, or NULL if it only counts them. */
-static const char *
-choose_form(const struct digest *digest, const struct rec_hook *record)
-{
-	const char *events = record->state == STATE_DONE ? record->recovered : record->events;
-
-	if (!digest->events || digest->len + strlen(events) <= DIGEST_FULL_EVENTS)
-		return events;
-	if (digest->len > DIGEST_ALL_EVENTS && !record->problem_subject && record->event_count == 1)
-		for (int i = 0; i < digest->name_count; i++)
-			if (digest->names[i] == hash_task_name(record))
-				return NULL;
-	return record->brief;
-}
-
-/* Returns whether the digests of all targets can take the record. One that cannot is sent without further delay. */
+/* Returns whether the digests of all targets can take the record, and marks those that cannot. */
 static bool
-make_room(struct dispatcher *d, struct pending_hooks *hooks, const struct rec_hook *record)
+check_room(struct pending_hooks *hooks, const struct rec_hook *record)
 {
 	bool room = true;
 
 	for (int i = 0; i < record->target_count; i++) {
 		struct target *target = target_of(hooks, record->targets[i]);
-		const char *events = choose_form(&target->digest, record);
 
-		if (target->digest.events && events && target->digest.len + strlen(events) > DIGEST_MAX) {
-			target->next_ms = d->now_ms;
-			room = false;
-		}
+		target->full = !digest_has_room(&target->digest, record);
+		room &= !target->full;
 	}
 	return room;
-}
-
-static void
-extend_digest(struct target *target, const struct rec_hook *record)
-{
-	struct digest *digest = &target->digest;
-	const char *events = choose_form(digest, record);
-
-	target->changed = true;
-	digest->count += record->event_count + record->omitted;
-	digest->omitted += record->omitted;
-	if (!events) {
-		digest->omitted += record->event_count;
-		return;
-	}
-	const size_t len = strlen(events);
-	uint32_t *name = array_add(&digest->names, &digest->name_count, &digest->name_room, sizeof *name);
-
-	*name = hash_task_name(record);
-	if (!digest->events)
-		digest->subject = xstrdup(record->subject);
-	digest->events = xrealloc(digest->events, digest->len + len + 1);
-	memcpy(digest->events + digest->len, events, len + 1);
-	digest->len += len;
 }
 
 /* ---- the transaction ---- */
@@ -456,6 +434,7 @@ add_task(struct dispatcher *d, struct txn *txn, const struct hook_task *contents
 {
 	const struct pending_hooks *hooks = txn->owner;
 	const struct rec_task task = { .priority = PRIORITY_MAX,
+		.when.at_ms = contents->start_at_ms,
 		.class_hash = hooks->classes[contents->target ? HOOK_CLASS_NOTIFICATION : HOOK_CLASS_COMMAND].hash,
 		.hook_task = (const struct hook_task *)arena_copy(&d->plan->arena, contents, sizeof *contents) };
 	char token[TOKEN_LEN + 1];
@@ -464,20 +443,52 @@ add_task(struct dispatcher *d, struct txn *txn, const struct hook_task *contents
 	create_task(txn, hooks->queue, token, &task, 0);
 }
 
-/* Returns whether the record is news for the target. Creates or deletes the marker of its problem accordingly. */
+/*
+ * Returns whether the record is news for the target. Creates or deletes the marker of its problem accordingly.
+ * reported_ms is the result of track_job().
+ */
 static bool
-track_problem(struct txn *txn, const struct rec_hook *record, const char *target)
+track_problem(struct dispatcher *d, struct txn *txn, const struct entry *entry, const char *target, int64_t reported_ms)
 {
+	const struct rec_hook *record = &entry->record;
 	struct pending_hooks *hooks = txn->owner;
 
 	if (!record->problem_subject)
-		return record->state != STATE_DONE;
-	const struct node marker =
-	    reported_marker(hooks->queue->name, record->problem_subject, record->problem, target);
+		return record->state != STATE_DONE && !reported_ms;
+	struct node marker = reported_marker(hooks->queue->name, record->problem_subject, record->problem, target);
 
 	if (record->state == STATE_DONE)
 		return reported_end(&hooks->reported, txn, &marker);
-	return reported_begin(&hooks->reported, txn, &marker);
+	if (reported_ms && (record->early || reported_time(&hooks->reported, &marker) >= reported_ms))
+		return false;
+	if (!is_about_schedule(record))
+		return reported_begin(&hooks->reported, txn, marker, 0);
+	const struct rec_cursor *table = schedule_table(hooks->queue, record->problem_subject);
+	const int64_t dismissed_ms = table && table->dismissed_ms <= entry->ctime_ms ? table->dismissed_ms : 0;
+
+	marker.report.at_ms = (uint64_t)entry->ctime_ms;
+	marker.report.cause = record->cause;
+	marker.report.minute = (uint32_t)(clock_for_deadlines(d->tree) / 60000);
+	return reported_begin(&hooks->reported, txn, marker, MAX(entry->changed_ms, dismissed_ms));
+}
+
+/* Returns the time of an earlier report about the job of the record, or 0. Creates or deletes the job's marker. */
+static int64_t
+track_job(struct txn *txn, const struct entry *entry)
+{
+	struct pending_hooks *hooks = txn->owner;
+
+	if (!entry->record.job)
+		return 0;
+	struct node marker = reported_marker(hooks->queue->name, entry->record.job, PROBLEM_JOB_FAILED, "");
+	const int64_t reported_ms = reported_time(&hooks->reported, &marker);
+
+	marker.report.at_ms = (uint64_t)entry->ctime_ms;
+	if (!entry->record.early)
+		reported_end(&hooks->reported, txn, &marker);
+	else if (!reported_ms)
+		reported_begin(&hooks->reported, txn, marker, 0);
+	return reported_ms;
 }
 
 /* Deletes the markers that are left after the recovery of a schedule. */
@@ -508,7 +519,7 @@ add_record(struct dispatcher *d, struct txn *txn, struct entry *entry, const str
 		add_task(d, txn,
 		    &(struct hook_task){ .command = arena_string(arena, record->commands[i]),
 			.input = arena_string(arena, record->events),
-			.subject = arena_string(arena, record->subject),
+			.subject = arena_string(arena, record->messages[0].subject),
 			.name = arena_string(arena, record->name),
 			.state = task_state_word(record->state),
 			.hooks = inherited });
@@ -516,29 +527,83 @@ add_record(struct dispatcher *d, struct txn *txn, struct entry *entry, const str
 		add_rejection(d, txn, entry);
 	if (is_success_of_schedule(record) && !schedule_has_recovered(d, entry->hooks->queue, record->problem_subject))
 		return;
-	for (int i = 0; i < record->target_count; i++)
-		if (track_problem(txn, record, record->targets[i]))
-			extend_digest(target_of(entry->hooks, record->targets[i]), record);
+	const int64_t reported_ms = track_job(txn, entry);
+
+	for (int i = 0; i < record->target_count; i++) {
+		struct target *target = target_of(entry->hooks, record->targets[i]);
+
+		if (track_problem(d, txn, entry, target->address, reported_ms)) {
+			digest_add(&target->digest, record);
+			target->changed = true;
+		}
+	}
 	if (is_success_of_schedule(record))
 		forget_former_targets(txn, &entry->hooks->reported, record->problem_subject);
 }
 
+/* Creates a notification that starts at at_ms, which is on the clock of now_ms. */
 static void
-send_digest(struct dispatcher *d, struct txn *txn, struct target *target)
+send_digest(struct dispatcher *d, struct txn *txn, const char *address, const struct digest *digest, int64_t at_ms)
 {
-	const struct digest *digest = &target->digest;
+	struct pending_hooks *hooks = txn->owner;
 	struct arena *arena = &d->plan->arena;
 	const char *omitted =
 	    arena_printf(arena, "{\"event\":\"omitted\",\"count\":%lld}\n", (long long)digest->omitted);
-	const char *more = arena_printf(arena, " and %lld more", (long long)digest->count - 1);
+	const long long others = digest->count + digest->omitted - 1;
+	const char *subject = digest->events[0].subject ? digest->events[0].subject : "failures";
 
 	add_task(d, txn,
-	    &(struct hook_task){ .target = arena_string(arena, target->address),
+	    &(struct hook_task){ .target = arena_string(arena, address),
 		.console_url = d->console_url,
-		.input = arena_printf(arena, "%s%s", digest->events, digest->omitted ? omitted : ""),
-		.subject = arena_printf(arena, "%s%s", digest->subject, digest->count > 1 ? more : "") });
-	clear_digest(&target->digest);
-	target->sent = true;
+		.input = arena_printf(arena, "%s%s", digest_lines(arena, digest), digest->omitted ? omitted : ""),
+		.subject =
+		    others ? arena_printf(arena, "%s and %lld more", subject, others) : arena_string(arena, subject),
+		.start_at_ms = at_ms > d->now_ms ? clock_for_deadlines(d->tree) + at_ms - d->now_ms : 0 });
+	hooks->undelivered.created = true;
+}
+
+/* Cancels a notification, and sends those of its events again that the digest of its target does not supersede. */
+static void
+replace_notification(struct dispatcher *d, struct txn *txn, const struct notification *old, const struct digest *newer)
+{
+	const struct task *task = old->task;
+	struct record request = { .kind = REC_REQUEST, .request = REQUEST_NOTHING };
+	struct node node = node_of_token(NODE_REQUEST, old->id.queue, old->id.seg, old->id.token);
+	struct digest rest = { 0 };
+
+	request.request.cancel = true;
+	request.request.by = d->by;
+	request.request.reason = "replaced by a newer message";
+	request.request.at_wall_ms = d->wall_ms;
+	txn_check(txn, task_node(task), ANY_VERSION);
+	txn_create(txn, node, &request);
+	digest_subtract(&rest, &old->digest, newer);
+	if (rest.count)
+		send_digest(d, txn, old->target, &rest, task->phase == TASK_DELAYED && !task->runs ? task->seen_ms : 0);
+	digest_free(&rest);
+}
+
+/*
+ * Replaces the undelivered notifications that the digest of the target supersedes, as long as *bytes, the size of the
+ * transaction, allows it. Returns whether there is any. A notification that has another request is replaced after that.
+ */
+static bool
+replace_older(struct dispatcher *d, struct txn *txn, struct target *target, size_t *bytes)
+{
+	const struct pending_hooks *hooks = txn->owner;
+	bool found = false;
+
+	for (const struct notification *old = hooks->undelivered.all; old; old = old->hh.next) {
+		if (!old->target || strcmp(old->target, target->address) != 0 ||
+		    !digest_supersedes(&target->digest, &old->digest))
+			continue;
+		found = true;
+		if (old->task->requests || *bytes > TXN_BYTES)
+			continue;
+		replace_notification(d, txn, old, &target->digest);
+		*bytes += ZNODE_BYTES + old->digest.len;
+	}
+	return found;
 }
 
 /*
@@ -553,13 +618,14 @@ store_digest(struct dispatcher *d, struct txn *txn, struct target *target)
 	const struct record record = { .kind = REC_HOOK,
 		.hook = { .targets = { arena_string(&d->plan->arena, target->address) },
 		    .target_count = 1,
-		    .events = arena_string(&d->plan->arena, target->digest.events),
+		    .digest = true,
+		    .events = digest_lines(&d->plan->arena, &target->digest),
 		    .omitted = target->digest.omitted } };
 
 	rng_token(&d->rng, node.task.token, TOKEN_LEN);
 	txn_sign(txn, hooks->queue);
 	txn_create(txn, node, &record);
-	target->digest.stored = add_entry(d, hooks, &node);
+	target->stored = add_entry(d, hooks, &node);
 	txn->flag = true;
 }
 
@@ -570,24 +636,36 @@ store_digest(struct dispatcher *d, struct txn *txn, struct target *target)
 static void
 add_digests(struct dispatcher *d, struct txn *txn, size_t bytes)
 {
-	const struct pending_hooks *hooks = txn->owner;
+	struct pending_hooks *hooks = txn->owner;
 
 	txn_no_item(txn);
 	for (struct target *target = hooks->targets; target; target = target->hh.next) {
-		const bool due = target->digest.events && d->now_ms >= target->next_ms;
+		const bool due = target->digest.count && (d->now_ms >= target->next_ms || target->full);
+		const bool changed = target->changed, full = target->full;
 
-		if (!target->changed && (!due || bytes > TXN_BYTES))
+		target->changed = target->full = false;
+		if (!changed && (!due || bytes > TXN_BYTES))
+			continue;
+		const bool sends = !replace_older(d, txn, target, &bytes) && due;
+
+		if (!sends && target->next_ms < d->now_ms + REPLACE_PAUSE_MS && due)
+			target->next_ms = d->now_ms + REPLACE_PAUSE_MS;
+		if (!sends && full)
+			hooks->not_before_ms = d->now_ms + REPLACE_PAUSE_MS;
+		if (!changed && !sends)
 			continue;
 		bytes += target->digest.len;
-		target->changed = false;
-		if (target->digest.stored) {
-			txn_delete(txn, target->digest.stored->node, 0);
-			drop_entry(d, target->digest.stored);
+		if (target->stored) {
+			txn_delete(txn, target->stored->node, 0);
+			drop_entry(d, target->stored);
 		}
-		if (due)
-			send_digest(d, txn, target);
-		else
+		if (!sends) {
 			store_digest(d, txn, target);
+			continue;
+		}
+		send_digest(d, txn, target->address, &target->digest, target->next_ms);
+		clear_digest(target);
+		target->sent = d->now_ms >= target->next_ms;
 	}
 }
 
@@ -601,7 +679,7 @@ estimate_size(struct pending_hooks *hooks, const struct rec_hook *record)
 		bytes += ZNODE_BYTES + strlen(record->commands[i]) + strlen(record->events) +
 		    (size_t)record->target_count * NOTIFY_TARGET_MAX;
 	if (record->problem_subject)
-		bytes += (size_t)record->target_count * ZNODE_BYTES;
+		bytes += (size_t)record->target_count * 2 * ZNODE_BYTES;
 	for (int i = 0; i < record->target_count; i++)
 		bytes += target_of(hooks, record->targets[i])->changed ? 0 : DIGEST_MAX;
 	return bytes;
@@ -637,6 +715,7 @@ on_fired(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 
 	assert(hooks->sending);
 	hooks->sending = false;
+	undelivered_note_reply(d, &hooks->undelivered, hooks->queue);
 	for (struct target *target = hooks->targets; target; target = target->hh.next) {
 		if (target->sent && reply->rc == RC_OK) {
 			target->next_ms = d->now_ms + target->interval_ms;
@@ -661,6 +740,8 @@ on_fired(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 static int
 compare_by_age(const struct entry *a, const struct entry *b)
 {
+	if (a->record.digest != b->record.digest)
+		return a->record.digest ? -1 : 1;
 	return a->czxid < b->czxid ? -1 : a->czxid > b->czxid;
 }
 
@@ -683,12 +764,13 @@ fire_hooks(struct dispatcher *d, struct pending_hooks *hooks)
 		const struct rec_hook record = hooks_with_queue(&d->plan->arena, &hooks->page->record, queue->hooks);
 		const size_t size = estimate_size(hooks, &record);
 
-		if ((bytes && size && bytes + size > TXN_BYTES) || !make_room(d, hooks, &record))
+		if ((bytes && size && bytes + size > TXN_BYTES) || !check_room(hooks, &record))
 			break;
 		bytes += size;
 		add_record(d, txn, hooks->page, &record);
 	}
 	add_digests(d, txn, bytes);
+	hooks->undelivered.seg = queue->tail_seg;
 	hooks->sending = true;
 }
 
@@ -734,7 +816,8 @@ hook_run(struct dispatcher *d, struct queue *queue)
 		return;
 	if (d->now_ms < hooks->not_before_ms)
 		plan_wake(d->plan, hooks->not_before_ms);
-	else if (!waits_for_table(d, hooks) && prepare_classes(d, hooks))
+	else if (!waits_for_table(d, hooks) && prepare_classes(d, hooks) &&
+	    undelivered_refresh(d, &hooks->undelivered, queue))
 		fire_hooks(d, hooks);
 }
 
@@ -781,6 +864,7 @@ hook_end(struct dispatcher *d, struct queue *queue)
 		drop_target(hooks, hooks->targets);
 	read_free(d->tree, hooks->list);
 	reported_free(&hooks->reported);
+	undelivered_free(d, &hooks->undelivered);
 	free(hooks);
 	queue->rules->hook = NULL;
 }

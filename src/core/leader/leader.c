@@ -33,7 +33,7 @@ start_queue_rules(struct dispatcher *d, struct queue *queue)
 	assert(queue->ready && !queue->deleted);
 	inbox_start(d, queue);
 	hook_start(d, queue);
-	alert_start(queue);
+	alert_start(d, queue);
 	retention_start(d, queue);
 	schedule_start(d, queue);
 	class_cleanup_start(d, queue);

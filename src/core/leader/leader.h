@@ -211,7 +211,7 @@ void hook_run(struct dispatcher *d, struct queue *queue);
 const struct reported *hook_reported(const struct queue *queue);
 
 /* alert.c: writes hook records for problems */
-void alert_start(struct queue *queue);
+void alert_start(struct dispatcher *d, struct queue *queue);
 void alert_end(struct dispatcher *d, struct queue *queue);
 void alert_run(struct dispatcher *d, struct queue *queue);
 

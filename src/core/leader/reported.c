@@ -11,6 +11,8 @@
 #include "core/leader/txn.h"
 #include "core/util/array.h"
 
+#define NEW_CAUSE_MINUTES 60 /* the error of a schedule may differ in every run */
+
 struct node
 reported_marker(const char *queue, const char *subject, enum problem_code code, const char *target)
 {
@@ -46,12 +48,6 @@ reported_free(struct reported *reported)
 	*reported = (struct reported){ 0 };
 }
 
-bool
-reported_is_of_schedule(const struct node *marker)
-{
-	return strcmp(problem_types[marker->problem].kind, "schedule") == 0;
-}
-
 static bool
 has_same_subject_and_target(const struct node *one, const struct node *other)
 {
@@ -67,25 +63,64 @@ explains(enum problem_code known, enum problem_code code)
 	return known == code;
 }
 
+/* A report from the future, after the clock was set back, would hide later changes. */
+static bool
+is_outdated(const struct node *known, const struct node *marker, int64_t changed_ms)
+{
+	return known->report.at_ms < (uint64_t)changed_ms ||
+	    (known->report.at_ms > marker->report.at_ms && marker->report.at_ms);
+}
+
+static bool
+may_report_cause(const struct node *known, const struct node *marker)
+{
+	return known->problem == marker->problem && known->report.cause != marker->report.cause &&
+	    marker->report.minute - known->report.minute > NEW_CAUSE_MINUTES;
+}
+
 bool
-reported_covers(const struct reported *reported, const struct node *marker)
+reported_covers(const struct reported *reported, const struct node *marker, int64_t changed_ms)
 {
 	for (int i = 0; i < reported->count; i++) {
 		const struct node *known = &reported->markers[i];
 
-		if (has_same_subject_and_target(known, marker) && explains(known->problem, marker->problem))
+		if (has_same_subject_and_target(known, marker) && explains(known->problem, marker->problem) &&
+		    !is_outdated(known, marker, changed_ms) &&
+		    !(marker->report.at_ms && may_report_cause(known, marker)))
 			return true;
 	}
 	return false;
 }
 
-bool
-reported_begin(struct reported *reported, struct txn *txn, const struct node *marker)
+int64_t
+reported_time(const struct reported *reported, const struct node *marker)
 {
-	if (reported_covers(reported, marker))
+	for (int i = 0; i < reported->count; i++)
+		if (has_same_subject_and_target(&reported->markers[i], marker) &&
+		    reported->markers[i].problem == marker->problem)
+			return (int64_t)reported->markers[i].report.at_ms;
+	return 0;
+}
+
+bool
+reported_begin(struct reported *reported, struct txn *txn, struct node marker, int64_t changed_ms)
+{
+	const uint32_t minute = marker.report.minute;
+
+	if (reported_covers(reported, &marker, changed_ms))
 		return false;
-	txn_create(txn, *marker, NULL);
-	add_marker(reported, marker);
+	marker.report.minute = 0;
+	for (int i = reported->count - 1; i >= 0; i--) {
+		struct node *known = &reported->markers[i];
+
+		if (!has_same_subject_and_target(known, &marker) || known->problem != marker.problem)
+			continue;
+		marker.report.minute = is_outdated(known, &marker, changed_ms) ? known->report.minute : minute;
+		txn_delete(txn, *known, ANY_VERSION);
+		*known = reported->markers[--reported->count];
+	}
+	txn_create(txn, marker, NULL);
+	add_marker(reported, &marker);
 	return true;
 }
 
@@ -97,7 +132,8 @@ reported_end(struct reported *reported, struct txn *txn, const struct node *mark
 
 	for (int i = before - 1; i >= 0; i--) {
 		struct node *known = &reported->markers[i];
-		const bool of_schedule = reported_is_of_schedule(known) && reported_is_of_schedule(&ended);
+		const bool of_schedule =
+		    problem_is_of_schedule(known->problem) && problem_is_of_schedule(ended.problem);
 
 		if (!has_same_subject_and_target(known, &ended) || (known->problem != ended.problem && !of_schedule))
 			continue;
@@ -112,7 +148,7 @@ reported_find_schedule(const struct reported *reported, const char *schedule)
 {
 	for (int i = 0; i < reported->count; i++)
 		if (strcmp(reported->markers[i].subject, schedule) == 0 &&
-		    reported_is_of_schedule(&reported->markers[i]))
+		    problem_is_of_schedule(reported->markers[i].problem))
 			return &reported->markers[i];
 	return NULL;
 }

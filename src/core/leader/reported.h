@@ -21,20 +21,23 @@ struct node reported_marker(const char *queue, const char *subject, enum problem
 /* Replaces the copy with the markers in a listing of the queue's "hooks". */
 void reported_load(struct reported *reported, const struct zk_reply *listing);
 void reported_free(struct reported *reported);
-/* Returns whether the marker exists, or one of a problem that already explains this one to the same target. */
-bool reported_covers(const struct reported *reported, const struct node *marker);
+/*
+ * Returns whether the target knows of the problem, or of one that explains it. A report from before changed_ms, which
+ * may be 0, does not count. If marker->report is set, with the present minute, a new cause can be news too.
+ */
+bool reported_covers(const struct reported *reported, const struct node *marker, int64_t changed_ms);
+/* Returns report.at_ms of the marker for the same problem and target, or 0 if there is none. */
+int64_t reported_time(const struct reported *reported, const struct node *marker);
 
 /* These two change the copy at once, so it must be loaded again if txn fails. */
 
-/* Adds the creation of the marker to txn and returns true, unless reported_covers() it. */
-bool reported_begin(struct reported *reported, struct txn *txn, const struct node *marker);
+/* Unless reported_covers() the marker, adds its creation to txn, in place of an older one, and returns true. */
+bool reported_begin(struct reported *reported, struct txn *txn, struct node marker, int64_t changed_ms);
 /*
  * Adds the deletion of the marker to txn, and returns whether it existed. The problems of a schedule end together, so
  * for one of them, this applies to all markers of that schedule and target.
  */
 bool reported_end(struct reported *reported, struct txn *txn, const struct node *marker);
 
-/* Returns whether the subject of a marker is a schedule. */
-bool reported_is_of_schedule(const struct node *marker);
 /* Returns a marker of the schedule, for any problem and target, or NULL. It is valid until the copy changes. */
 const struct node *reported_find_schedule(const struct reported *reported, const char *schedule);

@@ -37,6 +37,7 @@
 #define REREAD_INTERVAL_MS 60000 /* a manual change that does not write to schedules/ takes effect within this time */
 #define CHANGES_MS 1000          /* changes in quick succession are read together */
 #define POLL_INTERVAL_MS 100     /* the delay with which ended and waiting tries are noticed */
+#define RECENT_CHANGE_MS 600000  /* longer than most failovers */
 #define CLOCK_MOVED_MS 1000      /* a larger jump of the clock makes all schedules due for a check */
 
 enum check_phase {
@@ -87,20 +88,24 @@ struct schedule {
 	/* For alerts: */
 	const struct hooks *hooks; /* of the last valid record, in hooks_arena; may be NULL */
 	struct arena hooks_arena;
-	char *error; /* why the schedule was last suspended, or NULL */
+	int64_t changed_ms; /* the mtime of the record */
+	char *error;        /* why the schedule was last suspended, or NULL */
 };
 
 struct schedules {
 	/* the children of schedules/, and its stat, which changes with every update of a schedule */
 	struct read *list, *parent_znode;
-	struct schedule *all; /* hash by name */
-	struct schedule *due; /* list: the schedules not being checked, in order of check_ms */
-	int checks;           /* the number of checks in progress */
-	int64_t round_ms;     /* when all records are read again */
-	int64_t poll_ms;      /* the earliest time for the next poll of the tries */
-	bool must_poll;       /* the state of a try is not known */
-	uint32_t tasks_gone;  /* queue.tasks_gone at the last poll */
+	struct schedule *all;          /* hash by name */
+	struct schedule *due;          /* list: the schedules not being checked, in order of check_ms */
+	int checks;                    /* the number of checks in progress */
+	int64_t round_ms;              /* when all records are read again */
+	int64_t poll_ms;               /* the earliest time for the next poll of the tries */
+	bool must_poll;                /* the state of a try is not known */
+	uint32_t tasks_gone;           /* queue.tasks_gone at the last poll */
+	struct read *cursors, *orphan; /* the children of cursors/, and one that has no schedule */
+	unsigned orphan_turn;
 	int64_t parent_znode_mzxid;
+	int32_t logged_version; /* the data version of schedules/ up to which its changes have been logged */
 	int64_t ahead_ms; /* the offset of the servers' clock from now_ms with which the check times were computed */
 };
 
@@ -444,7 +449,7 @@ find_live_task(const struct schedule *schedule, struct schedule_run_input *input
 	const struct rec_cursor *table = input->cursor;
 
 	for (int i = 0; table && i < table->live_count && input->schedule->overlap != OVERLAP_ALLOW; i++) {
-		const struct task *task = tries_find_task(schedule->queue, &table->live[i].id);
+		const struct task *task = segment_find_task(schedule->queue, &table->live[i].id);
 
 		/* The outcome of the task is being read, or its number of attempts. */
 		if (!task || task->phase == TASK_READING)
@@ -581,22 +586,78 @@ on_removed(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 		plan_note(d->plan, NOTE_INFO, "queue %s: schedule %s was removed", schedule->queue->name,
 		    schedule->name);
 	read_want(d->tree, schedule->queue->rules->schedule->list);
+	read_want_at(d->tree, schedule->queue->rules->schedule->cursors, d->now_ms + REREAD_INTERVAL_MS);
 	set_next_check(schedule, d->now_ms + RETRY_PAUSE_MS); /* the listing normally frees the schedule before then */
 }
 
+static int
+count_unfinished(const struct queue *queue, const struct rec_cursor *table)
+{
+	int count = 0;
+
+	for (int i = 0; i < table->live_count; i++)
+		count += segment_find_task(queue, &table->live[i].id) != NULL;
+	return count;
+}
+
+/* Unfinished tries stay in the cursor, so that a new schedule with this name waits for them. */
 static void
 remove_schedule(struct dispatcher *d, struct schedule *schedule, int32_t version)
 {
 	const char *queue = schedule->queue->name;
-	struct txn *txn = txn_new(d, "delete-schedule", on_removed, schedule);
+	const struct node cursor = node_schedule(NODE_CURSOR, queue, schedule->name);
+	struct rec_cursor table = run_table_copy(&d->plan->arena, &schedule->table);
 
 	assert(schedule->check == CHECK_RECORD);
+	tries_poll(d->tree, &schedule->tries);
+	tries_record(&d->plan->arena, &schedule->tries, &table);
+	if (count_unfinished(schedule->queue, &table) < table.live_count) { /* one may be too new for the tree */
+		set_next_check(schedule, d->now_ms + POLL_INTERVAL_MS);
+		return;
+	}
+	const struct record rest = { .kind = REC_CURSOR,
+		.cursor = { .times = "", .live = table.live, .live_count = table.live_count } };
+	struct txn *txn = txn_new(d, "delete-schedule", on_removed, schedule);
+
 	txn_delete(txn, node_schedule(NODE_SCHEDULE, queue, schedule->name), version);
-	if (schedule->cursor_version >= 0)
-		txn_delete(txn, node_schedule(NODE_CURSOR, queue, schedule->name), ANY_VERSION);
+	if (table.live_count)
+		txn_set(txn, cursor, schedule->cursor_version, &rest);
+	else if (schedule->cursor_version >= 0)
+		txn_delete(txn, cursor, schedule->cursor_version);
 	if (schedule->paused)
 		txn_delete(txn, node_schedule(NODE_SCHEDULE_PAUSE, queue, schedule->name), ANY_VERSION);
 	schedule->check = CHECK_SENT;
+}
+
+static void
+on_orphan_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
+{
+	const struct queue *queue = read->owner;
+	const struct rec_cursor *cursor = &reply->record.cursor;
+
+	if (reply->rc != RC_OK || reply->bad || !cursor->times || cursor->times[0] || count_unfinished(queue, cursor) ||
+	    !schedule_is_absent(queue, read->node.schedule))
+		return;
+	txn_delete(txn_new(tree->leader, "delete-cursor", NULL, NULL), read->node, reply->stat.version);
+}
+
+/* Examines one of the cursors that have no schedule, and repeats that in turn while there are any. */
+static void
+on_cursors_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
+{
+	struct queue *queue = read->owner;
+	struct schedules *schedules = queue->rules->schedule;
+
+	for (int i = 0; i < reply->child_count; i++) {
+		const struct node *child = &reply->children[++schedules->orphan_turn % (unsigned)reply->child_count];
+
+		if (child->kind != NODE_CURSOR || find_schedule(queue, child->schedule))
+			continue;
+		read_free(tree, schedules->orphan);
+		schedules->orphan = read_start(tree, REQ_GET, *child, REC_CURSOR, false, on_orphan_read, queue);
+		read_want_at(tree, read, tree->now_ms + REREAD_INTERVAL_MS);
+		return;
+	}
 }
 
 /* ---- reading ---- */
@@ -629,6 +690,7 @@ on_record_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	if (reply->rc == RC_OK) {
 		schedule->mzxid = reply->stat.mzxid;
 		schedule->created_ms = reply->stat.ctime_ms;
+		schedule->changed_ms = reply->stat.mtime_ms;
 	}
 	if (queue->gone || queue->deleting || queue->deleted) {
 		set_next_check(schedule, d->now_ms + RETRY_PAUSE_MS);
@@ -802,13 +864,39 @@ on_schedules_listed(struct tree *tree, struct read *read, const struct zk_reply 
 	}
 }
 
-/* Handles the stat of schedules/. A new mzxid means that a schedule has changed, so all records are reread. */
+/*
+ * Logs the changes of schedules that are new in the data of schedules/. A new leader cannot know which ones have been
+ * logged, and takes the recent ones.
+ */
+static void
+log_changes(struct tree *tree, const struct queue *queue, const struct zk_reply *reply)
+{
+	struct schedules *schedules = queue->rules->schedule;
+	const struct rec_changes *changes = &reply->record.changes;
+
+	for (int i = 0; !reply->bad && i < changes->count; i++) {
+		const struct rec_remark *change = &changes->list[i];
+
+		if (schedules->parent_znode_mzxid
+			? changes->count - i <= reply->stat.version - schedules->logged_version
+			: change->at_wall_ms > tree->wall_ms - RECENT_CHANGE_MS)
+			plan_note(tree->plan, NOTE_INFO, "queue %s: schedule %s by %s", queue->name,
+			    change->reason ? change->reason : "changed", change->by ? change->by : "an unknown user");
+	}
+	schedules->logged_version = reply->stat.version;
+}
+
+/* Handles the data of schedules/. A new mzxid means that a schedule has changed, so all records are reread. */
 static void
 on_dir_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
 	struct schedules *schedules = ((struct queue *)read->owner)->rules->schedule;
 
 	read->not_before_ms = tree->now_ms + CHANGES_MS;
+	if (reply->rc == RC_OK)
+		log_changes(tree, read->owner, reply);
+	else
+		read_want_at(tree, read, tree->now_ms + REREAD_DELAY_MS); /* a failed read sets no watch */
 	if (reply->rc == RC_OK && schedules->parent_znode_mzxid != reply->stat.mzxid)
 		schedules->round_ms = tree->now_ms;
 	schedules->parent_znode_mzxid = reply->rc == RC_OK ? reply->stat.mzxid : 0;
@@ -949,9 +1037,11 @@ schedule_diagnose(struct problem_list *list, const struct queue *queue)
 		}
 		struct problem *problem = problem_check_schedule(list, &facts);
 
-		if (problem)
-			problem->hooks = schedule->hooks;
-		if (problem && live)
+		if (!problem)
+			continue;
+		problem->hooks = schedule->hooks;
+		problem->changed_ms = schedule->changed_ms;
+		if (live)
 			problem->id = *live;
 	}
 }
@@ -1006,7 +1096,7 @@ schedule_needs_results(const struct queue *queue, uint32_t seg)
 		if (!schedule->is_current)
 			return true;
 		for (int i = 0; i < table->live_count; i++)
-			if (table->live[i].id.seg == seg && !tries_find_task(queue, &table->live[i].id))
+			if (table->live[i].id.seg == seg && !segment_find_task(queue, &table->live[i].id))
 				return true;
 	}
 	return !queue->rules->schedule->list->answered;
@@ -1036,8 +1126,11 @@ schedule_start(struct dispatcher *d, struct queue *queue)
 	queue->rules->schedule = xcalloc(1, sizeof *queue->rules->schedule);
 	queue->rules->schedule->list = read_new(d->tree, REQ_LIST, node_of_queue(NODE_SCHEDULES, queue->name), REC_NONE,
 	    true, on_schedules_listed, queue);
-	queue->rules->schedule->parent_znode = read_new(d->tree, REQ_EXISTS, node_of_queue(NODE_SCHEDULES, queue->name),
-	    REC_NONE, true, on_dir_read, queue);
+	queue->rules->schedule->parent_znode = read_new(d->tree, REQ_GET, node_of_queue(NODE_SCHEDULES, queue->name),
+	    REC_CHANGES, true, on_dir_read, queue);
+	queue->rules->schedule->cursors = read_new(d->tree, REQ_LIST, node_of_queue(NODE_CURSORS, queue->name),
+	    REC_NONE, false, on_cursors_listed, queue);
+	read_want_at(d->tree, queue->rules->schedule->cursors, d->now_ms + REREAD_INTERVAL_MS);
 	schedule_notify(d, queue);
 }
 
@@ -1053,6 +1146,8 @@ schedule_end(struct dispatcher *d, struct queue *queue)
 	assert(!queue->rules->schedule->due && !queue->rules->schedule->checks);
 	read_free(d->tree, queue->rules->schedule->list);
 	read_free(d->tree, queue->rules->schedule->parent_znode);
+	read_free(d->tree, queue->rules->schedule->cursors);
+	read_free(d->tree, queue->rules->schedule->orphan);
 	free(queue->rules->schedule);
 	queue->rules->schedule = NULL;
 }

@@ -46,14 +46,6 @@ struct probe {
 	int64_t dismissed_ms;
 };
 
-const struct task *
-tries_find_task(const struct queue *queue, const struct task_id *id)
-{
-	const struct segment *segment = segment_find(queue, id->seg);
-
-	return segment ? segment_by_token(segment, id->token) : NULL;
-}
-
 static bool
 is_live(const struct rec_cursor *table, const char *token)
 {
@@ -85,19 +77,20 @@ add_probe(struct tree *tree, struct tries *tries, const struct rec_run *run, str
 	LL_PREPEND(tries->probes, probe);
 }
 
-/* After a failure, only the newest open one is tested, because a schedule that always fails has many. */
+/* After a failure, only the result of the newest open one is tested, because a schedule that always fails has many. */
 static void
 start_probes(struct tree *tree, struct tries *tries, bool all)
 {
-	for (int i = tries->table->run_count - 1; i >= 0 && (all || !tries->probes); i--) {
+	for (int i = tries->table->run_count - 1; i >= 0; i--) {
 		const struct rec_run *run = &tries->table->runs[i];
 
 		if (!run->open || !run->id)
 			continue;
 		const struct task_id id = task_id_from_text(run->id);
 
+		if (all || !tries->probes)
+			add_probe(tree, tries, run, node_of_token(NODE_RESULT, id.queue, id.seg, id.token));
 		add_probe(tree, tries, run, node_label(&id, LABEL_DISMISSED));
-		add_probe(tree, tries, run, node_of_token(NODE_RESULT, id.queue, id.seg, id.token));
 	}
 }
 
@@ -171,7 +164,7 @@ poll_try(struct tree *tree, struct tracked *tracked)
 
 	if (tracked->phase > TRACKED_LIVE)
 		return;
-	if (tries_find_task(tracked->tries->queue, id)) {
+	if (segment_find_task(tracked->tries->queue, id)) {
 		tracked->phase = TRACKED_LIVE;
 	} else if (tracked->phase == TRACKED_LIVE || has_listing(tree, tracked)) {
 		tracked->unlisted = tracked->phase == TRACKED_LISTING;

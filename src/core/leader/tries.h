@@ -32,8 +32,6 @@ void tries_track(struct tree *tree, struct tries *tries, const struct rec_cursor
 enum tries_state tries_poll(struct tree *tree, struct tries *tries);
 /* Applies the known outcomes and dismissals to a copy of the table. Returns false if there are no outcomes. */
 bool tries_record(struct arena *arena, const struct tries *tries, struct rec_cursor *table);
-/* Returns the unfinished task with this id in the queue, or NULL. */
-const struct task *tries_find_task(const struct queue *queue, const struct task_id *id);
 
 /* Parses a condition from queue.turns. Returns false if its task is unknown, or waits for something else as well. */
 bool tries_parse_turn(const struct tree *tree, const struct condition_znode *znode, struct turn *turn);

@@ -8,6 +8,7 @@
 #pragma once
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #include "core/limits.h"
 #include "core/util/arena.h"
@@ -39,6 +40,7 @@ struct hook_task {
 	const char *name, *state;     /* name and state of the ended task, for a command; else NULL */
 	struct hooks hooks;           /* for a command: the targets that are notified if it fails */
 	const char *console_url;      /* for a notification: the address for links; may be NULL */
+	int64_t start_at_ms;          /* on the servers' clock; 0 = at once */
 };
 
 /* Returns whether any member is set. */

@@ -192,8 +192,15 @@ struct node {
 		uint32_t run;  /* NODE_CLAIM: attempt number, which is 1 + the runs in the retry record */
 		uint32_t last; /* NODE_MARK: number of the last job member in the range; task.token names the first */
 	};
-	uint64_t n;                 /* NODE_CLAIM, NODE_ORDER: number of the claim, from 1 */
-	struct fence fence;         /* NODE_CLAIM */
+	uint64_t n; /* NODE_CLAIM, NODE_ORDER: number of the claim, from 1 */
+	union {
+		struct fence fence; /* NODE_CLAIM */
+		struct {
+			uint64_t at_ms;  /* the ctime of the hook record that was reported */
+			uint32_t cause;  /* as in that record */
+			uint32_t minute; /* when a new cause was last reported, since 1970; 0 = never */
+		} report;                /* NODE_REPORTED of a schedule or job; otherwise zeros */
+	};
 	uint16_t range_size;        /* NODE_CLAIM: number of claims in the same znode; 0 or 1 = only this one */
 	uint16_t range_index;       /* NODE_CLAIM: index of this claim within that znode, from 0 */
 	bool job_failed;            /* NODE_CLAIM of a final member: its job can no longer succeed */

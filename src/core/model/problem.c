@@ -377,3 +377,11 @@ problem_add_store_down(struct problem_list *list)
 		.cause = "no zkq-store is running, so tasks with large files wait",
 		.effect = "if it is gone for good, run zkq admin reset-store" });
 }
+
+void
+problem_check_store_limit(struct problem_list *list, const char *queue, const char *cause)
+{
+	if (cause)
+		problem_add(list,
+		    (struct problem){ .code = PROBLEM_STORE_LIMIT, .subject = queue, .queue = queue, .cause = cause });
+}

@@ -32,6 +32,7 @@ enum problem_code {
 	PROBLEM_SCHEDULE_INVALID,
 	PROBLEM_SCHEDULE_FAILED,
 	PROBLEM_QUEUE_FULL,
+	PROBLEM_STORE_LIMIT,
 	PROBLEM_SCHEDULE_MISSED,
 	PROBLEM_NO_MATCH,
 	PROBLEM_QUEUE_UNSERVED,
@@ -66,6 +67,8 @@ extern const struct problem_type problem_types[PROBLEM_CODES];
 
 /* Returns the stable code, such as "NoMatch". */
 const char *problem_code_word(enum problem_code code);
+/* Returns whether the subject of such a problem is a schedule. */
+bool problem_is_of_schedule(enum problem_code code);
 
 /* A caller that has read more than a rule has may set subject, since_ms and cause where they are unknown. */
 struct problem {
@@ -81,6 +84,7 @@ struct problem {
 	const char *effect;        /* the consequence or the remedy, as a clause; NULL = the cause is enough */
 	bool hopeless;             /* the task, which is not in a job, is alone in needing more than any worker has */
 	const struct hooks *hooks; /* on the leader: those of the schedule; may be NULL */
+	int64_t changed_ms;        /* on the leader: when the schedule was last changed */
 	/* For failures: */
 	const char *error_hash;   /* selects the tasks; NULL = id covers all of them */
 	bool whole_schedule;      /* each open failure of the schedule needs a retry of its own */
@@ -159,3 +163,5 @@ void problem_check_failures(struct problem_list *list, struct failure_facts *fai
 void problem_check_down_worker(struct problem_list *list, const char *name, int64_t down_ms);
 /* Adds the problem of a store that has been set up, but has no instance. */
 void problem_add_store_down(struct problem_list *list);
+/* Adds the problem of a queue whose files the store refuses, unless cause is NULL. */
+void problem_check_store_limit(struct problem_list *list, const char *queue, const char *cause);

@@ -3,6 +3,7 @@
  * problem_type.c: the codes and titles of problems; declared in problem.h. The codes also appear in znode names.
  */
 #include <assert.h>
+#include <string.h>
 
 #include "core/model/problem.h"
 
@@ -25,6 +26,8 @@ const struct problem_type problem_types[PROBLEM_CODES] = {
 	    SEEN_BY_ALL },
 	[PROBLEM_SCHEDULE_FAILED] = { "ScheduleFailed", "error", "schedule", "A run of ", " failed", SEEN_BY_CLIENTS },
 	[PROBLEM_QUEUE_FULL] = { "QueueFull", "warning", "queue", "Queue ", " is full", SEEN_BY_ALL },
+	[PROBLEM_STORE_LIMIT] = { "StoreLimit", "warning", "queue", "The file store is full for queue ", "",
+	    SEEN_BY_CLIENTS },
 	[PROBLEM_SCHEDULE_MISSED] = { "ScheduleMissed", "warning", "schedule", "Schedule ", " missed a run",
 	    SEEN_BY_CLIENTS },
 	[PROBLEM_NO_MATCH] = { "NoMatch", "warning", "task", "No worker can run ", "", SEEN_BY_ALL },
@@ -56,4 +59,10 @@ problem_code_word(enum problem_code code)
 {
 	assert(code < PROBLEM_CODES);
 	return problem_types[code].code;
+}
+
+bool
+problem_is_of_schedule(enum problem_code code)
+{
+	return strcmp(problem_types[code].kind, "schedule") == 0;
 }

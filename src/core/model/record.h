@@ -48,6 +48,8 @@ enum record_kind {
 	REC_HOOK,      /* NODE_HOOK */
 	REC_HISTORY,   /* NODE_HOUR, NODE_HISTORY */
 	REC_PAUSE,     /* NODE_QUEUE_PAUSE */
+	REC_CHANGES,   /* NODE_SCHEDULES */
+	REC_STORE,     /* NODE_STORE_INSTANCE, NODE_STOREKEYS: the part that the leader needs */
 	REC_KINDS
 };
 
@@ -108,8 +110,9 @@ struct rec_task {
 	 * precedence, except for by_ms, which the worker checks.
 	 */
 	struct start_rule when;
-	const struct hooks *hooks;         /* decoded only; NULL = nothing is set */
-	const struct hook_task *hook_task; /* encoding only: if not NULL, the text is generated from this */
+	const struct hooks *hooks;           /* decoded only; NULL = nothing is set */
+	const struct rec_hook *notification; /* decoded only: the target and events of a notification, else NULL */
+	const struct hook_task *hook_task;   /* encoding only: if not NULL, the text is generated from this */
 };
 
 struct rec_batch {
@@ -645,6 +648,16 @@ struct rec_remark {
 	int64_t at_wall_ms;
 };
 
+/* The last changes of a queue's schedules, oldest first. Each reason is a clause, such as "backup was paused". */
+struct rec_changes {
+	const struct rec_remark *list;
+	int count;
+};
+
+struct rec_store {
+	const char *problem; /* why the store refuses files; NULL = it does not */
+};
+
 /*
  * A user's request about one task, or about several tasks of a segment. The leader applies the request and deletes it.
  * REQUEST_NOTHING initializes a request that changes nothing.
@@ -903,6 +916,14 @@ struct class_ref {
 	const char *text;
 };
 
+/* An event as targets receive it. */
+struct hook_event {
+	const char *line, *brief; /* JSON with a newline; brief is for a digest that is filling up */
+	const char *subject;      /* the id of its task, "schedule NAME", or the code of its problem */
+	const char *topic;        /* the schedule or service whose earlier events it supersedes; NULL = none */
+	uint32_t name_hash;       /* of the name of its task */
+};
+
 /* A hook record: events, and the commands and notification targets that must receive them. */
 struct rec_hook {
 	const char *commands[HOOK_COMMANDS_MAX], *targets[HOOK_TARGETS_MAX];
@@ -914,6 +935,9 @@ struct rec_hook {
 	 */
 	const char *problem_subject;
 	unsigned problem; /* enum problem_code */
+	const char *job;  /* "<seg>-<token>" of the job whose failure it reports, which targets get once; or NULL */
+	bool early;       /* that job has not ended */
+	bool digest;      /* the leader has stored these events, which are older than those of all other records */
 	/* The leader adds the commands, or the targets, that the queue has when it processes the record. */
 	bool queue_commands, queue_targets;
 	const char *events;    /* JSON Lines, see zkq-hooks(7) */
@@ -931,13 +955,10 @@ struct rec_hook {
 	} * missed;
 	/* Decoded only: */
 	const char *rejected; /* a command or target that was removed because it has no valid signature, or NULL */
+	const struct hook_event *messages; /* the events for targets; with STATE_DONE, they report a recovery */
 	int event_count;
-	const char *subject,
-	    *name; /* From the first event: the task id or "schedule NAME", and the task name or NULL. */
-	/* the first event, rewritten to report a recovery; only with STATE_DONE */
-	const char *recovered;
-	const char
-	    *brief; /* a short form of the only event, for a digest that is filling up; else the same as events */
+	const char *name;                       /* of the task of the first event, or NULL */
+	uint32_t cause;                         /* a hash of why that event has occurred */
 	struct class_ref classes[HOOK_CLASSES]; /* the texts are static */
 };
 
@@ -1001,6 +1022,8 @@ struct record {
 		struct rec_clock clock;
 		struct rec_hook hook;
 		struct rec_history history;
+		struct rec_changes changes;
+		struct rec_store store;
 	};
 };
 

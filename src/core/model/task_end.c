@@ -38,6 +38,15 @@ add_mark(struct plan *plan, struct zk_request *multi, const struct task_id *id, 
 		add_create(plan, multi, mark, 0, NULL);
 }
 
+static bool
+has_failed_members(const struct rec_job *job)
+{
+	for (enum task_state state = STATE_DONE; job && state < STATES; state++)
+		if (task_state_is_failure(state) && job->counts[state] > 0)
+			return true;
+	return false;
+}
+
 static void
 add_hook_record(struct plan *plan, struct zk_request *multi, const struct task_ending *end,
     const struct rec_result *result)
@@ -45,7 +54,8 @@ add_hook_record(struct plan *plan, struct zk_request *multi, const struct task_e
 	/* The queue's hooks and the schedule's notifications apply once to a whole job, not to each member. */
 	const bool member = token_is_member(result->token, NULL, NULL);
 	const enum task_state state = result->outcome.state;
-	const bool failed = task_state_is_failure(state);
+	const bool failed =
+	    task_state_is_failure(state) || (state == STATE_CANCELLED && has_failed_members(result->job));
 	const bool is_hook = end->task_hooks && end->task_hooks->hook_of;
 	struct arena *arena = &plan->arena;
 
@@ -54,6 +64,8 @@ add_hook_record(struct plan *plan, struct zk_request *multi, const struct task_e
 	struct record record = { .kind = REC_HOOK, .hook.state = state };
 	struct rec_hook *hook = &record.hook;
 
+	if (failed && result->job)
+		hook->job = arena_printf(arena, "%u-%s", (unsigned)result->seg, result->token);
 	if (result->schedule && !member) {
 		hook->problem_subject = result->schedule;
 		hook->problem = state == STATE_EXPIRED ? PROBLEM_SCHEDULE_MISSED : PROBLEM_SCHEDULE_FAILED;
@@ -79,15 +91,6 @@ add_hook_record(struct plan *plan, struct zk_request *multi, const struct task_e
 	hook->failed_members = end->failed_members;
 	hook->failed_member_count = end->failed_member_count;
 	add_create(plan, multi, node_of_token(NODE_HOOK, result->queue, result->seg, result->token), 0, &record);
-}
-
-static bool
-has_failed_members(const struct rec_job *job)
-{
-	for (enum task_state state = STATE_DONE; job && state < STATES; state++)
-		if (task_state_is_failure(state) && job->counts[state] > 0)
-			return true;
-	return false;
 }
 
 uint32_t

@@ -21,7 +21,7 @@ set_start_time(struct arena *arena, const struct schedule_run_input *input, stru
 
 	if (!input->cursor || !schedule_continues(input->schedule, input->cursor)) {
 		cursor->at_ms = input->changed_ms;
-		cursor->since_ms = input->cursor ? cursor->since_ms : input->changed_ms;
+		cursor->since_ms = cursor->since_ms ? cursor->since_ms : input->changed_ms;
 		cursor->times = input->schedule->times;
 		cursor->zone = input->schedule->zone;
 		cursor->late_ms = 0;

@@ -401,6 +401,8 @@ take_mark(struct tree *tree, struct segment *segment, struct job *job, const str
 		if (block->tasks[number % MULTI_TASKS_MAX] || block->ends[number % MULTI_TASKS_MAX] > STATE_DONE)
 			continue;
 		set_end(tree, job, number, mark->state);
+		if (task_state_is_failure(mark->state) && !job_failures(job))
+			job->first_failure = task_id_of(mark->queue, mark->seg, mark->task.token);
 		job->marks[mark->state]++;
 		pin_segment(job, segment);
 	}

@@ -78,9 +78,10 @@ struct job {
 	int live, unsettled, gated, claimed;
 	int admitted; /* members that count against "limit": those allowed to start, until their outcome is known */
 	int failing;  /* members that the leader is ending as failed, until their end marks have been listed */
-	int marks[STATES];   /* number of end marks per state */
-	bool orphans_killed; /* a member has a mark with MARK_ORPHANS */
-	uint32_t *pinned;    /* segments that hold the job's end marks, and must be kept */
+	int marks[STATES];            /* number of end marks per state */
+	struct task_id first_failure; /* the first member that was found to have failed; token "" = none */
+	bool orphans_killed;          /* a member has a mark with MARK_ORPHANS */
+	uint32_t *pinned;             /* segments that hold the job's end marks, and must be kept */
 	int pinned_count, pinned_room;
 	struct barrier *barriers; /* hash by key */
 	struct barrier *woken;    /* barriers whose awaited member has ended; their waiters must be re-evaluated */

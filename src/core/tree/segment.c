@@ -82,6 +82,14 @@ segment_by_token(const struct segment *segment, const char *token)
 	return NULL;
 }
 
+struct task *
+segment_find_task(const struct queue *queue, const struct task_id *id)
+{
+	const struct segment *segment = id->token[0] ? segment_find(queue, id->seg) : NULL;
+
+	return segment ? segment_by_token(segment, id->token) : NULL;
+}
+
 struct batch_use *
 segment_batch(struct segment *segment, const char *batch)
 {

@@ -88,6 +88,8 @@ void segment_free(struct tree *tree, struct segment *segment);
 struct node segment_dir(const struct segment *segment, enum node_kind kind);
 struct task *segment_by_name(const struct segment *segment, const struct task_name *name);
 struct task *segment_by_token(const struct segment *segment, const char *token);
+/* Returns the unfinished task of the queue that has this id, or NULL. */
+struct task *segment_find_task(const struct queue *queue, const struct task_id *id);
 /* Preallocates memory for count tasks, which is freed with the segment. May be called only once per segment. */
 void segment_reserve(struct segment *segment, uint32_t count);
 /* Allocate, free, insert and remove a task. Only for task_new(), task_free() and task_gone(). */

@@ -220,6 +220,7 @@ check_snapshot(struct diagnosis *diagnosis, struct problem_list *list)
 	EACH_ITEM (queue, diagnosis->parts.queues) {
 		diagnose_queue(list, tree, queue_find(tree, get_string(queue, "name")));
 		diagnose_input(list, &diagnosis->list.snapshot, queue);
+		problem_check_store_limit(list, get_string(queue, "name"), get_string(queue, "store_problem"));
 	}
 	EACH_ITEM (worker, diagnosis->all_workers)
 		if (has_string(worker, "state", "down") && !json_object_get(worker, "drain"))

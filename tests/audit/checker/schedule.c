@@ -178,7 +178,7 @@ cursor_changed(struct step *step, const struct change *change, const struct node
 		schedule->known = false;
 		return;
 	}
-	if (change->kind == CHANGE_DELETE || !read_cursor(step->audit, change, &cursor)) {
+	if (change->kind == CHANGE_DELETE || !read_cursor(step->audit, change, &cursor) || !cursor.times[0]) {
 		schedule->known = false;
 		return;
 	}

@@ -219,15 +219,17 @@ runs_on_cursor(struct library *library, const struct txn *txn, const struct chan
 	if (!schedule)
 		return;
 	const struct rec_cursor old = decode_cursor(&arena, change->old), new = decode_cursor(&arena, change->blob);
+	/* The cursor of a removed schedule keeps only the unfinished tries. */
+	const bool removed = !new.times || !new.times[0];
 
-	if (change->kind == CHANGE_DELETE)
+	if (removed)
 		schedule->run_count = 0;
 	accept_dismissals(schedule, &new);
 	for (const struct rec_try *live = old.live; live < old.live + old.live_count; live++) {
 		struct known_task *try = find_try(library, live);
 
 		try->is_live = lists_try(&new, live);
-		if (try->is_live || change->kind == CHANGE_DELETE)
+		if (try->is_live || removed)
 			continue;
 		if (!try->end)
 			VIOLATION(library, "R1: %s is no longer live, but has not ended", try->id);

@@ -7,6 +7,7 @@
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/conf.h"
 #include "core/util/alloc.h"
@@ -27,10 +28,12 @@ struct edit {
 	json_t *before; /* the item of schedule.list at the start; NULL = there is none */
 	/* for a partial change: the comparable_record() that it is based on, to detect a concurrent change; or NULL */
 	const char *base;
+	bool creates_pause; /* write_znode() also creates the pause znode */
 
 	/* Set by read_schedule(): */
-	const struct zk_reply *parent; /* the listing of the schedules of the queue */
-	const char *text;              /* the record; NULL = there is none */
+	const struct zk_reply *parent;  /* the listing of the schedules of the queue */
+	const struct zk_reply *changes; /* the data of the same znode */
+	const char *text;               /* the record; NULL = there is none */
 	size_t len;
 	int32_t version;
 	int64_t ctime_ms;
@@ -58,6 +61,7 @@ read_schedule(struct edit *edit)
 	struct zkq_call *call = edit->call;
 	const struct zk_reply *queue = call_get(call, node_of_queue(NODE_QUEUE, edit->queue), REC_QUEUE);
 
+	edit->changes = call_get(call, node_of_queue(NODE_SCHEDULES, edit->queue), REC_CHANGES);
 	edit->parent = call_list(call, node_of_queue(NODE_SCHEDULES, edit->queue));
 	const struct zk_reply *znode = call_get(call, node_schedule(NODE_SCHEDULE, edit->queue, edit->name), REC_BYTES);
 	const int error = call_await(call);
@@ -68,6 +72,8 @@ read_schedule(struct edit *edit)
 		return ZKQ_ENOQUEUE;
 	if (queue->rc == RC_UNTRUSTED || edit->parent->rc == RC_UNTRUSTED)
 		return ZKQ_EUNTRUSTED;
+	if (edit->changes->rc != RC_OK && edit->changes->rc != RC_NONODE)
+		return error_of_rc(edit->changes->rc);
 	edit->text = znode->record.bytes.data;
 	edit->len = znode->record.bytes.len;
 	edit->version = znode->stat.version;
@@ -91,23 +97,57 @@ read_existing(struct edit *edit)
 	return error == ZKQ_OK && !edit->text ? ZKQ_ENOENT : error;
 }
 
+/* Returns the last changes of the queue's schedules, followed by this one. */
+static struct record
+append_change(const struct edit *edit, const char *action)
+{
+	struct arena *arena = &edit->call->arena;
+	const struct rec_changes *old = &edit->changes->record.changes;
+	const int kept = has_record(edit->changes) ? MIN(old->count, SCHEDULE_CHANGES_KEPT - 1) : 0;
+	struct rec_remark *list = arena_alloc(arena, (size_t)(kept + 1) * sizeof *list);
+
+	for (int i = 0; i < kept; i++)
+		list[i] = old->list[old->count - kept + i];
+	list[kept] = (struct rec_remark){ edit->call->handle->by, arena_printf(arena, "%s %s", edit->name, action),
+		link_wall_ms() };
+	return (struct record){ .kind = REC_CHANGES, .changes = { list, kept + 1 } };
+}
+
+static bool
+has_pause(const struct edit *edit)
+{
+	EACH_CHILD (child, edit->parent, NODE_SCHEDULE_PAUSE)
+		if (strcmp(child->schedule, edit->name) == 0)
+			return true;
+	return false;
+}
+
+static struct record
+describe_pause(const struct edit *edit)
+{
+	return (struct record){ .kind = REC_REMARK,
+		.remark = { edit->call->handle->by, get_string(edit->call->request, "reason"), link_wall_ms() } };
+}
+
 /*
- * Writes one znode of the schedule. The parent is set too, because the leader watches only that. A partial change also
- * requires the version of the parent, because a record that was deleted and created again can have its old version.
+ * Writes one znode of the schedule, and adds the action, such as "paused", to the parent, which the leader watches. The
+ * version of the parent also protects against a record that was deleted and created again with its old version.
  */
 static int
-write_znode(struct edit *edit, enum op_kind op, enum node_kind kind, int32_t version, const struct record *record)
+write_znode(struct edit *edit, const char *action, enum op_kind op, enum node_kind kind, int32_t version,
+    const struct record *record)
 {
 	const struct node parent = edit->parent->node;
 	const struct node node = node_schedule(kind, edit->queue, edit->name);
+	const struct record changes = append_change(edit, action), pause = describe_pause(edit);
 	struct plan *plan = &edit->call->plan;
 	struct zk_request *multi = plan_multi(plan, "set-schedule", 0, 0);
 
 	assert((op == OP_DELETE) == (record == NULL));
-	if (edit->parent->rc == RC_NONODE)
-		add_create(plan, multi, parent, 0, NULL);
+	if (edit->changes->rc == RC_NONODE)
+		add_create(plan, multi, parent, 0, &changes);
 	else
-		add_set(plan, multi, parent, edit->base ? edit->parent->stat.version : ANY_VERSION, NULL);
+		add_set(plan, multi, parent, edit->changes->stat.version, &changes);
 	if (kind != NODE_SCHEDULE)
 		add_check(plan, multi, node_schedule(NODE_SCHEDULE, edit->queue, edit->name), ANY_VERSION);
 	if (op == OP_SET && kind == NODE_SCHEDULE && edit->unprotected) {
@@ -120,6 +160,8 @@ write_znode(struct edit *edit, enum op_kind op, enum node_kind kind, int32_t ver
 		add_set(plan, multi, node, version, record);
 	else
 		add_delete(plan, multi, node, version);
+	if (edit->creates_pause)
+		add_create(plan, multi, node_schedule(NODE_SCHEDULE_PAUSE, edit->queue, edit->name), 0, &pause);
 	return call_read(edit->call, on_written, edit);
 }
 
@@ -268,7 +310,9 @@ store_record(struct edit *edit, const char *text, bool *changed)
 			data = schedule_keep_creation(arena, text, arena_copy(arena, edit->text, edit->len),
 			    edit->unprotected ? edit->ctime_ms : 0);
 		const struct record record = { .kind = REC_BYTES, .bytes = { data, strlen(data) } };
-		error = write_znode(edit, edit->text ? OP_SET : OP_CREATE, NODE_SCHEDULE, edit->version, &record);
+		edit->creates_pause = !old && get_bool(edit->call->request, "paused") && !has_pause(edit);
+		error = write_znode(edit, old ? "changed" : "created", edit->text ? OP_SET : OP_CREATE, NODE_SCHEDULE,
+		    edit->version, &record);
 		if (error != ZKQ_OK || !must_read_again(edit))
 			return error != ZKQ_OK ? error : error_of_rc(edit->written);
 	}
@@ -411,6 +455,8 @@ describe_changes(json_t *reply, const json_t *before)
 
 	put_changed_fields(reply, old, new);
 	put_bool(reply, "paused", get_bool(before, "paused"));
+	if (get_bool(reply, "changed"))
+		copy_members(reply, before, "unfinished");
 	/* Changing the times restarts the schedule, so runs that were due but have no task yet are dropped. */
 	if (next_ms && next_ms <= link_wall_ms() && (differs(old, new, "times") || differs(old, new, "zone"))) {
 		put_string(reply, "dropped_since", get_string(before, "next"));
@@ -470,6 +516,8 @@ set_schedule(struct edit *edit)
 	put_bool(call->reply, "existed", existed);
 	if (existed)
 		describe_changes(call->reply, edit->before);
+	else
+		put_bool(call->reply, "paused", get_bool(call->request, "paused") || get_bool(edit->before, "paused"));
 	return error;
 }
 
@@ -493,7 +541,7 @@ write_pause(struct edit *edit, const struct record *remark)
 		int error = read_existing(edit);
 		if (error != ZKQ_OK)
 			return error;
-		error = write_znode(edit, op, NODE_SCHEDULE_PAUSE, ANY_VERSION, remark);
+		error = write_znode(edit, remark ? "paused" : "resumed", op, NODE_SCHEDULE_PAUSE, ANY_VERSION, remark);
 		if (error != ZKQ_OK || !must_read_again(edit))
 			return error != ZKQ_OK ? error : error_of_rc(edit->written);
 		if (edit->refused.node != NODE_SCHEDULE_PAUSE)
@@ -507,8 +555,7 @@ write_pause(struct edit *edit, const struct record *remark)
 static int
 pause_schedule(struct edit *edit)
 {
-	const struct record remark = { .kind = REC_REMARK,
-		.remark = { edit->call->handle->by, get_string(edit->call->request, "reason"), link_wall_ms() } };
+	const struct record remark = describe_pause(edit);
 
 	return write_pause(edit, &remark);
 }
@@ -586,7 +633,7 @@ mark_removed(struct edit *edit)
 		record.schedule.removed = true;
 		record.schedule.by = edit->call->handle->by;
 		record.schedule.at_wall_ms = link_wall_ms();
-		error = write_znode(edit, OP_SET, NODE_SCHEDULE, edit->version, &record);
+		error = write_znode(edit, "removed", OP_SET, NODE_SCHEDULE, edit->version, &record);
 		if (error != ZKQ_OK || !must_read_again(edit))
 			return error != ZKQ_OK ? error : error_of_rc(edit->written);
 	}
@@ -616,10 +663,34 @@ remove_schedule(struct edit *edit)
 	    "%s: the schedule creates no more tasks, but no dispatcher removed it within the timeout", edit->name);
 }
 
+/* The leader may have created another run since the schedule was read, which its cursor then has. */
+static int
+remove_and_describe(struct edit *edit)
+{
+	struct zkq_call *call = edit->call;
+	const int error = remove_schedule(edit);
+	char id[ID_MAX + 1];
+
+	if (error != ZKQ_OK)
+		return error;
+	const struct zk_reply *reply = call_get(call, node_schedule(NODE_CURSOR, edit->queue, edit->name), REC_CURSOR);
+	const int count = call_await(call) == ZKQ_OK && has_record(reply) ? reply->record.cursor.live_count : 0;
+	json_t *unfinished =
+	    ensure_array(copy_members(call->reply, edit->before, "paused paused_by paused_reason unfinished"),
+		"unfinished");
+
+	for (int i = 0; i < count; i++) {
+		id_write(&reply->record.cursor.live[i].id, id);
+		if (!contains_string(unfinished, id))
+			add_string(unfinished, id);
+	}
+	return ZKQ_OK;
+}
+
 static int
 run_remove(struct zkq_call *call, const json_t *request)
 {
-	return run_edit(call, remove_schedule, true);
+	return run_edit(call, remove_and_describe, true);
 }
 
 static const struct param name_params[] = {
@@ -672,7 +743,9 @@ const struct method method_schedule_set = {
 		{ "check_workers", .type = PARAM_BOOLEAN },
 		{ "dry_run", .type = PARAM_BOOLEAN },
 		{ "keep", .type = PARAM_BOOLEAN },
+		{ "paused", .type = PARAM_BOOLEAN },
 		{ "queue", PARAM_STRING, .check = check_queue_name },
+		{ "reason", PARAM_STRING, .check = check_remark },
 		{ 0 },
 	    },
 	.run = run_set,

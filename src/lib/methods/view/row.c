@@ -212,6 +212,7 @@ put_step(json_t *row, const struct problem_list *list, const struct problem *pro
 		break;
 	case PROBLEM_QUEUE_FULL:
 	case PROBLEM_QUEUE_NEARLY_FULL:
+	case PROBLEM_STORE_LIMIT:
 		PUT_COMMAND(row, "zkq", "queue", "show", subject);
 		break;
 	case PROBLEM_INCOMPLETE:
