@@ -3,6 +3,7 @@
 import json
 import pathlib
 import random
+import re
 import shlex
 import shutil
 import unittest
@@ -23,7 +24,7 @@ stages:
 class Files(unittest.TestCase):
     def setUp(self):
         self.cluster = self.enterContext(stories.Cluster())
-        self.cluster.dispatcher("d1")
+        self.dispatcher = self.cluster.dispatcher("d1")
         self.cluster.worker("w1", 4)
         self.cluster.ready(1)
         self.top = pathlib.Path(self.cluster.folder)
@@ -56,6 +57,44 @@ class Files(unittest.TestCase):
         for option in "--dry-run", "--prune":
             self.assertEqual(self.cron("apply checkout/schedules.yaml " + option).stdout, "")
         self.assertEqual(self.records(), before)
+
+    def test_pauses_and_users(self):
+        def paused():
+            return {item["name"]: item.get("paused_reason") for item in json.loads(self.cron("list --json").stdout)["items"] if item["paused"]}
+
+        reason = 'deletes $HOME: "live"'
+        self.cron("set purge --at 03:00 -- true")
+        self.cron("pause purge --reason " + shlex.quote(reason))
+        self.check_export()
+        self.assertIn(reason, self.cron("remove -q purge").stderr)
+        self.cron("apply out/schedules.yaml")
+        self.assertEqual(paused(), {"purge": reason})
+        self.write("plain.yaml", "queue: default\nschedules: {purge: {at: '04:00', command: 'true', paused: false}}")
+        self.cron("apply plain.yaml")
+        self.assertEqual(paused(), {"purge": reason})
+        self.write("empty.yaml", "queue: default\nschedules: {}")
+        self.assertIn(reason, self.cron("apply --prune --dry-run empty.yaml", 1).stderr)
+        self.cron("resume purge")
+        self.assertIn("stays active", self.cron("apply out/schedules.yaml").stderr)
+        self.assertEqual(paused(), {})
+        self.cron("pause purge")
+        self.assertIn("ends the pause", self.cron("apply --prune -q empty.yaml").stderr)
+        actions = ["created", "paused", "removed", "created", "changed", "resumed", "changed", "paused", "removed"]
+        self.cluster.wait(lambda: re.findall(r"schedule purge (\w+) by \S+@", self.dispatcher.log()) == actions, 30, "all changes are logged")
+
+    def test_recreated_schedule_waits(self):
+        self.cron("set load --at '0 3 29 2 *' --shell 'until [ -e %s/go ]; do sleep 0.1; done'" % self.top)
+        old = self.cron("run load").stdout.strip()
+        self.cluster.wait(lambda: "RUNNING" in self.cluster.zkq("status", old).stdout, 30, "the run has started")
+        self.assertIn(old, self.cron("set load -e A=b").stderr)
+        self.assertIn(old, self.cron("remove -q load").stderr)
+        self.cron("set load --at '0 3 29 2 *' -- test -e %s/go" % self.top)
+        new = self.cron("run load").stdout.strip()
+        self.cluster.wait(lambda: old in self.cron("show load --json").stdout and self.dispatcher.log().count("load created") == 2,
+                          30, "the leader knows the new schedule")
+        self.write("go", "")
+        self.assertEqual(self.cluster.zkq("wait", old, new).returncode, 0)
+        self.assertRegex(self.cluster.result(new)["submitter"], "@")
 
     @stories.sanitized
     @stories.short

@@ -22,6 +22,7 @@
 #include "core/util/alloc.h"
 
 #define WORKER_CHECKS_MAX 20 /* each one reads all workers, which would make a large file slow */
+#define REASON_MAX 256       /* the library's limit, in bytes */
 #define NAMED_FILES_MAX 20   /* for each schedule; more would hide its other differences */
 
 static bool dry, prune;
@@ -286,7 +287,7 @@ read_pipeline(const json_t *schedule, json_t **layer)
 static int
 make_request(json_t *top, const char *name, struct definition *definition, json_t *request)
 {
-	static const struct mapping_kind kind = { cron_options, "file stages", NULL };
+	static const struct mapping_kind kind = { cron_options, "file stages paused pause-reason", NULL };
 	json_t *schedules = json_array_get(layer_values(top, "schedules"), 0);
 	json_auto_t *own = NULL, *pipeline = NULL;
 	int code = mapping_read(json_object_get(schedules, name), document_locate(schedules, name), top, &kind, &own);
@@ -295,6 +296,12 @@ make_request(json_t *top, const char *name, struct definition *definition, json_
 		code = read_pipeline(own, &pipeline);
 	if (code || (code = task_options_read_files(own)))
 		return code;
+	if (layer_text(own, "pause-reason") && strlen(layer_text(own, "pause-reason")) > REASON_MAX)
+		return layer_fail(own, "pause-reason", "must have at most %d bytes", REASON_MAX);
+	if (layer_text(own, "paused")) {
+		put_bool(request, "paused", true);
+		put_string(request, "reason", layer_text(own, "pause-reason"));
+	}
 	json_auto_t *weaker = json_pack("[OO*]", top, pipeline), *stack = stack_push(weaker, own);
 	if (!stack_find(stack, LAYER_TIMES))
 		return layer_fail(own, "at", "missing; write the times to run, such as 'at: 02:30'");
@@ -316,7 +323,10 @@ plan_schedule(json_t *top, const char *name, const json_t *existing, json_t *ste
 	json_decref(files_take_checksums()); /* those of the previous schedule */
 	struct definition definition = { .is_schedule = true };
 	int code = make_request(top, name, &definition, request);
-	if (code == 0 && cli_try("schedule.check", json_deep_copy(request), NULL, NULL, &reply) != ZKQ_OK)
+	json_auto_t *check = json_deep_copy(request);
+
+	delete_members(check, "paused reason");
+	if (code == 0 && cli_try("schedule.check", json_incref(check), NULL, NULL, &reply) != ZKQ_OK)
 		code = definition_report(&definition, reply);
 	definition_free(&definition);
 	if (code)
@@ -324,6 +334,11 @@ plan_schedule(json_t *top, const char *name, const json_t *existing, json_t *ste
 	put_string(step, "change", existing ? "changed" : "new");
 	json_auto_t *wanted = json_incref(json_object_get(reply, "schedule"));
 	code = compare_records(name, stored, wanted, ensure_array(step, "differences"));
+	if (get_bool(request, "paused") && !existing)
+		add_value(json_object_get(step, "differences"), json_pack("{ss ss}", "field", "paused", "new", "true"));
+	if (get_bool(request, "paused") && existing && !get_bool(existing, "paused") && !settings.quiet)
+		cli_message("%s: stays active, because 'paused' applies only to a new schedule; see 'zkq cron pause'",
+		    name);
 	if (!get_element(step, "differences", 0))
 		put_string(step, "change", "unchanged");
 	return code;
@@ -405,7 +420,8 @@ apply_plan(const char *path, bool dry_run, json_t *plan)
 		return code;
 	json_object_foreach (existing, name, value)
 		if (!json_object_get(schedules, name))
-			add_value(plan, json_pack("{ss ss}", "name", name, "change", "removed"));
+			copy_members(add_value(plan, json_pack("{ss ss}", "name", name, "change", "removed")), value,
+			    CRON_LEFT_BEHIND);
 	if (json_object_size(schedules) + (prune ? 0 : json_array_size(plan)) > CRON_SCHEDULES_MAX)
 		return layer_fail(top, "schedules", "a queue can have at most 1000; use several queues");
 	json_object_foreach (schedules, name, value)
@@ -441,7 +457,7 @@ print_step(const json_t *step)
 }
 
 static int
-execute_step(const json_t *step, bool check_workers)
+execute_step(json_t *step, bool check_workers)
 {
 	const bool removes = has_string(step, "change", "removed");
 	const char *name = get_string(step, "name");
@@ -458,8 +474,10 @@ execute_step(const json_t *step, bool check_workers)
 	if (get_string(reply, "no_worker"))
 		cli_message("warning: no worker can run the tasks of %s now: %s", name, get_string(reply, "no_worker"));
 	cron_warn_of_missing(name, reply);
-	if (get_bool(reply, "paused") && !settings.quiet)
-		cli_message("%s: the schedule stays paused", name);
+	if (!removes && get_bool(reply, "paused") && !settings.quiet)
+		cli_message("%s: the schedule is paused; 'zkq cron resume' resumes it", name);
+	delete_members(step, CRON_LEFT_BEHIND);
+	copy_members(step, reply, CRON_LEFT_BEHIND);
 	if (!get_bool(reply, "has_leader") && !settings.quiet)
 		cli_message_once("no dispatcher is the leader; the changes take effect once there is one");
 	if (permit_is_needed(json_object_get(step, "request")))
@@ -488,6 +506,7 @@ cmd_cron_apply(int argc, char **argv)
 			changed++;
 			if (prints)
 				print_step(step);
+			cron_warn_left_behind(step, has_string(step, "change", "removed"));
 		}
 		json_object_del(step, "request");
 	}

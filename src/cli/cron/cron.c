@@ -178,6 +178,20 @@ cron_save_permit(const char *name)
 }
 
 void
+cron_warn_left_behind(const json_t *schedule, bool removed)
+{
+	const char *name = get_string(schedule, "name");
+
+	EACH_ITEM (id, removed || !settings.quiet ? json_object_get(schedule, "unfinished") : NULL)
+		cli_message("%s: a run of the old definition has not ended; to stop it: zkq cancel %s", name,
+		    json_string_value(id));
+	if (removed && get_bool(schedule, "paused"))
+		cli_message("%s: the removal ends the pause by %s (%s); a new schedule will be active", name,
+		    get_string_or(schedule, "paused_by", "a user"),
+		    get_string_or(schedule, "paused_reason", "no reason given"));
+}
+
+void
 cron_print_yaml(const char *text)
 {
 	json_auto_t *reply = json_pack("{ss ss}", "schema", "zkq.cron.yaml/1", "yaml", text);

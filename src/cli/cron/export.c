@@ -189,6 +189,9 @@ export_schedules(json_t *existing)
 			    get_string(value, "invalid_reason"));
 		json_auto_t *probe = json_deep_copy(put_value(schedules, name,
 		    describe_schedule(name, json_object_get(value, "schedule"))));
+		if (get_bool(value, "paused"))
+			json_object_update_new(json_object_get(schedules, name),
+			    json_pack("{sb ss*}", "paused", true, "pause-reason", get_string(value, "paused_reason")));
 		if ((code = describe_each_files(probe, check_directory, (char *)name)))
 			return code;
 	}

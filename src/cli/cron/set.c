@@ -103,6 +103,7 @@ print_warnings(const char *queue, const char *name, const char *script, const js
 	if (script && get_bool(reply, "changed"))
 		cli_message("%s: the schedule keeps a copy of %s; repeat this command after you change the script",
 		    name, script);
+	cron_warn_left_behind(reply, false);
 	if (get_bool(reply, "paused"))
 		cli_message("%s: the schedule is paused; to resume it: zkq cron resume %s -Q %s", name, name, queue);
 	if (!get_bool(reply, "has_leader"))

@@ -21,8 +21,9 @@
 #include "core/util/alloc.h"
 
 #define SHELL_CHARACTERS "|&;<>`*#\n"
-#define RESTRICTED_FIELDS "queue file here schedules stages label final items" /* see mapping_kind.fields */
-#define NESTED_FIELDS "schedules stages items"                                 /* their readers validate them */
+#define RESTRICTED_FIELDS \
+	"queue file here schedules stages label final items paused pause-reason" /* see mapping_kind.fields */
+#define NESTED_FIELDS "schedules stages items"                                   /* their readers validate them */
 #define COMMAND_FIELDS "command argv args"
 
 /* The fields that the command line expresses in other ways, or not at all. */
@@ -37,6 +38,8 @@ static const struct option_row file_fields[] = {
 	{ .name = "label", .kind = OPTION_TEXT },
 	{ .name = "final", .kind = OPTION_FLAG },
 	{ .name = "hold", .kind = OPTION_FLAG },
+	{ .name = "paused", .kind = OPTION_FLAG },
+	{ .name = "pause-reason", .kind = OPTION_TEXT },
 	{ .name = "items", .kind = OPTION_LIST },
 	{ .name = "stages", .kind = OPTION_LIST },
 	{ .name = "schedules", .kind = OPTION_LIST },
@@ -60,7 +63,7 @@ static const struct option_hint hints[] = {
 	{ "defaults", "write the defaults at the top level" },
 	{ "queue", "a file has one queue, which is named at its top level" },
 	{ "here", "write 'chdir: .', or give --here on the command line" },
-	{ "paused", "use 'zkq cron pause'" },
+	{ "paused pause-reason", "it belongs to one schedule in a file for 'zkq cron apply'" },
 	{ 0 },
 };
 
