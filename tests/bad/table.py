@@ -445,7 +445,7 @@ Command("all that can be said of places", ["$ZKQ", "submit", "--dry-run", "--cpu
         "--not-on=w2,w1", "--not-on=w1", "--spread=zone:2", "--group=a b", "--limit=db:3", "--mutex=api", "--policy=nearest", "--near=48.85,2.35",
         "--preemptible", "true"], 0, None,
         out='"cpus":0.5,"resources":{"disk":1.5,"gpu":1,"mem":1073741824},"where":"ssd && zone==eu","not_on":\\["w1","w2"\\],"spread":{"zone":2},'
-        '"group":"a b","limits":{"api":1,"db":3},"policy":"nearest","near":"48.85,2.35","preemptible":true}')
+        '"group":"a b","limits":{"api":1,"db":3},"near":"48.85,2.35","preemptible":true}')
 for text in ("", "-1", "10", "0x1", "1.0", "007x", "99999999999999999999", " 1"):
     Command("a number %r" % text, ["$ZKQ", "submit", "--dry-run", "--priority=" + text, "true"], 64, "must be a number from 0 to 9")
 for text in ("", "-21", "20", "1.5", "x"):

@@ -2142,7 +2142,9 @@ START_TEST(test_schedule)
 	set_schedule("a", true, EVERY_2_S(",\"removed\":true"));
 	run_ms(2000);
 	ck_assert_str_eq(children(QUEUE "/schedules"), "");
-	ck_assert_str_eq(children(QUEUE "/cursors"), "");
+	/* The cursor keeps the unfinished runs for a later schedule of this name. */
+	ck_assert_int_eq(cursor_of("a").live_count, 12);
+	ck_assert_int_eq(cursor_of("a").run_count, 0);
 	ck_assert_int_eq(tasks_there(), 12);
 }
 END_TEST
