@@ -106,9 +106,10 @@ compare_tables(struct library *library, const struct known_schedule *schedule, c
 	for (const struct known_run *run = schedule->runs; run < schedule->runs + schedule->run_count; run++) {
 		const struct rec_run *row = find_row(table, run->at_ms);
 
-		/* A jump of the clock fills the table with missed times. */
-		if (!row ? run->try->is_manual || run->at_ms <= table->forgotten_ms
-			 : !row->id && !row->reason && row->state == run->try->end)
+		/* A jump of the clock fills the table with missed times. A new try adds a forgotten row again. */
+		if (run->at_ms <= table->forgotten_ms && (!row || (row->id && row->state == STATE_WAITING)))
+			continue;
+		if (!row ? run->try->is_manual : !row->id && !row->reason && row->state == run->try->end)
 			continue;
 		if (!row || !row->id || strcmp(row->id, run->try->id) != 0 || row->state != run->try->end)
 			VIOLATION(library, "R2: the table lacks the outcome of %s", run->try->id);
