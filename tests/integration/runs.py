@@ -108,6 +108,21 @@ class Runs(unittest.TestCase):
         self.zkq("cron", "cancel", "load", code=1)
         self.cluster.audit()
 
+    def test_time_that_occurs_twice(self):
+        def times(date):
+            reply = json.loads(self.zkq("cron", "run", "--json", "--dry-run", "--date=" + date, "load").stdout)
+            return [datetime.datetime.fromisoformat(run["scheduled_time"]).astimezone(datetime.timezone.utc)
+                    for run in reply.get("runs", [reply])]
+
+        for zone, time, utc in (("Europe/Berlin", "2025-10-26T02:30", "2025-10-26T00:30Z"),
+                                ("America/New_York", "2025-11-02T01:30", "2025-11-02T05:30Z")):
+            first = datetime.datetime.fromisoformat(utc)
+            second = first + datetime.timedelta(hours=1)
+            self.zkq("cron", "set", "load", "--tz=" + zone, "--at=30 * * 10,11 *", "true")
+            self.assertEqual(times(time), [first])
+            self.assertEqual(times(time + ".." + time), [first, second])
+            self.assertEqual(times(second.isoformat()), [second])
+
     @stories.sanitized
     @stories.short
     def test_mart_follows_the_repaired_warehouse(self):

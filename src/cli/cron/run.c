@@ -68,11 +68,33 @@ static const struct option_row options[] = {
 	{ 0 },
 };
 
-/* Sets *wall_ms to a time, or to the start of a day. Returns the exit code after an error. */
+/* Returns the offset of the local time zone from UTC at a time, in milliseconds. */
+static int64_t
+local_offset_ms(int64_t wall_ms)
+{
+	const time_t seconds = (time_t)(wall_ms / 1000);
+	struct tm tm = { 0 };
+
+	localtime_r(&seconds, &tm);
+	return (int64_t)tm.tm_gmtoff * 1000;
+}
+
+/* Returns the first or last time at which the local clock reads as at wall_ms. They differ if the clock moves back. */
+static int64_t
+choose_occurrence(int64_t wall_ms, bool last)
+{
+	const int64_t offset_ms = local_offset_ms(last ? wall_ms + DAY_MS : wall_ms - DAY_MS);
+	const int64_t other_ms = wall_ms + local_offset_ms(wall_ms) - offset_ms;
+
+	return local_offset_ms(other_ms) == offset_ms ? other_ms : wall_ms;
+}
+
+/* Sets *wall_ms to a time, or to the start of a day. is_end marks the end of a range. Returns an exit code. */
 static int
-parse_date(const char *given, int64_t *wall_ms, bool *is_day)
+parse_date(const char *given, bool is_end, int64_t *wall_ms, bool *is_day)
 {
 	const char *text = has_prefix(given, "last ") ? given + strlen("last ") : given;
+	const char *clock = strchr(text, ':');
 	int64_t today_ms;
 
 	/* On a Tuesday, "last tuesday" is a week ago. */
@@ -81,7 +103,10 @@ parse_date(const char *given, int64_t *wall_ms, bool *is_day)
 	if (why || *wall_ms <= 0)
 		return cli_option_error("date", "'%s': %s", given, why ? why : "too early");
 	timestamp_parse("today", false, *wall_ms, &today_ms);
-	*is_day = *wall_ms == today_ms && !strchr(text, ':');
+	*is_day = *wall_ms == today_ms && !clock;
+	/* Without an offset, the time may occur twice, and mktime() returns either occurrence. */
+	if (clock && !strpbrk(clock, "Z+-"))
+		*wall_ms = choose_occurrence(*wall_ms, is_end);
 	return 0;
 }
 
@@ -96,14 +121,14 @@ add_date(json_t *request, const json_t *schedule)
 
 	setenv("TZ", get_string_or(schedule, "zone", "UTC"), true);
 	tzset();
-	int code = parse_date(first, &wall_ms, &is_day);
+	int code = parse_date(first, false, &wall_ms, &is_day);
 	free(first);
 	if (code == 0 && !dots)
 		put_time(request, is_day ? "day" : "scheduled_time", wall_ms);
 	if (code || !dots)
 		return code;
 	put_time(request, "since", wall_ms);
-	if ((code = parse_date(dots + 2, &wall_ms, &is_day)))
+	if ((code = parse_date(dots + 2, true, &wall_ms, &is_day)))
 		return code;
 	if (is_day)
 		timestamp_parse("today", false, wall_ms + DAY_MS * 3 / 2, &wall_ms);
