@@ -123,6 +123,18 @@ class Runs(unittest.TestCase):
             self.assertEqual(times(time + ".." + time), [first, second])
             self.assertEqual(times(second.isoformat()), [second])
 
+    def test_retry_of_a_regular_run_warns_only_after_a_change(self):
+        def failed():
+            return [run["id"] for run in self.schedule("load").get("last", []) if run.get("state") == "failed"]
+
+        self.zkq("cron", "set", "load", "--every=1s", "false")
+        self.cluster.wait(failed, 60, "a regular run fails")
+        self.zkq("cron", "pause", "load")
+        run = failed()[0]
+        self.assertNotIn("has changed", self.zkq("retry", "--dry-run", run).stderr)
+        self.zkq("cron", "set", "load", "true")
+        self.assertIn("load has changed", self.zkq("retry", "--dry-run", run).stderr)
+
     @stories.sanitized
     @stories.short
     def test_mart_follows_the_repaired_warehouse(self):

@@ -95,7 +95,10 @@ add_turn(struct zkq_call *call, const struct retry_task *task, json_t *definitio
 
 	if (schedule->rc == RC_OK)
 		put_string(definition, "turn", turn_format(&call->arena, &turn));
-	if (schedule->rc == RC_OK && schedule->stat.mtime_ms > task->submitted_ms && !correction_is_whole(call, task))
+	/* The task of a regular run has no time of submission, but it was not created before its scheduled time. */
+	const int64_t defined_ms = task->submitted_ms ? task->submitted_ms : turn.at_ms;
+
+	if (schedule->rc == RC_OK && schedule->stat.mtime_ms > defined_ms && !correction_is_whole(call, task))
 		put_string(task->details, "changed_schedule", name);
 	return error;
 }
