@@ -48,6 +48,7 @@ DRAWING, NOTATION, BUILD = "a drawing", "notation, no language", "installs or bu
 SECOND = {"zkq-update.1": "node09", "zkq-worker.1": "node08"}  # page: a worker beside node07
 WEB = {"README.md", "zkq-http.7", "zkq-web.1"}     # pages whose examples use zkq-web at $URL, with $KEY
 CLOSED = WEB | {"zkq-znodes.7"}     # pages whose examples are for a tree with an access key
+WITH_STORE = {"zkq-store.8", "zkq-prune.1"}     # pages whose examples need a store
 ADDAUTH = "addauth digest admin:SECRET"
 ETC = "writes to /etc and wants systemd; units.py and packages.py do it"
 EXCEPTIONS = {  # page, begin of the sample: why it is not run
@@ -317,7 +318,7 @@ class Place(Transcript):
         for name in filter(None, ("node07", SECOND.get(self.page))):
             extra = ("--state-dir=%s/%s" % (self.folder, name), "--work-dir=" + self.folder, *key)
             self.daemons.append(self.cluster.worker(name, slots=4, hosts=self.hosts, queues="default,render", extra=extra))
-        if self.page == "zkq-store.8":
+        if self.page in WITH_STORE:
             self.daemons.append(self.cluster.store(hosts=self.hosts, wait=False))
 
     def prepare(self):
@@ -328,7 +329,7 @@ class Place(Transcript):
             code, output = self.bash(command)
             if code != 0:
                 raise AssertionError("%s: %s: %s" % (self.page, command, output))
-        if self.page == "zkq-store.8":
+        if self.page in WITH_STORE:
             self.cluster.wait(lambda: self.daemons[-1].address, SECONDS, "the store is ready")
 
     def real(self, text):

@@ -384,7 +384,7 @@ class Teams(TeamCase):
             cluster.wait(lambda: cluster.record(cursor)["at"] > before["at"], 30, "the schedule continues")
             self.assertEqual(cluster.client.exists(cursor).czxid, created)
             self.zkq("render", "cron", "remove", "often")
-            self.assertIsNone(cluster.client.exists(cursor))
+            self.assertFalse(cluster.record(cursor).get("times"))   # only the unfinished run remains
 
     def test_keys_change_under_load(self):
         with self.begin_with_short_sessions() as cluster:
