@@ -237,6 +237,9 @@ def test_directives_are_refused(client, tmp_path, monkeypatch):
         with pytest.raises(zkq.Invalid, match="has #ZKQ lines"):
             client.submit(command, **options)
     assert client.run(["cat"], input=text).output() == text.encode()
+    as_data = {"send": "job.sh", "ignore_directives": True}
+    assert client.run(["cat", "job.sh"], **as_data).output() == text.encode()
+    client.graph([{"command": ["cat", "job.sh"]}], **as_data).wait(check=True)
     with pytest.warns(UserWarning, match=r"\{-1\} is not replaced"):
         client.map(["echo", "{-1}"], ["a"]).wait()
     (tmp_path / "job.sh").write_text("#!/bin/sh\necho $SLURM_JOB_ID\n")

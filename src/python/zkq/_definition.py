@@ -177,7 +177,8 @@ def make_task(options: Mapping[str, Any], defaults: Mapping[str, Any] | None = N
     files = Files(task.pop("send", []), task.pop("files", {}), script, exclude=task.pop("exclude", []), members=members,
                   share=task.pop("share", []))
     text = os.fsdecode(raw[:INPUT_MAX]) if isinstance(raw, bytes) else ""
-    _script.check(argv, task.get("cwd", inherited.get("cwd")), text, files)
+    if not task.pop("ignore_directives", (defaults or {}).get("ignore_directives")):
+        _script.check(argv, task.get("cwd", inherited.get("cwd")), text, files)
     if files.description:
         task.update(files.pack())
     return task

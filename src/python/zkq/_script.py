@@ -67,7 +67,7 @@ def _has_directives(text: str) -> bool:
 def _check_text(name: str, text: str) -> None:
     if _has_directives(text):
         raise Invalid(f"{name} has #ZKQ lines, which only the zkq command reads; remove them, and give their options as "
-                      "arguments, such as cpus=4")
+                      "arguments, such as cpus=4; if it is only data, add ignore_directives=True")
     found = SLURM.search(text)
     if found and "ZKQ_" not in text:
         warnings.warn(f"{name}: zkq does not support {found[1] or found[2]}; zkq-cookbook(7) has the equivalents")
