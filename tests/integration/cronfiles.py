@@ -155,6 +155,14 @@ class Files(unittest.TestCase):
         self.write("out/s0/lib/stale", "")
         self.assertIn("the export of s0 differs", self.cron("export --force out", 1).stderr)
 
+    def test_export_of_a_script_as_data(self):
+        self.write("lines.sh", "#!/bin/sh\n#ZKQ --cpus 2\n")
+        self.write("items", "wc lines.sh\ntrue\n")
+        for number, command in enumerate(("wc lines.sh", "--shell='wc lines.sh'", "--array=1-2 wc lines.sh",
+                                          "--commands=items", "./job.sh lines.sh")):
+            self.cron("set s%d --every=300d --ignore-directives --send=lines.sh %s" % (number, command))
+        self.check_export()
+
     def test_edit_of_exported_directives(self):
         script = "#!/bin/sh\n#ZKQ -e A=%s\necho $A\n"
         self.write("lines.sh", script % "old")

@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/directive.h"
 #include "base/exit_codes.h"
 #include "base/words.h"
 #include "cli/common/local_files.h"
@@ -113,9 +114,21 @@ write_files(json_t *mapping, const char *stage, const json_t *files, void *sched
 	return code;
 }
 
+/* Returns whether a word of a command names an exported file that has directives. */
+static bool
+names_directives(void *local, const char *word, enum directive_role role)
+{
+	char *file = xasprintf("%s/%s", (char *)local, word);
+	json_auto_t *lines = script_list_directives(file);
+
+	free(file);
+	return json_array_size(lines) > 0;
+}
+
 /*
  * Lists the directives of the scripts of a schedule or stage, whose "local-dir" is relative to parent. The fields
- * already have the effect of these lines, which may name files that were not sent.
+ * already have the effect of these lines, which may name files that were not sent. A command that has such a script
+ * as an argument was set with --ignore-directives, and needs that option again.
  */
 static void
 put_directives(json_t *mapping, const char *parent)
@@ -131,6 +144,14 @@ put_directives(json_t *mapping, const char *parent)
 		if (json_array_size(lines))
 			json_object_set(mapping, "ignore-directives", lines);
 		free(script);
+	} else {
+		json_auto_t *task = json_pack("{sO* sO*}", "argv", json_object_get(mapping, "command"), "shell",
+		    json_object_get(mapping, "shell"));
+		char *name = directive_find_script(task, names_directives, local);
+
+		if (name)
+			put_bool(mapping, "ignore-directives", true);
+		free(name);
 	}
 	json_object_foreach (stages, label, stage)
 		put_directives(stage, local);
