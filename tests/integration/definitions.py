@@ -479,6 +479,10 @@ class Definitions(unittest.TestCase):
             places = {"defaults": [("not-on", "w8")], "script": [("not-on", "w9")], "schedule": [("not-on", None)]}
             case = {"way": "CronApply", "here": False, "places": places, "retries": []}
             Comparison(interfaces, randomized.Trial(cluster, 9), case).run()
+            # The second retry displaces the mode of the first, which has replaced that of the file.
+            case = {"way": "Pipeline", "here": False, "places": {**dict.fromkeys(WAYS["Pipeline"].places, []), "stage": [("non-exclusive", "")]},
+                    "retries": [("zkq", [("at-most-once", "")]), ("zkq --reread", [("retries", "3")])]}
+            Comparison(interfaces, randomized.Trial(cluster, 10), case).run()
 
     @staticmethod
     def create_dependencies(client):

@@ -295,11 +295,12 @@ drop_dependents(struct fields *below, enum field_key needed)
 			set_value(below, key, NULL);
 }
 
+/* The null also removes the field from the layers that the result is later merged over. */
 static void
 drop_if_contradicted(struct fields *below, enum field_key weaker, const struct fields *above, enum field_key stronger)
 {
 	if (contradicts(below, weaker, stronger) && contradicts(above, stronger, weaker)) {
-		set_value(below, weaker, NULL);
+		set_value(below, weaker, json_null());
 		drop_dependents(below, weaker);
 	}
 }
