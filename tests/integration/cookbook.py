@@ -151,6 +151,8 @@ class Tasks(unittest.TestCase):
         db1.stop("zkq-worker")
         site.desk.output("zkq cron set backup --every 1s --start-within 1s")
         site.until(lambda: site.mails("expired"), "the lack of a replica is reported")
+        site.desk.output("zkq cron set backup --at @yearly")
+        site.until(lambda: '"unfinished":["' not in site.desk.output("zkq cron show --json backup"), "the last run has expired")
         site.run()
 
     @recipe("A rolling restart of region servers")

@@ -409,6 +409,9 @@ class Step:
         else:
             reasons += [self.find_obstacle(sent, changes) for (sent, _), changes in zip(self.members, members)]
             reasons += [self.find_bad_link(changes, left) for (_, left), changes in zip(self.members, members)]
+            reasons += ["a member has made a directory read-only in which another one writes"
+                        for one, other in itertools.permutations(members, 2) for name in other
+                        if (parent := one.get(os.path.dirname(name))) and parent.type == "directory" and not parent.mode & 0o200]
         reason = next(filter(None, reasons), None)
         if done.returncode == 0 and (self.conflicts or collisions):
             raise Wrong("a conflict was not reported", self.conflicts + collisions)
