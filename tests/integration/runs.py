@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests the table of a schedule's runs: backfills, dates, and schedules that follow each other."""
+import concurrent.futures
 import datetime
 import json
 import os
@@ -107,6 +108,40 @@ class Runs(unittest.TestCase):
         self.zkq("wait", first)
         self.zkq("cron", "cancel", "load", code=1)
         self.cluster.audit()
+
+    def test_concurrent_backfills_run_each_time_once(self):
+        def backfill(name):
+            return self.zkq("cron", "run", "--date=2025-11-01..2025-11-08", name).stdout.split()
+
+        for name, options in ("task", []), ("job", ["--array=1"]):
+            self.zkq("cron", "set", name, *daily(2), "--follows=missing", *options, "true")
+            for _ in "new", "cancelled":
+                with concurrent.futures.ThreadPoolExecutor() as pool:
+                    runs = sum(pool.map(backfill, [name] * 3), [])
+                self.assertEqual(len(runs), 8)
+                self.assertCountEqual(self.schedule(name)["backfill"], runs)
+                self.zkq("cron", "cancel", name)
+                for run in runs:
+                    self.cluster.result(run)
+
+    def test_single_time(self):
+        self.zkq("cron", "set", "mart", "--at=02:30", "--tz=UTC", "--follows=missing", "true")
+        self.assertIn("previous: 2025-11-01 02:30, next: 2025-11-02 02:30",
+                      self.zkq("cron", "run", "--date=2025-11-01 03:00", "mart", code=65).stderr)
+        self.assertNotIn("SCHEDULED", self.zkq("status").stdout)
+        self.zkq("cron", "run", "--date=2025-11-01 02:30", "mart")
+        self.assertRegex(self.zkq("status").stdout, r"SCHEDULED .*\n.*BLOCKED +2025-1[01]-")
+        self.assertIn("cancels any other run", self.zkq("cron", "cancel", "mart", code=1).stderr)
+        self.assertIn("their days in Asia/Tokyo", self.zkq("cron", "set", "mart", "--tz=Asia/Tokyo").stderr)
+
+    def test_paused_follower(self):
+        self.zkq("cron", "set", "load", *daily(2), "true")
+        self.zkq("cron", "set", "mart", "--every=1s", "--follows=load", "true")
+        self.cluster.wait(lambda: self.schedule("mart")["last"], 60, "the mart falls due")
+        self.zkq("cron", "pause", "mart")
+        night = datetime.datetime.now(datetime.timezone.utc) - datetime.timedelta(hours=2)
+        self.zkq("cron", "run", "--wait", "--date=%s" % night.date(), "load")
+        self.assertNotIn("no task: Waiting", self.zkq("cron", "show", "mart").stdout)
 
     def test_time_that_occurs_twice(self):
         def times(date):

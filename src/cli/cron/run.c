@@ -285,7 +285,9 @@ cmd_cron_cancel(int argc, char **argv)
 		return cli_usage("several queues have a schedule %s; add --queue", argv[0]);
 	json_auto_t *ids = json_incref(json_object_get(get_element(reply, "items", 0), "backfill"));
 	if (!ids) {
-		cli_message("%s: no run of a backfill is waiting; 'zkq cancel ID' stops one that has started", argv[0]);
+		cli_message("%s: no run of a backfill is waiting; 'zkq cancel ID' cancels any other run, "
+			    "and 'zkq cron show %s' lists the ids",
+		    argv[0], argv[0]);
 		return EXIT_NO;
 	}
 	request = json_pack("{sO ss}", "ids", ids, "reason", "the rest of its backfill was cancelled");
@@ -300,8 +302,9 @@ cmd_cron_cancel(int argc, char **argv)
 			code = cli_exit_code(json_object_get(item, "error"));
 		}
 	if (code == EXIT_OK && !settings.quiet && !settings.json)
-		cli_message("%s: cancelled %zu waiting run%s; those that have started continue", argv[0],
-		    json_array_size(ids), plural((int64_t)json_array_size(ids)));
+		cli_message("%s: cancelled %zu waiting run%s; those that have started continue, "
+			    "and repeating the backfill runs the rest",
+		    argv[0], json_array_size(ids), plural((int64_t)json_array_size(ids)));
 	return code;
 }
 

@@ -71,6 +71,9 @@ static const struct option_hint hints[] = {
 	{ 0 },
 };
 
+/* A copy of task_columns. A list with a run of a schedule has the scheduled times even if it goes to a pipe. */
+static struct table_column columns[TASK_COLUMNS];
+
 /* The state of a list that is being printed. */
 struct view {
 	bool named; /* the user gave ids */
@@ -137,6 +140,7 @@ add_task(void *context, json_t *task)
 		if (view->named && options_given("count") && count && view->shown >= count)
 			return;
 		view->shown++;
+		columns[SCHEDULED_COLUMN].optional &= !get_string(task, "scheduled_time");
 		view->shown_failed += task_has_failed(task);
 		if (view->failed_jobs && json_object_get(task, "job"))
 			put_value(view->failed_jobs, get_string(task, "id"),
@@ -340,12 +344,9 @@ on_watch_ended(void *context, int error, json_t *reply)
 	((struct watch *)context)->failure = json_incref(reply);
 }
 
-/* The runs of a schedule are shown with their scheduled times even if the output is not a terminal. */
 static int
 create_table(struct table **table)
 {
-	static struct table_column columns[TASK_COLUMNS];
-
 	memcpy(columns, task_columns, sizeof columns);
 	columns[SCHEDULED_COLUMN].optional = !choice.schedule;
 	return cli_table_new(columns, TASK_COLUMNS, table);

@@ -290,6 +290,8 @@ describe_following(struct reading *reading, json_t *item, const struct schedule_
 			error = schedule_load(call, schedule->node.queue, name, &followed);
 		json_object_del(row, "detail");
 		put_string(row, "detail", describe_wait(&reading->arena, name, &followed, &schedule->waiting, at_ms));
+		if (!get_string(row, "detail") && get_string(row, "reason_code"))
+			put_string(row, "detail", schedule->paused ? "the schedule is paused" : "waits for its turn");
 	}
 	return error;
 }

@@ -11,6 +11,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "codec/hash.h"
 #include "lib/methods/job/lineage.h"
 #include "lib/methods/job/submit.h"
 #include "lib/methods/schedule/merge.h"
@@ -25,8 +26,9 @@ struct runs {
 	int64_t now_ms;
 	struct loaded_schedule schedule, followed;
 	struct waiting_tries waiting;
-	struct turn turn;                  /* what the tries have in common */
-	int64_t times[RUN_TIMES_KEPT + 1]; /* ascending */
+	struct turn turn;                     /* what the tries have in common */
+	int64_t times[RUN_TIMES_KEPT + 1];    /* ascending */
+	const char *keys[RUN_TIMES_KEPT + 1]; /* in a backfill, the idempotency key for each of these times */
 	int count;
 };
 
@@ -99,6 +101,23 @@ reject_future(struct runs *runs, int64_t at_ms)
 	    runs->name, format_run_time(&runs->call->arena, &runs->schedule.calendar.zone, at_ms));
 }
 
+/* A row for any other time would take the place of the real one in later backfills. */
+static int
+check_scheduled(struct runs *runs, int64_t at_ms)
+{
+	const struct calendar *calendar = &runs->schedule.calendar;
+	const int64_t before_ms = calendar_latest(&calendar->times, &calendar->zone, at_ms / 1000) * 1000;
+	const int64_t after_ms = next_time(runs, at_ms);
+	struct arena *arena = &runs->call->arena;
+
+	if (before_ms == at_ms || run_table_find(&runs->schedule.table, at_ms))
+		return ZKQ_OK;
+	return call_fail(runs->call, ZKQ_EINVAL, "%s has no run at %s; give a scheduled time (previous: %s, next: %s)",
+	    runs->name, format_run_time(arena, &calendar->zone, at_ms),
+	    before_ms ? format_run_time(arena, &calendar->zone, before_ms) : "none",
+	    after_ms != NEVER ? format_run_time(arena, &calendar->zone, after_ms) : "none");
+}
+
 static int
 choose_single_time(struct runs *runs)
 {
@@ -109,7 +128,9 @@ choose_single_time(struct runs *runs)
 	runs->turn.origin = day_ms || given_ms ? RUN_DATED : RUN_MANUAL;
 	if (!day_ms) {
 		runs->times[runs->count++] = given_ms ? given_ms / 1000 * 1000 : runs->now_ms | 1;
-		return given_ms > runs->now_ms ? reject_future(runs, given_ms) : ZKQ_OK;
+		if (given_ms > runs->now_ms)
+			return reject_future(runs, given_ms);
+		return given_ms ? check_scheduled(runs, runs->times[0]) : ZKQ_OK;
 	}
 	/* A change of the clocks makes a day shorter or longer. */
 	while (local_day(runs, end_ms) == local_day(runs, day_ms))
@@ -121,7 +142,7 @@ choose_single_time(struct runs *runs)
 
 	if (runs->count == 0)
 		return call_fail(runs->call, ZKQ_EINVAL,
-		    "%s has no run on that day; add the time of day, as in '%s 12:00'", runs->name, date);
+		    "%s has no run on that day; to list its times, add --dry-run and give a range of days", runs->name);
 	if (runs->count > 1)
 		return call_fail(runs->call, ZKQ_EINVAL,
 		    "%s has several runs on that day; add the time of day, as in '%s', or give the range %s..%s",
@@ -179,6 +200,50 @@ check_room(struct runs *runs)
 	    needed, runs->queue, room);
 }
 
+/* Finds the first idempotency key of a time that no backfill has used. Concurrent backfills find the same one. */
+static int
+find_unused_key(struct runs *runs, int64_t at_ms, const char **key)
+{
+	struct zkq_call *call = runs->call;
+
+	for (int number = 1;; number++) {
+		*key = arena_printf(&call->arena, "backfill %d of %s for %lld", number, runs->name, (long long)at_ms);
+		const struct zk_reply *znode =
+		    call_exists(call, node_of_hash(NODE_KEY, runs->queue, text_hash(*key, strlen(*key))));
+		const int error = call_await(call);
+
+		if (error != ZKQ_OK || znode->rc != RC_OK)
+			return error;
+	}
+}
+
+static int
+load_schedules(struct runs *runs)
+{
+	int error = schedule_load(runs->call, runs->queue, runs->name, &runs->schedule);
+
+	if (error == ZKQ_OK && !runs->schedule.is_valid)
+		error = ZKQ_ENOENT;
+	if (error == ZKQ_OK && runs->schedule.record.follows)
+		error = schedule_load(runs->call, runs->queue, runs->schedule.record.follows, &runs->followed);
+	return error;
+}
+
+/* Reads the tries and the table after the keys, so that another backfill's try is either seen or has the same key. */
+static int
+read_backfill_state(struct runs *runs)
+{
+	int error = ZKQ_OK;
+
+	for (int i = 0; i < runs->count && error == ZKQ_OK && !get_bool(runs->call->request, "dry_run"); i++) {
+		call_progress(runs->call);
+		error = find_unused_key(runs, runs->times[i], &runs->keys[i]);
+	}
+	if (error == ZKQ_OK)
+		error = waiting_tries_read(runs->call, runs->queue, &runs->waiting);
+	return error == ZKQ_OK ? load_schedules(runs) : error;
+}
+
 static int
 choose_range(struct runs *runs)
 {
@@ -198,13 +263,19 @@ choose_range(struct runs *runs)
 	if (runs->count == 0)
 		return call_fail(call, ZKQ_EINVAL, "%s: the range has no past scheduled time; see 'zkq cron show %s'",
 		    runs->name, runs->name);
+	const int error = read_backfill_state(runs);
+
+	if (error != ZKQ_OK)
+		return error;
 	for (int i = 0; i < runs->count; i++) {
 		const char *excluded = find_exclusion(runs, runs->times[i]);
 
-		if (excluded)
+		if (excluded) {
 			put_int(call->reply, excluded, get_count(call->reply, excluded) + 1);
-		else
-			runs->times[count++] = runs->times[i];
+			continue;
+		}
+		runs->keys[count] = runs->keys[i];
+		runs->times[count++] = runs->times[i];
 	}
 	runs->count = count;
 	runs->turn.origin = RUN_DATED;
@@ -230,7 +301,7 @@ prepare_try(struct zkq_call *call, const struct turn *turn, json_t *times, json_
 }
 
 static int
-submit_job(struct runs *runs, json_t *times, json_t *item)
+submit_job(struct runs *runs, const char *key, json_t *times, json_t *item)
 {
 	struct zkq_call *call = runs->call;
 	json_auto_t *job = parse_json(runs->schedule.record.job_text, 0, NULL);
@@ -248,12 +319,17 @@ submit_job(struct runs *runs, json_t *times, json_t *item)
 			error = merge_run_options(call, json_object_get(stage, "task"));
 	if (error == ZKQ_OK)
 		error = job_prepare(call, runs->queue, job, TASK_STORED, &plan, NULL);
+	if (error == ZKQ_OK && key) {
+		plan.entry.key = key;
+		plan.entry.idempotency_hash = text_hash(key, strlen(key));
+		plan.fingerprint = 0;
+	}
 	return error == ZKQ_OK && !get_bool(call->request, "dry_run") ? job_submit(call, runs->queue, &plan, item)
 								      : error;
 }
 
 static int
-submit_task(struct runs *runs, json_t *times, json_t *item)
+submit_task(struct runs *runs, const char *key, json_t *times, json_t *item)
 {
 	struct zkq_call *call = runs->call;
 	const struct rec_task *stored = &runs->schedule.record.task;
@@ -268,15 +344,21 @@ submit_task(struct runs *runs, json_t *times, json_t *item)
 		error = submit_prepare(call, task, TASK_STORED, &prepared);
 	if (error != ZKQ_OK || get_bool(call->request, "dry_run"))
 		return error;
+	prepared.key = key;
+	prepared.idempotency_hash = key ? text_hash(key, strlen(key)) : 0;
 	json_auto_t *items = submit_tasks(call, runs->queue, &prepared, 1, &error);
 
+	if (get_bool(json_array_get(items, 0), "existed"))
+		put_bool(item, "existed", true);
 	put_string(item, "id", get_string(json_array_get(items, 0), "id"));
 	return error == ZKQ_OK ? error : submit_fail(call, json_array_get(items, 0), error);
 }
 
 static int
-submit_try(struct runs *runs, int64_t at_ms, json_t *item)
+submit_try(struct runs *runs, int index, json_t *item)
 {
+	const int64_t at_ms = runs->times[index];
+	const char *key = runs->keys[index];
 	struct arena *arena = &runs->call->arena;
 	const struct zone *zone = &runs->schedule.calendar.zone;
 	const char *follows = runs->schedule.record.follows;
@@ -289,7 +371,7 @@ submit_try(struct runs *runs, int64_t at_ms, json_t *item)
 	if (follows && runs->turn.wait == TURN_WAIT)
 		put_string(item, "detail", describe_wait(arena, follows, &runs->followed, &runs->waiting, at_ms));
 	put_zoned_time(item, "scheduled_time", at_ms / 1000 * 1000, zone);
-	return runs->schedule.record.job ? submit_job(runs, times, item) : submit_task(runs, times, item);
+	return runs->schedule.record.job ? submit_job(runs, key, times, item) : submit_task(runs, key, times, item);
 }
 
 static int
@@ -300,8 +382,14 @@ submit_range(struct runs *runs)
 	int error = ZKQ_OK;
 
 	for (int i = 0; i < runs->count && error == ZKQ_OK; i++) {
+		json_auto_t *item = json_object();
+
 		call_progress(call);
-		error = submit_try(runs, runs->times[i], add_value(items, json_object()));
+		error = submit_try(runs, i, item);
+		if (get_bool(item, "existed"))
+			put_int(call->reply, "unfinished", get_count(call->reply, "unfinished") + 1);
+		else
+			json_array_append(items, item);
 		if (error != ZKQ_OK && i > 0)
 			put_format(call->error, "hint",
 			    "%d of %d runs were submitted; repeat the backfill from %s to submit the others", i,
@@ -322,19 +410,13 @@ submit_runs(struct zkq_call *call, const char *queue, const char *name)
 		    "day, scheduled_time and a range cannot be combined; give one of them");
 	*runs = (struct runs){ .call = call, .queue = queue, .name = name };
 	strcpy(runs->turn.schedule, name);
-	int error = is_range ? waiting_tries_read(call, queue, &runs->waiting) : ZKQ_OK;
+	int error = load_schedules(runs);
 
-	if (error == ZKQ_OK)
-		error = schedule_load(call, queue, name, &runs->schedule);
-	if (error == ZKQ_OK && !runs->schedule.is_valid)
-		error = ZKQ_ENOENT;
-	if (error == ZKQ_OK && runs->schedule.record.follows)
-		error = schedule_load(call, queue, runs->schedule.record.follows, &runs->followed);
 	runs->now_ms = ensemble_clock_now(call->handle);
 	if (error == ZKQ_OK)
 		error = is_range ? choose_range(runs) : choose_single_time(runs);
 	if (error == ZKQ_OK)
-		error = is_range ? submit_range(runs) : submit_try(runs, runs->times[0], call->reply);
+		error = is_range ? submit_range(runs) : submit_try(runs, 0, call->reply);
 	free(runs->waiting.list);
 	return error;
 }
