@@ -140,6 +140,8 @@ class Proposals(unittest.TestCase):
                     pasted = self.paste(cluster, "set -f; " + line, elsewhere)
                     self.assertEqual(pasted.returncode, 0, (line, pasted.stderr))
                     self.assertNotRegex(line, r" [^' ]*\[")
+                # A proposed retry becomes "last", and there is nothing to propose about it until it has failed.
+                self.assertEqual(self.paste(cluster, "zkq wait %s last" % options, elsewhere).returncode, 1)
 
     def test_remedy_selects_the_tasks_of_its_problem(self):
         """All failures have one error, but a later success has superseded one, and another comes after the proposal."""
