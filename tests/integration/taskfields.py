@@ -169,6 +169,9 @@ def displaces(new, layer, old, old_layer):
     kind = subject(new)[0]
     if new == ("retries", None) and old[0] in RETRY_RULES:
         return True
+    # A rule for retries has no effect of its own; only the number of retries contradicts at-most-once.
+    if new[0] in RETRY_RULES and old[0] == "at-most-once":
+        return False
     if subject(old)[:len(subject(new))] != subject(new):
         return contradict(new, old)
     if kind == "env":
