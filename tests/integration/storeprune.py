@@ -89,6 +89,7 @@ class Prune(unittest.TestCase):
         receiver = self.client.submit("--hold", "--receive", task, "true")
         self.assertIn("has not ended", self.refused("prune", receiver))
         self.assertIn("is in use", self.refused("prune", task))
+        self.assertIn("omit the queue", self.refused("prune", "-Qother", task))
         self.client.zkq("cancel", receiver)
         self.cluster.result(receiver)
         self.client.zkq("prune", task, job)

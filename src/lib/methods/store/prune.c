@@ -102,6 +102,8 @@ run_prune(struct zkq_call *call, const json_t *request)
 			    : add_queues(&prune, get_string(request, "queue"));
 
 	error = error ? error : prune.error;
+	if (error == ZKQ_OK && json_object_size(queues) == 0)
+		return call_fail(call, ZKQ_EINVAL, "none of the given tasks is in the selected queue; omit the queue");
 	/* The store spares the newest files, so wait until all that exist now are old enough. */
 	if (error == ZKQ_OK && (has_ids || unused_ms < PRUNE_SPARED_S * 1000))
 		error = call_sleep(call, (PRUNE_SPARED_S + 1) * 1000);
