@@ -24,7 +24,7 @@
 
 #define UNASKED_MAX (64 * 1024) /* asking whether the store has a smaller piece costs more than sending it */
 
-/* One try to save the tree, either in the store or in the file. */
+/* The state of an attempt to save the tree, either in the store or in the file. */
 struct packer {
 	const struct pack_conf *conf;
 	const struct manifest *given;

@@ -199,6 +199,16 @@ class Kept(unittest.TestCase):
             self.assertEqual({one[1:] for one in seen}, {("444", checksum)}, change)
         self.assertIn("use send", client.zkq("run", "--share={}", "--array=1", "true", code=125).stderr)
 
+    def test_replaced_shared_file_stays_writable(self):
+        """sed gives its new file the mode of the old one."""
+        self.start()
+        for number, options in enumerate((["--share=ref"], ["--share=."], ["--share=ref", "--array=1"])):
+            self.client.write("ref", b"old\n")
+            mode = os.stat(self.client.path("ref")).st_mode
+            self.client.zkq("run", *options, "--return=ref", "sed", "-i", "s/old/%d/" % number, "ref")
+            with open(self.client.path("ref"), encoding="ascii") as file:
+                self.assertEqual((file.read(), os.stat(file.name).st_mode), ("%d\n" % number, mode))
+
     def test_retry_and_schedule_share_too(self):
         self.start()
         client = self.client

@@ -47,9 +47,9 @@ struct delivery {
 	bool is_download, force;
 	/* Otherwise: */
 	struct manifest sent;
-	const json_t *excludes;
-	bool is_own; /* see permit.h */
-	bool is_old; /* see struct versions */
+	const json_t *excludes, *shared; /* the arrays of --exclude and --share, or NULL */
+	bool is_own;                     /* see permit.h */
+	bool is_old;                     /* see struct versions */
 
 	/* Returns whether this process has created a directory. */
 	bool (*has_created)(const char *path);

@@ -193,6 +193,16 @@ get_umask(void)
 	return mask;
 }
 
+static bool
+is_shared(const struct delivery *delivery, const char *path)
+{
+	EACH_ITEM (top, delivery->shared)
+		if (json_is_string(top) &&
+		    (strcmp(json_string_value(top), ".") == 0 || path_is_within(path, json_string_value(top))))
+			return true;
+	return false;
+}
+
 /* Applies the rule. Returns false with errno if the local file cannot be read. */
 static bool
 compare(const struct delivery *delivery, struct change *change)
@@ -204,6 +214,7 @@ compare(const struct delivery *delivery, struct change *change)
 		.returned = change->entry,
 		.local = &local,
 		.is_excluded = path_is_excluded(delivery->excludes, path),
+		.is_shared = is_shared(delivery, path),
 		.is_old = delivery->is_old };
 
 	if (delivery->is_download ? change->entry->type == ENTRY_DELETED : rule_is_unchanged(&versions))

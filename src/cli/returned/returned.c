@@ -319,9 +319,9 @@ expand_pattern(const json_t *task, const char *pattern)
 static json_t *
 find_files(const json_t *task)
 {
-	json_auto_t *files = copy_members(json_object(), task, "files_base64 files_digest inputs excluded");
+	json_auto_t *files = copy_members(json_object(), task, "files_base64 files_digest inputs excluded share");
 	json_auto_t *identity = copy_members(json_object(), files,
-	    get_string(files, "files_digest") ? "files_digest excluded" : "files_base64 inputs excluded");
+	    get_string(files, "files_digest") ? "files_digest excluded share" : "files_base64 inputs excluded share");
 	char *key = xcheck(json_dumps(identity, JSON_COMPACT));
 
 	if (!state.files)
@@ -416,6 +416,7 @@ returned_write_back(const json_t *ended, const json_t *expected, const struct wr
 {
 	struct delivery delivery = { .directory_fd = -1,
 		.excludes = json_object_get(json_object_get(expected, "files"), "excluded"),
+		.shared = json_object_get(json_object_get(expected, "files"), "share"),
 		.is_own = !options->is_foreign || settings.trust_file,
 		.is_old = options->is_old };
 	bool is_applied = false;

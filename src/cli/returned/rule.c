@@ -10,6 +10,7 @@
 
 #define NS_PER_S 1000000000
 #define READ_BY_OTHERS (S_IRGRP | S_IROTH)
+#define WRITE_BY_ALL (S_IWUSR | S_IWGRP | S_IWOTH)
 #define EXECUTE_BY_OTHERS (S_IXGRP | S_IXOTH)
 
 static bool
@@ -162,7 +163,10 @@ rule_replace_mode(const struct versions *versions, mode_t mask)
 	const struct manifest_entry *sent = versions->sent, *returned = versions->returned, *local = versions->local;
 	mode_t never_added = returned->type == ENTRY_DIRECTORY ? READ_BY_OTHERS | EXECUTE_BY_OTHERS : READ_BY_OTHERS;
 
+	/* zkq has changed these modes for the task, and the task has left them. */
 	if (sent && sent->flags & ENTRY_PROGRAM && sent->mode == returned->mode)
+		return local->mode;
+	if (sent && versions->is_shared && sent->type == ENTRY_FILE && (sent->mode & ~WRITE_BY_ALL) == returned->mode)
 		return local->mode;
 	/* Only for a sent file is it known that the task has chosen the mode. */
 	if (!sent)

@@ -35,7 +35,8 @@ struct versions {
 	const struct manifest_entry *returned, *local;
 	bool is_untouched; /* since the submission, only this process has changed the local path */
 	bool is_excluded;
-	bool is_old; /* the result is older than the submission, so the user may have corrected it since */
+	bool is_shared; /* the task has got the sent file without its write permissions */
+	bool is_old;    /* the result is older than the submission, so the user may have corrected it since */
 };
 
 /* Returns whether the decision is DECISION_KEEP whatever the local file is, so that it need not be read. */
