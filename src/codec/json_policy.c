@@ -158,14 +158,16 @@ read_ends(struct reader *reader, const char *key, struct end_set *set)
 }
 
 static void
-reject_retry_rules(struct reader *reader)
+reject_retry_rules(struct reader *reader, const struct retry_policy *policy)
 {
-	static const char *const keys[] = { "retries", "retry_on", "no_retry_on" };
+	static const char *const keys[] = { "retry_on", "no_retry_on" };
+	static const char problem[] = "a service (restart always) restarts after every exit; omit one of the two";
 
+	if (policy->retries > 0)
+		reader_fail(reader, "retries", problem);
 	for (size_t i = 0; i < sizeof keys / sizeof *keys; i++)
 		if (read_field(reader, keys[i]))
-			reader_fail(reader, keys[i],
-			    "a service (restart always) restarts after every exit; omit one of the two");
+			reader_fail(reader, keys[i], problem);
 }
 
 void
@@ -179,7 +181,7 @@ decode_policy(struct reader *reader, struct retry_policy *policy)
 	policy->delay_ms = read_duration(reader, "retry_delay", true, -1);
 	policy->max_delay_ms = read_duration(reader, "retry_max_delay", true, -1);
 	if (policy->restart) {
-		reject_retry_rules(reader);
+		reject_retry_rules(reader, policy);
 	} else if (policy->retries == 0) {
 		static const char *const retry_keys[] = { "retry_on", "no_retry_on", "retry_delay", "retry_max_delay" };
 

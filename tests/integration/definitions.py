@@ -483,6 +483,10 @@ class Definitions(unittest.TestCase):
             case = {"way": "Pipeline", "here": False, "places": {**dict.fromkeys(WAYS["Pipeline"].places, []), "stage": [("non-exclusive", "")]},
                     "retries": [("zkq", [("at-most-once", "")]), ("zkq --reread", [("retries", "3")])]}
             Comparison(interfaces, randomized.Trial(cluster, 10), case).run()
+            # A default equals an absent field, so it contradicts nothing.
+            case = {"way": "Options", "here": False, "places": {"options": [], "script": [("retries", "0")]},
+                    "retries": [("http", [("retries", "0")]), ("zkq --reread", [("restart", "always")])]}
+            Comparison(interfaces, randomized.Trial(cluster, 11), case).run()
 
     @staticmethod
     def create_dependencies(client):
