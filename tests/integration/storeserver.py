@@ -246,5 +246,5 @@ class Server(unittest.TestCase):
                 cluster.objects.write(scratch + name, b"x")
             os.utime(scratch + "old", (0, 0))
             cluster.dispatcher("d1")
-            cluster.ready(0).store()
+            cluster.ready(0).store(twin=False)      # two instances would leave their markers there
             cluster.wait(lambda: os.listdir(scratch) == ["new"], 60, "only the recent file is left")
