@@ -409,6 +409,10 @@ class Step:
         else:
             reasons += [self.find_obstacle(sent, changes) for (sent, _), changes in zip(self.members, members)]
             reasons += [self.find_bad_link(changes, left) for (_, left), changes in zip(self.members, members)]
+            # zkq has no checksum of a file that was not sent, so it cannot tell a new time from new contents.
+            reasons += ["the user has touched a file that was not sent" for (sent, _), changes in zip(self.members, members)
+                        for name in changes if name not in sent and self.before.get(name) != self.edited.get(name)
+                        and getattr(self.edited.get(name), "type", None) == "file"]
             reasons += ["a member has made a directory read-only in which another one writes"
                         for one, other in itertools.permutations(members, 2) for name in other
                         if (parent := one.get(os.path.dirname(name))) and parent.type == "directory" and not parent.mode & 0o200]
