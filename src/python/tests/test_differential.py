@@ -1,0 +1,277 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Generated programs give the same values, exceptions, output and numbers of executions as with a process pool.
+
+A seed selects where the function is defined, where its data comes from, how it is called, and when the data changes.
+The reference is a pool that is forked when the calls are submitted. The only other outcome that is accepted is a
+failure that zkq-python(7) describes for that combination, with a message that names the cause.
+
+ZKQ_TEST_SEEDS=FIRST-LAST selects other seeds. The program of a seed that fails stays in pytest's temporary directory.
+"""
+import json
+import os
+import random
+import re
+import subprocess
+import sys
+import textwrap
+from typing import NamedTuple
+
+import pytest
+
+
+class Data(NamedTuple):
+    """Fragments of a program. In the client, "home" is the module of the function, and HERE is its directory."""
+
+    read: str  # an expression in the function
+    define: str = ""
+    change: str = "pass"
+    function: str = "home.work"
+    argument: str = "None"
+    options: str = ""
+    compare: str = "values"  # the property of the values that must be equal
+    failure: str = ""  # a pattern for the message with which the call may fail
+    fails_in: tuple = ("module", "package")
+    fails_unchanged: bool = False
+
+
+EDITABLE = """
+    RATE = 1
+    TABLE = {"a": 1 + 0}
+    def scale(x, offset=1):
+        return math.floor(x * RATE) + offset
+    """
+EDITS = ["'RATE = 1', 'RATE = 22'", "'x * RATE', 'x  + RATE'", "'offset=1', 'offset=22'", "'1 + 0', '22 + 0'"]
+CODE = {"define": EDITABLE, "read": "scale(item), TABLE"}
+FILE_FAILURE = {"failure": r"data\b.*was not sent.*send=", "fails_unchanged": True}
+WRITE = "(HERE / 'data/a.txt').write_text('changed')"
+READ_FILES = {
+    "glob": "sorted(path.read_text() for path in (HERE / 'data').glob('*.txt'))",
+    "nested glob": "sorted(path.name for path in HERE.glob('data/*.txt'))",
+    "glob module": "len(glob.glob(f'{HERE}/data/*'))",
+    "walk": "[names for _, _, names in os.walk(HERE / 'data')]",
+    "open": "read_or_default(HERE / 'data/a.txt')",
+}
+
+DATA = {
+    "global": Data("VALUE", "VALUE = 1", "home.VALUE = 2", failure=r"VALUE differs"),
+    "class attribute": Data("Model.rate", "class Model: rate = 1", "home.Model.rate = 2", failure=r"Model\.rate differs"),
+    "replaced function": Data("get()", "def get(): return 1", "home.get = lambda: 2", failure=r"get differs"),
+    "closure": Data("extra", change="BOX.append(2)", function="by_fork(lambda item, _, box=BOX: home.work(item, box))"),
+    "callable with state": Data("extra", change="BOX.append(2)", function="home.Counter(len(BOX))"),
+    "argument": Data("extra.append(0) or extra", change="BOX.append(2)", argument="list(BOX)"),
+    "unpicklable argument": Data("extra", argument="threading.Lock() if item == LAST else 1"),
+    "dataclass": Data(
+        "dataclasses.asdict(extra), dataclasses.replace(extra, rate=item), dataclasses.fields(Point)[0].default is "
+        "dataclasses.MISSING",
+        "@dataclasses.dataclass(frozen=True)\nclass Point:\n    rate: float\n"
+        "    tags: list = dataclasses.field(default_factory=list)\n    unit: typing.ClassVar[str] = 'm'",
+        "BOX.append(2)", argument="home.Point(len(BOX))"),
+    "initializer": Data(
+        "STATE", "STATE = None\ndef prepare(value):\n    global STATE\n    STATE = value", "home.prepare(3)",
+        options="initializer=home.prepare, initargs=[2]"),
+    "command line": Data("FIRST_ARGUMENT, sys.argv[2:]", "FIRST_ARGUMENT = sys.argv[1]", "sys.argv.append('--rate=5')"),
+    "decimal": Data("str(decimal.Decimal(1) / 7)", change="decimal.getcontext().prec = 50"),
+    "environment": Data("os.getenv('RATE')", change="os.environ['RATE'] = '5'", options="env=os.environ"),
+    "hash": Data("hash('word')", compare="len(set(values))"),
+    "random": Data("random(), gauss(0, 1)", "from random import gauss, random", "__import__('random').seed(1)",
+                   compare="len(set(values))"),
+    "import of zkq": Data("1", "import zkq\nfrom zkq import Future\ndef run(executor: zkq.Executor) -> Future[int]: ..."),
+    "edit": Data(**CODE, change="edit({edit})", failure="(differs|has changed).*reload"),
+    "reload": Data(**CODE, change="edit({edit}); reload()"),
+    "autoreload": Data(**CODE, change="edit({edit}); patch()", failure="has changed.*reload"),
+    "file beside the module": Data("{files}", change=WRITE, fails_in=("main", "notebook", "module"), **FILE_FAILURE),
+    "ignored file": Data("{files}", change=WRITE, fails_in=("main", "notebook", "module", "package"), **FILE_FAILURE),
+    "sent file": Data("{files}", change=WRITE, options="send=HERE / 'data'"),
+}
+PLACES = "main", "notebook", "module", "package"
+# The number of calls, the options of the executor, and those of map(), or None for submit().
+STYLES = {
+    "submit": (2, "max_workers=2", None),
+    "submit in batches": (20, "max_workers=1", None),
+    "submit alone": (2, "max_workers=2, max_tasks_per_child=1", None),
+    "map in batches": (20, "max_workers=1", ""),
+    "map in chunks": (3, "max_workers=2", "chunksize=2"),
+    "map with a buffer": (5, "max_workers=2", "chunksize=2, buffersize=1"),
+}
+TIMES = "never", "before importing zkq", "before the executor", "before the calls", "between the calls"
+
+DEFINITIONS = """
+import dataclasses, decimal, glob, math, os, pathlib, sys, typing
+HERE = {here}
+{define}
+
+class Problem(Exception):
+    pass
+
+class Counter:
+    def __init__(self, count):
+        self.count = count
+    def __call__(self, item, _):
+        self.count += 1
+        return work(item, self.count)
+
+def read_or_default(path):
+    try:
+        return path.read_text()
+    except Exception:
+        return "default"
+
+def work(item, extra):
+    with open({log!r}, "a") as log:
+        print(item, file=log)
+    print(f"output of {{item}}\\n", end="")
+    if item == {raising}:
+        raise Problem(item)
+    return {read}
+"""
+PROGRAM = """
+import ast, concurrent.futures, decimal, importlib, json, multiprocessing, os, pathlib, sys, threading
+sys.path.insert(0, {root!r})
+{imports}
+HERE, BOX, LAST = home.HERE, [1], {count} - 1
+is_pool, results = False, []
+
+def edit(old, new):
+    if home.__name__ != "__main__":
+        path = pathlib.Path(home.__file__)
+        path.write_text(path.read_text().replace(old, new))
+
+def reload():
+    if home.__name__ != "__main__":
+        importlib.reload(home)
+
+def patch():
+    "Like IPython, compiles each definition separately, and changes the functions in place."
+    for node in ast.parse(pathlib.Path(home.__file__).read_text()).body if home.__name__ != "__main__" else ():
+        namespace = {{}}
+        if isinstance(node, ast.Assign):
+            exec(ast.unparse(node), vars(home))
+        elif getattr(node, "name", "") == "scale":
+            exec(ast.unparse(node), namespace)
+            home.scale.__code__, home.scale.__defaults__ = namespace["scale"].__code__, namespace["scale"].__defaults__
+
+def by_fork(function):
+    "The pool cannot pickle a closure, but inherits it."
+    global INHERITED
+    INHERITED = function
+    return call_inherited if is_pool else function
+
+def call_inherited(*args):
+    return INHERITED(*args)
+
+def call(executor, **map_options):
+    pathlib.Path({log!r}).write_text("")
+    function, items, values, errors = {function}, range({count}), [], []
+    extras = [{argument} for item in items]
+    if {uses_map}:
+        iterator = executor.map(function, items, extras, **map_options)
+        getters, get_tasks = [iterator.__next__] * len(items), lambda: iterator.tasks
+    else:
+        futures = [executor.submit(function, item, extra) for item, extra in zip(items, extras)]
+        getters, get_tasks = [future.result for future in futures], lambda: [future.task for future in futures]
+    for get in getters:
+        try:
+            values.append(get())
+        except StopIteration:
+            break
+        except Exception as error:
+            errors.append(f"{{type(error).__name__}}: {{error}}")
+    executions = sorted(pathlib.Path({log!r}).read_text().split(), key=lambda item: {is_ordered} or int(item))
+    return {{"values": repr({compare}), "errors": errors, "executions": executions}}, get_tasks
+
+def redirect_output(initializer=int, initargs=()):
+    os.dup2(os.open({log!r} + ".out", os.O_WRONLY | os.O_APPEND), 1)
+    initializer(*initargs)
+
+def compare():
+    global is_pool
+    is_pool, output = True, pathlib.Path({log!r} + ".out")
+    output.write_text("")
+    setup = [options[name] for name in ("initializer", "initargs") if name in options]
+    context = multiprocessing.get_context("fork")
+    with concurrent.futures.ProcessPoolExecutor(options["max_workers"], context, redirect_output, setup) as pool:
+        expected, _ = call(pool, chunksize=dict({map_options}).get("chunksize", 1))
+    expected["output"] = sorted(output.read_text().splitlines(True), key=lambda line: int(line.split()[-1]))
+    is_pool = False
+    actual, get_tasks = call(executor, {map_options})
+    actual["output"] = [task.output().decode() for task in get_tasks() if task]
+    if "buffersize" in {map_options!r}:  # such an iterator forgets its tasks
+        del actual["output"], expected["output"]
+    results.append((expected, actual))
+
+def reach(time):
+    if time == {time!r}:
+        {change}
+
+reach("before importing zkq")
+import zkq
+reach("before the executor")
+options = dict({options})
+with zkq.Executor(python={python!r}, **options) as executor:
+    reach("before the calls")
+    compare()
+    if {time!r} == "between the calls":
+        reach("between the calls")
+        compare()
+print(json.dumps(results))
+"""
+
+
+def generate(seed, directory):
+    """Write the files of a program. Return a description, its command, and the pattern of an acceptable failure."""
+    choose = random.Random(seed).choice
+    kind = list(DATA)[seed % len(DATA)]
+    data, style, time = DATA[kind], choose(list(STYLES)), choose(TIMES[seed < len(DATA) :])
+    has_files = "file" in kind
+    # The few fixed seeds use the places in which their data is most likely to go wrong.
+    is_local = has_files or data.failure or kind in ("reload", "import of zkq", "command line")
+    place = choose(PLACES if seed >= len(DATA) else PLACES[2:] if is_local else PLACES[:2])
+    has_module = place in PLACES[2:]
+    cwd = directory / "project"
+    root = choose([cwd, cwd / "src", directory / "elsewhere"]) if has_module else cwd
+    here = root / "pkg" if place == "package" else root
+    count, options, map_options = STYLES[style]
+    fields = {"log": str(directory / "log"), "count": count, "time": time, "root": str(root)}
+    definitions = DEFINITIONS.format(
+        here="pathlib.Path(__file__).parent" if has_module else "pathlib.Path()", define=textwrap.dedent(data.define),
+        raising=choose([None, count - 1]), read=data.read.format(files=choose(list(READ_FILES.values()))), **fields)
+    imports = {"module": "import lib as home", "package": "import pkg.lib as home"}
+    program = PROGRAM.format(
+        imports=imports.get(place, definitions + "home = sys.modules[__name__]"), options=f"{options}, {data.options}",
+        change=data.change.format(edit=choose(EDITS)), function=data.function, argument=data.argument,
+        compare=data.compare, uses_map=map_options is not None, map_options=map_options or "",
+        is_ordered=options == "max_workers=1", python=str(directory / "python"), **fields)
+    files = {cwd / "main.py": program, here / "data/a.txt": "1", here / "data/b.txt": "2"}
+    files[directory / "python"] = f'#!/bin/sh\nunset PYTHONPATH\nexec {sys.executable} -S "$@"\n'
+    files.update({here / "lib.py": definitions} if has_module else {})
+    files.update({here / "__init__.py": ""} if place == "package" else {})
+    for path, text in files.items():
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(text)
+    (directory / "python").chmod(0o755)
+    if kind in ("ignored file", "sent file"):
+        (directory / ".gitignore").write_text("data/\n")
+        subprocess.run(["git", "init", "-q", directory], check=True)
+    may_fail = place in data.fails_in and (data.fails_unchanged or time != "never")
+    # The manual lists this difference: most edits are noticed without the earlier text of the module, but not this one.
+    is_known = kind == "edit" and time == "before importing zkq" and "'22 + 0'" in program
+    command = [sys.executable, "-u", *(["-c", program] if place == "notebook" else ["main.py"]), "first"]
+    return f"{kind}, in {place}, {style}, changed {time}", command, ".*" if is_known else may_fail and data.failure
+
+
+def list_seeds():
+    first, _, last = os.environ.get("ZKQ_TEST_SEEDS", "").partition("-")
+    if first:
+        return range(int(first), int(last or first) + 1)
+    return [pytest.param(seed, marks=[pytest.mark.slow] * (seed >= len(DATA))) for seed in range(10 * len(DATA))]
+
+
+@pytest.mark.parametrize("seed", list_seeds())
+def test_same_as_the_process_pool(cluster, tmp_path, seed):
+    description, command, failure = generate(seed, tmp_path)
+    result = subprocess.run(command, cwd=tmp_path / "project", text=True, capture_output=True)
+    assert result.returncode == 0, f"{description}\n{result.stderr}"
+    for expected, actual in json.loads(result.stdout):
+        if failure and actual["values"] == "[]" and all(re.search(failure, error) for error in actual["errors"]):
+            continue
+        assert actual == expected or failure == ".*", description
