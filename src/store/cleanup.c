@@ -28,6 +28,9 @@
 #define CHECK_PAUSE_MS 5000
 #define CHECK_PAUSE_FACTOR 100
 #define COUNT_PAUSE_FACTOR 10 /* likewise, so that prunes of many queues share a count */
+#define RELEASE_PAUSE_MS 1000 /* likewise for the scans that delete released files */
+#define RELEASE_PAUSE_FACTOR 20
+#define RELEASED_MAX 100000 /* tasks of a queue; the files of further ones expire with their results */
 #define PRUNE_REQUEST_MAX (64 * 1024)
 
 struct space {
@@ -35,9 +38,11 @@ struct space {
 	int64_t bytes; /* at the last count */
 	bool has_inputs;
 	bool needs_check;
-	int64_t check_ms; /* the earliest time for that */
-	json_t *prune;    /* the last request to prune, or NULL */
-	json_t *pruned;   /* its outcome, or NULL while it is in progress */
+	int64_t check_ms;   /* the earliest time for that */
+	json_t *prune;      /* the last request to prune, or NULL */
+	json_t *pruned;     /* its outcome, or NULL while it is in progress */
+	json_t *released;   /* by the token of a released task: from when its files are old enough */
+	int64_t release_ms; /* the earliest time for the next scan that deletes them */
 	UT_hash_handle hh;
 };
 
@@ -188,9 +193,10 @@ clean_space(struct zkq_call *call, struct space *space, enum sweep_mode mode, co
 	work.space = space->name;
 	work.task =
 	    (struct sweep_task){ .mode = mode, .unused_s = get_count(prune, "unused"), .missing = json_object() };
-	work.references.reads_results = mode == SWEEP_PRUNE || (mode == SWEEP_EXPIRE && space->has_inputs);
+	work.references.only_returned = mode == SWEEP_RELEASE;
+	work.references.reads_results = prune || (mode == SWEEP_EXPIRE && space->has_inputs);
 	work.references.given = json_array_size(given) && !only_removed ? given : NULL;
-	if (mode == SWEEP_PRUNE)
+	if (prune)
 		error = run_on_thread(call, read_clock);
 	if (error == ZKQ_OK)
 		error = references_scan(call, space->name, &work.references);
@@ -266,6 +272,26 @@ prune_space(struct zkq_call *call, struct space *space)
 	space->pruned = outcome;
 }
 
+static int
+delete_released(struct zkq_call *call, struct space *space)
+{
+	json_auto_t *prune = json_pack("{s[]}", "tasks");
+	const int64_t began_ms = link_now_ms();
+	json_t *due = json_object_get(prune, "tasks"), *time_ms;
+	const char *token;
+	int error = ZKQ_OK;
+
+	json_object_foreach (space->released, token, time_ms)
+		if (json_integer_value(time_ms) <= began_ms)
+			add_string(due, token);
+	EACH_ITEM (item, due)
+		json_object_del(space->released, json_string_value(item));
+	if (json_array_size(due) && session_owns_backend(cleanup.session))
+		error = clean_space(call, space, SWEEP_RELEASE, prune, false);
+	space->release_ms = link_now_ms() + MAX(RELEASE_PAUSE_MS, (link_now_ms() - began_ms) * RELEASE_PAUSE_FACTOR);
+	return error;
+}
+
 /* A problem with one queue is only logged, so that the others are still cleaned. */
 static int
 run_cleanup(struct zkq_call *call, const json_t *request)
@@ -285,6 +311,8 @@ run_cleanup(struct zkq_call *call, const json_t *request)
 			error = clean_space(call, space, expires ? SWEEP_EXPIRE : SWEEP_CHECK, NULL, false);
 		} else if (space->prune && !space->pruned) {
 			prune_space(call, space);
+		} else if (json_object_size(space->released) && link_now_ms() >= space->release_ms) {
+			error = delete_released(call, space);
 		} else if (space->needs_check && link_now_ms() >= space->check_ms) {
 			space->needs_check = false;
 			error = clean_space(call, space, SWEEP_CHECK, NULL, false);
@@ -302,11 +330,14 @@ set_timer(void)
 {
 	int64_t due_ms = cleanup.due_ms;
 
-	for (const struct space *space = cleanup.spaces; space; space = space->hh.next)
+	for (const struct space *space = cleanup.spaces; space; space = space->hh.next) {
 		if (space->prune && !space->pruned)
 			due_ms = 0;
-		else if (space->needs_check)
+		if (space->needs_check)
 			due_ms = MIN(due_ms, space->check_ms);
+		if (json_object_size(space->released))
+			due_ms = MIN(due_ms, space->release_ms);
+	}
 	if (!cleanup.call)
 		timer_set(cleanup.timer, MAX(due_ms - link_now_ms(), 0));
 }
@@ -370,7 +401,7 @@ cleanup_check(const char *space)
 	set_timer();
 }
 
-/* ---- PUT /prune/ ---- */
+/* ---- PUT /prune/ and /release/ ---- */
 
 /* A prune may outlast any timeout, so the client repeats its request until the answer has the outcome. */
 static void
@@ -405,11 +436,49 @@ on_prune_received(void *context, enum http_body_status status)
 	}
 }
 
-void
-cleanup_prune(struct exchange *exchange, const char *queue)
+static void
+on_release_received(void *context, enum http_body_status status)
+{
+	struct exchange *exchange = context;
+	struct space *space = space_of(&cleanup.spaces, exchange->grant.space);
+	/* The times of objects are rounded to seconds. */
+	const int64_t due_ms = link_now_ms() + (PRUNE_SPARED_S + backend.touch_slack_s + 2) * 1000;
+
+	if (status == HTTP_BODY_COMPLETE)
+		exchange->data = http_take_body(exchange->request, &exchange->len);
+	json_auto_t *tokens = parse_json_bytes(exchange->data, exchange->len, 0, NULL);
+
+	if (!json_is_array(tokens)) {
+		exchange_reply(exchange, 400, "invalid request; see zkq-store(8)");
+		return;
+	}
+	if (!space->released)
+		space->released = json_object();
+	EACH_ITEM (token, tokens)
+		if (json_is_string(token) && json_string_length(token) <= TOKEN_MAX &&
+		    json_object_size(space->released) < RELEASED_MAX)
+			put_int(space->released, json_string_value(token), due_ms);
+	set_timer();
+	exchange_reply(exchange, 202, "accepted");
+}
+
+static void
+receive_deletion(struct exchange *exchange, const char *queue, void (*on_received)(void *, enum http_body_status))
 {
 	if (exchange->grant.right != STORE_INPUT || strcmp(queue, exchange->grant.queue) != 0)
 		exchange_reply(exchange, 403, "this token cannot delete these files; use the access key of the queue");
 	else
-		http_receive(exchange->request, PRUNE_REQUEST_MAX, on_prune_received);
+		http_receive(exchange->request, PRUNE_REQUEST_MAX, on_received);
+}
+
+void
+cleanup_prune(struct exchange *exchange, const char *queue)
+{
+	receive_deletion(exchange, queue, on_prune_received);
+}
+
+void
+cleanup_release(struct exchange *exchange, const char *queue)
+{
+	receive_deletion(exchange, queue, on_release_received);
 }

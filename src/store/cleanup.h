@@ -13,5 +13,6 @@ bool cleanup_init(struct event_base *base, struct session *session, struct zkq *
 void cleanup_request(void);
 /* Looks for missing input in a space soon, because a piece was not found. */
 void cleanup_check(const char *space);
-/* The handler for PUT /prune/. */
+/* The handlers for PUT /prune/ and PUT /release/. */
 void cleanup_prune(struct exchange *exchange, const char *queue);
+void cleanup_release(struct exchange *exchange, const char *queue);

@@ -173,6 +173,18 @@ find_given_in_result(struct scan *scan, const char *text, size_t len)
 	arena_free(&arena);
 }
 
+static void
+add_returned(struct name_set *set, const char *text, size_t len)
+{
+	struct arena arena = { 0 };
+	struct record record;
+	const char *why;
+
+	if (record_decode(&arena, REC_RESULT, text, len, &record, &why))
+		name_set_add_digests(set, record.result.outcome.files_sha256, SHA256_HEX_SIZE);
+	arena_free(&arena);
+}
+
 static bool
 may_name_inputs(const struct references *references, const struct node *node)
 {
@@ -208,7 +220,10 @@ on_data(void *context, const struct zk_reply *reply)
 		return;
 	const bool is_given = is_result && references_is_given(references, token, strlen(token));
 
-	name_set_add_digests(is_given ? &references->released : &references->inputs, data, len);
+	if (is_given && references->only_returned)
+		add_returned(&references->released, data, len);
+	else
+		name_set_add_digests(is_given ? &references->released : &references->inputs, data, len);
 	if (!is_result)
 		read_live(scan, &reply->node, data, len);
 	else if (references->given && !is_given)

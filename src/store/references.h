@@ -24,6 +24,7 @@ struct references {
 	/* Set by the caller: */
 	bool reads_results;  /* if false, inputs lacks the returned files, so no piece may be deleted */
 	const json_t *given; /* an array with the tokens of ended tasks whose files are to be deleted, or NULL */
+	bool only_returned;  /* released does not get their sent files */
 
 	struct name_set inputs;                   /* the SHA-256 of piece lists and manifests */
 	struct name_set released;                 /* likewise, of the given tasks */

@@ -21,6 +21,7 @@ static const struct route {
 	{ "GET", "/log/", output_get },
 	{ "PUT", "/out/", output_put },
 	{ "PUT", "/prune/", cleanup_prune },
+	{ "PUT", "/release/", cleanup_release },
 };
 
 static const struct route *

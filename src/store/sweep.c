@@ -209,7 +209,10 @@ prune_piece(void *context, const char *name, const struct object_info *info)
 
 	if (!digest || is_used(sweep, digest))
 		return;
-	const int64_t cutoff_s = find_cutoff(sweep, name_set_has(&sweep->released, digest, strlen(digest)));
+	const bool is_given = name_set_has(&sweep->released, digest, strlen(digest));
+	if (!is_given && sweep->task->mode == SWEEP_RELEASE)
+		return;
+	const int64_t cutoff_s = find_cutoff(sweep, is_given);
 	if (info->modified_s <= cutoff_s)
 		delete_piece(sweep, digest, cutoff_s);
 	else
@@ -347,9 +350,9 @@ sweep_space(const char *space, struct references *references, struct sweep_task 
 	visit_objects(&sweep, "in", read_piece_list);
 	find_missing(&sweep, references->schedules, "schedules");
 	find_missing(&sweep, references->tasks, "tasks");
-	if (task->mode != SWEEP_CHECK)
+	if (task->mode == SWEEP_EXPIRE || task->mode == SWEEP_PRUNE)
 		visit_objects(&sweep, "out", delete_if_expired);
-	if (task->mode == SWEEP_PRUNE && references->reads_results) {
+	if ((task->mode == SWEEP_PRUNE || task->mode == SWEEP_RELEASE) && references->reads_results) {
 		visit_objects(&sweep, "in", prune_piece);
 	} else if (task->mode == SWEEP_EXPIRE && references->reads_results) {
 		visit_objects(&sweep, "unused", check_mark);

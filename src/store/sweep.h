@@ -13,6 +13,7 @@ struct sweep_task {
 		SWEEP_CHECK, /* delete nothing */
 		SWEEP_EXPIRE,
 		SWEEP_PRUNE,
+		SWEEP_RELEASE, /* a prune of nothing but the returned files of the given tasks */
 	} mode;
 	int64_t began_s;  /* for a prune: sweep_read_clock() before the scan */
 	int64_t unused_s; /* for a prune: the age from which objects without a reference are deleted */

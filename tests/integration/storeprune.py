@@ -14,6 +14,7 @@ import backends
 import stories
 import storeserver
 from files import Client
+from httpclient import Web
 from stories import Cluster
 
 MIB = 1 << 20
@@ -96,6 +97,21 @@ class Prune(unittest.TestCase):
         self.assertEqual(self.stored(), "b")
         self.assertEqual([name for name in self.cluster.objects.names() if "/out/" in name], [])
         self.client.zkq("get", "--directory=../got", other)
+
+    def test_released_tasks(self):
+        """Only the returned files go, and only if no other task has them."""
+        task = self.client.submit("--send=c", "--return=[ab]", "--shell", "cp %s %s .; seq 100000; false" % (
+            self.client.path("a"), self.client.path("b")))
+        self.cluster.result(task)
+        self.client.submit("--wait", "--send=d", *self.returning("b"))
+        self.age(7200)
+        self.assertEqual(self.stored(), "abcd")
+        seen = len(self.store.log())
+        web = Web(self.cluster, "--allow-actions")
+        web("POST", "/v1/store.release", {"ids": [task]})
+        self.cluster.wait(lambda: "deleted" in self.store.log()[seen:], 60, "the deletion")
+        self.assertEqual(self.stored(), "bcd")
+        self.assertTrue([name for name in self.cluster.objects.names() if "/out/" in name])
 
     def test_uploads_in_progress(self):
         """A submission and a result are held at their last file by a notice of its deletion, while the rest is pruned."""

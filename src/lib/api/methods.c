@@ -46,6 +46,7 @@
 	X(schedule_set) \
 	X(task_attach) \
 	X(store_prune) \
+	X(store_release) \
 	X(task_cancel) \
 	X(task_dismiss) \
 	X(task_explain) \
