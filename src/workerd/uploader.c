@@ -336,6 +336,18 @@ put_attempt(struct uploader *uploader, struct known_queue *known)
 	return error;
 }
 
+/* Leaves an empty file, as if the pieces had gone straight to the store. The stager may not change the directory. */
+static void
+drop_returned(const struct uploader *uploader)
+{
+	const char *path = arena_printf(&uploader->call->arena, "%s/%u." CAPTURE_FILES_WORD, uploader->marker.id,
+	    uploader->marker.run);
+	const int fd = openat(uploader->logs_fd, path, O_WRONLY | O_TRUNC | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+
+	if (fd >= 0)
+		close(fd);
+}
+
 static void
 restore_progress(struct uploader *uploader, const char *marker)
 {
@@ -374,6 +386,8 @@ upload_attempt(struct zkq_call *call, const json_t *request)
 		json_object_clear(uploader.files);
 		error = put_attempt(&uploader, known);
 	}
+	if (error == ZKQ_OK && uploader.returned > 0)
+		drop_returned(&uploader);
 	if (error == ZKQ_ENOSTORE || (error != ZKQ_OK && check_segment(&uploader) == ZKQ_ENOQUEUE))
 		error = ZKQ_OK; /* the upload is no longer needed */
 	if (error == ZKQ_OK)

@@ -93,6 +93,7 @@ class WithStore(unittest.TestCase):
         client.zkq("queue", "set", "default", "--max-stored=1G")
         self.cluster.store("s3")
         self.cluster.wait(lambda: not os.listdir(self.worker.state_dir + "/logs/.uploads"), 60, "the upload")
+        self.assertEqual(os.path.getsize("%s/logs/%s/1.files" % (self.worker.state_dir, task)), 0)
         self.worker.kill()
         client.zkq("get", "--directory=from-store", task)
         subprocess.run("diff -r from-* && seq 200000 | cmp - from-store/b", shell=True, cwd=client.directory, check=True)
