@@ -10,13 +10,16 @@ dist_zkqpython_DATA = \
 	%D%/zkq/_definition.py \
 	%D%/zkq/_dev.py \
 	%D%/zkq/_download.py \
+	%D%/zkq/_environment.py \
 	%D%/zkq/_errors.py \
 	%D%/zkq/_executor.py \
 	%D%/zkq/_future.py \
 	%D%/zkq/_http.py \
+	%D%/zkq/_imports.py \
 	%D%/zkq/_library.py \
 	%D%/zkq/_manifest.py \
 	%D%/zkq/_modules.py \
+	%D%/zkq/_options.py \
 	%D%/zkq/_outage.py \
 	%D%/zkq/_payload.py \
 	%D%/zkq/_proxy.py \

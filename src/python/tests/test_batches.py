@@ -2,11 +2,14 @@
 """Batches and shared data. The tests that need a certain batch get it from chunksize or the fixture "together"."""
 import concurrent.futures
 import functools
+import math
 import os
 import pickle
+import re
 import signal
 import sys
 import time
+import tracemalloc
 
 import pytest
 
@@ -16,10 +19,11 @@ from zkq import _batch, _payload
 MIB = 1 << 20
 
 
-def make_planner(count, may_batch=True, key="f"):
-    planner, function = _batch.Planner(may_batch), _batch.Function("f", key, None, None, None, 0)
+def make_planner(count, may_batch=True, key="f", calls_max=_batch.BATCH_CALLS_MAX):
+    planner, function = _batch.Planner(may_batch, calls_max), _batch.Function("f", key, b"", None, None, 0)
     planner.capacity = 2
-    planner.held += (_batch.Call(function, _payload.Pickled(1, (), ()), (), None, n) for n in range(count))
+    packed = _payload.Pickled(1, (), ()), None
+    planner.held += (_batch.Call(function, lambda: packed, (), key, number) for number in range(count))
     return planner
 
 
@@ -34,6 +38,13 @@ def test_batches_follow_the_measurements(count, seconds, sizes):
     assert get_sizes(first) == [1, 1]
     planner.measure(first[0], [seconds], 0)
     assert get_sizes(planner.take(0, 100)) == sizes
+
+
+@pytest.mark.parametrize("calls_max", [1, 7])
+def test_batches_respect_max_tasks_per_child(calls_max):
+    planner = make_planner(1000, calls_max=calls_max)
+    planner.measure(planner.take(0, 1)[0], [0], 0)
+    assert get_sizes(planner.take(0, 3)) == [calls_max] * 3
 
 
 def test_batches_do_not_shrink_at_the_end():
@@ -82,12 +93,12 @@ def together(cluster, monkeypatch, tmp_path):
     """A function that submits functions as one batch. It returns their futures, and a counter of their runs."""
     executors, take = [], _batch.Planner.take
 
-    def submit(*functions, **options):
+    def submit(*functions, budget_s=math.inf, **options):
         def take_all(planner, active, most):
             if len(planner.held) < len(functions):
                 return []
             monkeypatch.setattr(_batch.Planner, "take", take)
-            return [_batch.Batch([planner.held.popleft() for _ in functions])]
+            return [_batch.Batch([planner.held.popleft() for _ in functions], budget_s)]
 
         def run(number):
             with open(tmp_path / "runs", "a") as file:
@@ -137,35 +148,74 @@ def test_output_belongs_to_each_call(together):
     assert zkq.Client().task(futures[0].task.id).output() == b"one\ntwo\n"
 
 
-def test_cancel_affects_only_its_call(together, until):
-    (before, running, waiting, after), count_runs = together(lambda: 1, lambda: time.sleep(600), int, lambda: 4)
+def wait_for(path):
+    """Return a function that waits until a path exists."""
+
+    def wait():
+        while not path.exists():
+            time.sleep(0.01)
+
+    return wait
+
+
+def test_calls_of_a_running_batch_cannot_be_cancelled(together, until, tmp_path):
+    futures, count_runs = together(int, wait_for(tmp_path / "go"), int)
     until(lambda: count_runs()[1])
-    assert waiting.cancel() and running.cancel()
-    assert (before.result(), after.result()) == (1, 4)
-    assert count_runs() == [1, 1, 0, 1]
+    assert [future.cancel() for future in futures] == [False] * 3
+    (tmp_path / "go").touch()
+    assert ([future.result() for future in futures], count_runs()) == ([0, None, 0], [1, 1, 1])
+
+
+def test_call_of_a_waiting_batch_can_be_cancelled(together, until):
+    with zkq.Client() as client:
+        first = client.submit(["true"], hold=True)
+        (before, cancelled, after), count_runs = together(lambda: 1, int, lambda: 3, after=first)
+        until(lambda: cancelled.task)
+        assert cancelled.cancel()
+        first.release()
+    assert (before.result(), after.result(), count_runs()) == (1, 3, [1, 0, 1])
+
+
+@pytest.mark.parametrize("ending", [
+    "cancel", pytest.param("return", marks=pytest.mark.slow), pytest.param("file", marks=pytest.mark.slow)])
+def test_slow_call_does_not_hold_up_its_batch(together, cluster, tmp_path, ending):
+    wait = wait_for(tmp_path / "go")
+
+    def be_slow():
+        print("slow")
+        return re.match("(a+)+b", "a" * 99) if ending == "cancel" else wait()  # no other thread can run during a match
+
+    options = {"file": {"stdout": os.devnull}, "return": {"client": zkq.Client(cluster.url)}}.get(ending, {})
+    calls = lambda: print("first") or os.urandom(MIB), lambda: 1 / 0, be_slow, lambda: print("last")
+    (first, failing, slow, last), count_runs = together(*calls, budget_s=2, **options)
+    assert (len(first.result()), type(failing.exception()), last.result()) == (MIB, ZeroDivisionError, None)
+    assert slow.running() and count_runs() == [1, 1, 1, 1]
+    if ending == "cancel":
+        assert slow.cancel() and slow.task.wait().state == "cancelled"
+    else:
+        (tmp_path / "go").touch()
+        assert slow.result() is None
+    if ending != "file":
+        assert [future.task.output() for future in (first, slow, last)] == [b"first\n", b"slow\n", b"last\n"]
+    assert slow.task.output("stderr") == b"" and count_runs() == [1, 1, 1, 1]
+
+
+@pytest.mark.slow
+def test_one_worker_keeps_the_order(cluster):
+    with zkq.Executor(1) as executor:
+        starts = list(executor.map(lambda n: (time.monotonic(), time.sleep(2.5 * (n == 50)))[0], range(25_000)))
+    assert starts == sorted(starts)
+
+
+def test_call_that_waits_for_all_its_children(together):
+    futures, _ = together(os.wait, int)
+    assert isinstance(futures[0].exception(), ChildProcessError)
 
 
 @pytest.mark.parametrize("end, status", [(int, 0), (lambda: sys.exit(3), 3), (lambda: 1 / 0, 1)])
 def test_forked_child_does_not_continue_the_batch(together, end, status):
     futures, count_runs = together(lambda: os.wait()[1] >> 8 if os.fork() else end(), lambda: "next")
     assert ([future.result() for future in futures], count_runs()) == ([status, "next"], [1, 1])
-
-
-def test_call_interrupted_by_another_cancellation_runs_again(together, until, tmp_path):
-    def train():
-        if (tmp_path / "started").exists():
-            return "complete"
-        signal.signal(signal.SIGTERM, signal.default_int_handler)
-        try:
-            (tmp_path / "started").touch()
-            while True:
-                time.sleep(0.01)
-        except KeyboardInterrupt:
-            return "partial"
-
-    (running, waiting), _ = together(train, int)
-    until((tmp_path / "started").exists)
-    assert waiting.cancel() and running.result() == "complete"
 
 
 @pytest.mark.parametrize("options", [{}, pytest.param({"retries": 1, "retry_delay": 0.01}, marks=pytest.mark.slow)])
@@ -178,11 +228,36 @@ def test_value_after_the_time_limit_is_not_delivered(cluster, options):
         assert isinstance(executor.submit(train).exception(), zkq.TaskFailed)
 
 
-def test_each_call_gets_its_own_callable(cluster):
+def test_each_chunk_gets_its_own_callable(cluster):
     items = [1, 2]
-    with zkq.Executor() as executor:
+    with zkq.Executor(1) as executor:
         for function in items.pop, functools.partial(list.pop, items), lambda index: items.pop(index):
-            assert list(executor.map(function, [0, 0], chunksize=2)) == [1, 1]
+            assert list(executor.map(function, [0] * 3, chunksize=2)) == [1, 2, 1]
+        assert list(executor.map(items.pop, [0] * 9)) == [1] * 9
+
+
+def test_waiting_calls_take_little_memory(cluster, name):
+    zkq.Client().call("queue.create", queue=name)
+    table, executor = os.urandom(30_000), zkq.Executor(1, queue=name)
+    tracemalloc.start()
+    try:
+        futures = [executor.submit(lambda n: table[n], n) for n in range(500)]
+        assert tracemalloc.get_traced_memory()[0] < 500 * len(table) / 4
+        data = os.urandom(MIB)
+        executor.map(len, [pickle.PickleBuffer(memoryview(data)[start:]) for start in range(200)])
+        assert tracemalloc.get_traced_memory()[0] < 30 * MIB
+    finally:
+        tracemalloc.stop()
+        executor.shutdown(cancel_futures=True)
+    assert all(future.cancelled() for future in futures)
+
+
+def test_late_items_are_pickled_when_they_are_sent(cluster):
+    with zkq.Executor(2) as executor:
+        results = executor.map(abs, [*range(2000), (number for number in ())])
+    assert [next(results) for _ in range(2000)] == list(range(2000))
+    with pytest.raises(TypeError, match="pickle"):
+        next(results)
 
 
 def test_calls_see_what_the_initializer_has_set(script):

@@ -54,9 +54,9 @@ READ_FILES = {
 
 DATA = {
     "global": Data("VALUE", "VALUE = 1", "home.VALUE = 2", failure=r"VALUE differs"),
-    "class attribute": Data("Model.rate", "class Model: rate = 1", "home.Model.rate = 2", failure=r"Model\.rate differs"),
+    "class attribute": Data("Model.rate", "class Model: rate = 1", "home.Model.rate = 2", failure="rate differs"),
     "replaced function": Data("get()", "def get(): return 1", "home.get = lambda: 2", failure=r"get differs"),
-    "closure": Data("extra", change="BOX.append(2)", function="by_fork(lambda item, _, box=BOX: home.work(item, box))"),
+    "closure": Data("extra", change="BOX.append(2)", function="by_fork(home.enclose(BOX))"),
     "callable with state": Data("extra", change="BOX.append(2)", function="home.Counter(len(BOX))"),
     "argument": Data("extra.append(0) or extra", change="BOX.append(2)", argument="list(BOX)"),
     "unpicklable argument": Data("extra", argument="threading.Lock() if item == LAST else 1"),
@@ -75,7 +75,7 @@ DATA = {
     "hash": Data("hash('word')", compare="len(set(values))"),
     "random": Data("random(), gauss(0, 1)", "from random import gauss, random", "__import__('random').seed(1)",
                    compare="len(set(values))"),
-    "import of zkq": Data("1", "import zkq\nfrom zkq import Future\ndef run(executor: zkq.Executor) -> Future[int]: ..."),
+    "import of zkq": Data("1", "import zkq\nfrom zkq import Future\ndef run(on: zkq.Executor) -> Future[int]: ..."),
     "edit": Data(**CODE, change="edit({edit})", failure="(differs|has changed).*reload"),
     "reload": Data(**CODE, change="edit({edit}); reload()"),
     "autoreload": Data(**CODE, change="edit({edit}); patch()", failure="has changed.*reload"),
@@ -109,6 +109,9 @@ class Counter:
     def __call__(self, item, _):
         self.count += 1
         return work(item, self.count)
+
+def enclose(box):
+    return lambda item, _: work(item, box)
 
 def read_or_default(path):
     try:
@@ -272,6 +275,7 @@ def test_same_as_the_process_pool(cluster, tmp_path, seed):
     result = subprocess.run(command, cwd=tmp_path / "project", text=True, capture_output=True)
     assert result.returncode == 0, f"{description}\n{result.stderr}"
     for expected, actual in json.loads(result.stdout):
-        if failure and actual["values"] == "[]" and all(re.search(failure, error) for error in actual["errors"]):
+        errors = set(actual["errors"]) - set(expected["errors"])
+        if failure and actual["values"] == "[]" and errors and all(re.search(failure, error) for error in errors):
             continue
         assert actual == expected or failure == ".*", description

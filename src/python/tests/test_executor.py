@@ -3,6 +3,7 @@
 import asyncio
 import concurrent.futures
 import importlib
+import itertools
 import os
 import sys
 import threading
@@ -106,8 +107,74 @@ def test_remaining_thread_does_not_delay_the_value(plain):
 
 
 def test_arguments_that_cannot_be_sent(plain):
+    future = plain.submit(len, threading.Lock())
+    plain.shutdown(wait=False)
     with pytest.raises(TypeError, match="pickle"):
-        plain.submit(len, threading.Lock())
+        future.result()
+
+
+@pytest.mark.parametrize("kind", [SystemExit, asyncio.CancelledError, None])
+def test_end_of_the_thread_fails_all_futures(cluster, monkeypatch, until, kind):
+    def fail(*_):
+        raise kind or MemoryError
+
+    executor = zkq.Executor()
+    running, other = executor.submit(time.sleep, 600), executor.submit(time.sleep, 600)
+    results = executor.map(time.sleep, [600])
+    until(lambda: running.task and other.task)
+    if kind:
+        other.add_done_callback(fail)
+        running.add_done_callback(fail)
+        other.task.cancel()
+    else:
+        monkeypatch.setattr(zkq._tracker.Tracker, "_cancel_calls", fail)
+        other.cancel()
+    for action in running.result, results.__next__, lambda: executor.submit(int):
+        with pytest.raises(concurrent.futures.BrokenExecutor):
+            action()
+    executor.shutdown()
+    assert running.task.wait().state == "cancelled"
+
+
+def test_map_with_a_buffer(plain):
+    numbers = itertools.count()
+    results = plain.map(abs, numbers, buffersize=4)
+    assert next(numbers) == 4 and list(itertools.islice(results, 6)) == [0, 1, 2, 3, 5, 6]
+    assert next(numbers) <= 11
+    results.close()
+
+
+def test_delivered_values_are_released(client, monkeypatch):
+    call, released = client._call, []
+
+    async def record(method, request):
+        reply = await call(method, request)
+        released.extend(request["ids"] if method == "store.release" else ())
+        return reply
+
+    monkeypatch.setattr(client, "_call", record)
+    with zkq.Executor(client=client) as plain, zkq.Executor(client=client, returns="*") as returning:
+        futures = [executor.submit(os.urandom, 100_000) for executor in (plain, returning)]
+    assert released == [futures[0].task.id]
+
+
+def test_environment(script, monkeypatch):
+    monkeypatch.setenv("CUDA_VISIBLE_DEVICES", "7")
+    source = """
+        import os, subprocess
+        os.environ["EARLY"] = os.environ["PASSED"] = "1"
+        import zkq
+        with zkq.Executor(env={"PASSED": "1"}) as executor:
+            os.environ["LATE"] = "1"
+            print([executor.submit(os.getenv, name).result() for name in ("PASSED", "LATE")])
+        tasks = zkq.Client().submit(["true"], env={**os.environ, "HOME": "/x"}, hold=True), zkq.Client().task(
+            subprocess.check_output(["zkq", "submit", "--hold", "--here", "--env=HOME=/x", "true"], text=True).strip())
+        ours, theirs = (task.refresh().info["task"]["env"] for task in tasks)
+        different = {name for name, _ in ours.items() ^ theirs.items()}
+        assert "LATE" in ours and different <= {"BIN_SH", "DUALCASE", "LD_LIBRARY_PATH"}, different  # from libtool
+        """
+    output, errors = script(source).communicate()
+    assert output == "['1', None]\n" and errors.count("\n") == 1 and ": EARLY, LATE; pass them" in errors, errors
 
 
 def test_large_arguments(executor):
@@ -154,13 +221,13 @@ def test_task_cancelled_by_an_operator(plain, until):
     assert future.exception().task.state == "cancelled"
 
 
-def test_shutdown_cancels_only_what_has_not_started(client, tmp_path, until):
+def test_shutdown_cancels_only_what_has_not_started(client, tmp_path, until, name):
     def wait_for(path):
         while not path.exists():
             time.sleep(0.01)
         return "finished"
 
-    executor = zkq.Executor(1, client=client)
+    executor = zkq.Executor(client=client, mutex=name)
     first = executor.submit(wait_for, tmp_path / "go")
     until(first.running)
     others = [executor.submit(abs, 1) for _ in range(3)]
@@ -226,6 +293,69 @@ def test_edited_module_takes_effect_when_it_is_reloaded(cluster, tmp_path, monke
     assert caplog.text.count("has changed since it was imported") == 1
 
 
+def test_module_that_keeps_an_old_function(cluster, tmp_path, monkeypatch, name):
+    monkeypatch.syspath_prepend(tmp_path)
+    (tmp_path / f"{name}.py").write_text("def get(): return 1")
+    (tmp_path / f"{name}_user.py").write_text(f"from {name} import get\ndef use(): return get()")
+    user = importlib.import_module(f"{name}_user")
+    (tmp_path / f"{name}.py").write_text("def get(): return 22")
+    importlib.reload(sys.modules[name])
+    with zkq.Executor() as executor:
+        assert f"{name}_user.get differs" in str(executor.submit(user.use).exception())
+        assert executor.submit(importlib.reload(user).use).result() == 22
+
+
+def test_modules_that_change_themselves_are_accepted(script, tmp_path):
+    """These objects differ from the text of their module, but that is no reason to fail."""
+    (tmp_path / "overrides.py").write_text("DEBUG = True")
+    (tmp_path / "lib.py").write_text("""
+import enum, functools, os
+PID = os.getpid()
+DEBUG = False
+from overrides import *
+SEEN = []
+TOTAL = 0
+class Color(enum.Enum):
+    RED = 1
+class Model:
+    instances = 0
+    def __init__(self):
+        Model.instances += 1
+    @functools.cached_property
+    def size(self): return 1
+    @property
+    def name(self): return "a"
+    @name.setter
+    def name(self, value): pass
+@functools.lru_cache
+def work(x, memo={}):
+    global TOTAL
+    TOTAL += 1
+    memo[x] = SEEN.append(Model())
+    return DEBUG
+""")
+    source = "import lib, zkq; lib.work(1); print(zkq.Executor().submit(lib.work, 2).result())"
+    assert script(source).communicate() == ("True\n", "")
+
+
+def test_files_beside_a_script_that_the_worker_cannot_see(script, tmp_path):
+    """The directory is hidden while the call runs, as on a worker with a file system of its own."""
+    (tmp_path / "home").mkdir()
+    (tmp_path / "home/a.txt").touch()
+    source = """
+        import glob, os, zkq
+        __file__ = os.path.abspath("home/main.py")
+        def count():
+            home = os.path.dirname(__file__)
+            os.rename(home, home + "-hidden")
+            found = glob.glob(home + "/*.txt")
+            os.rename(home + "-hidden", home)
+            return found
+        print(zkq.Executor().submit(count).exception())
+        """
+    assert "home/a.txt, which exists on the client but was not sent" in script(source).communicate()[0]
+
+
 def test_outcomes_do_not_change_the_classes_of_the_script(script):
     source = """
         import zkq
@@ -282,8 +412,7 @@ def test_installed_copy_never_replaces_a_local_module(script, tmp_path):
     files = {f"old/{name}.py": "VALUE = 'old'" for name in ("named", "computed", "spaced/__init__", "spaced/part")}
     files |= {f"{name}.py": "VALUE = 'new'" for name in ("named", "computed", "spaced/part", "app/sibling")}
     files |= {
-        "rates.py": "import pathlib\nVALUE = (pathlib.Path(__file__).parent / 'rates.csv').read_text()",
-        "rates.csv": "new",
+        "rates.py": "VALUE = 'new'",
         "app-2.dist-info/METADATA": "Name: app\nVersion: 2\n",
         "app/__init__.py": "import importlib.metadata\nVERSION = importlib.metadata.version('app')",
         "app/__main__.py": """if True:

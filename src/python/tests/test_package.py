@@ -4,7 +4,6 @@ import doctest
 import inspect
 import os
 import re
-import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -57,13 +56,14 @@ def test_wheel_and_its_fixtures(tmp_path):
     pip, python = (sys.executable, "-m", "pip", "-q", "--isolated"), tmp_path / "venv/bin/python"
     environment = {name: value for name, value in os.environ.items() if not name.startswith(("PYTHONPATH", "ZKQ_"))}
     options = {"cwd": tmp_path, "env": environment}
-    shutil.copytree(SOURCE, tmp_path / "source")
-    run(*pip, "wheel", "--no-index", "--no-build-isolation", "./source", **options)
+    run("env", f"PYTHON={sys.executable}", "sh", TOP / "etc/packaging/build-wheel", **options)
     [wheel] = tmp_path.glob("zkq-*-py3-none-any.whl")
     run(sys.executable, "-m", "venv", "--without-pip", "--system-site-packages", "venv", **options)
     run(python, *pip[1:], "install", "--no-index", "--no-compile", "--ignore-installed", wheel, **options)
     [installed] = tmp_path.glob("venv/lib/*/site-packages/zkq")
     assert set(os.listdir(installed)) == set(os.listdir(SOURCE / "zkq")) - {"__pycache__"}
+    [metadata] = installed.parent.glob("zkq-*.dist-info")
+    assert "zkq.Executor" in (metadata / "METADATA").read_text() and list(metadata.rglob("LICENSE"))
     [example] = [block for block in read_examples() if block.startswith("def test_")]
     (tmp_path / "test_example.py").write_text(f"import zkq\nassert zkq.__path__ == [{str(installed)!r}]\n{example}")
     assert "1 passed" in run(python, "-m", "pytest", "test_example.py", **options)
@@ -108,6 +108,9 @@ def test_type_hints(tmp_path):
         "    reveal_type(client.submit(['ls']).wait().output())\n"
         "    reveal_type(await client.map.aio(['ls'], [1]))\n"
         "    reveal_type(zkq.Executor().submit(len, 'a').result())\n"
+        "    zkq.Executor(cpus=2, mem='4G', time_limit='1h', send=['a'], after=client.submit(['ls'], queue='q'))\n"
+        "    zkq.Executor(cpu=2)  # type: ignore[call-arg]\n"
+        "    client.submit(['ls'], retries='3')  # type: ignore[arg-type]\n"
     )
     output = run(sys.executable, "-m", "mypy", "zkq", tmp_path / "user.py", cwd=SOURCE)
     assert re.findall(r'Revealed type is ".*\.(\w+)"', output) == ["bytes", "Job", "int"]

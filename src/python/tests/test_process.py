@@ -49,7 +49,7 @@ def test_ctrl_c_cancels_the_calls_of_an_executor(script, cluster, name, until, u
             with executor:
                 await asyncio.sleep(600)
         client = zkq.Client()
-        executor = zkq.Executor(1, client=client, name=sys.argv[1])
+        executor = zkq.Executor(client=client, name=sys.argv[1], mutex=sys.argv[1])
         future = executor.submit(time.sleep, 600)
         executor.map(time.sleep, [600])
         {use}
@@ -95,6 +95,17 @@ def test_fork(script, url):
         url,
     )
     assert process.communicate() == ("1\n", "")
+
+
+def test_import_without_fork(script, cluster):
+    source = """
+        import asyncio, concurrent.futures, logging, os, random, sys, uuid
+        del os.fork, os.register_at_fork
+        sys.modules.update(dict.fromkeys(["fcntl", "grp", "pwd", "resource", "termios"]))
+        import zkq
+        print(zkq.Executor(client=zkq.Client(sys.argv[1])).submit(abs, -1).result())
+        """
+    assert script(source, cluster.url).communicate() == ("1\n", "")
 
 
 def test_close_ends_the_calls_of_other_threads(url):

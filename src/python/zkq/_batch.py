@@ -9,14 +9,14 @@ import os
 import pickle
 import time
 import uuid
-from typing import Any, Hashable, NamedTuple, Union
+from typing import Any, Callable, Hashable, NamedTuple, Union
 
 from . import _runner
 from ._definition import DURATION_FIELDS, to_seconds
 from ._errors import Json
-from ._future import CallTask, Future, Outcomes
-from ._modules import RUNNER, Bundle
-from ._payload import Blob, Pickled, get_data
+from ._future import STREAMS, CallTask, Future, Outcomes
+from ._modules import RUNNER, Bundle, get_script
+from ._payload import BLOB_MIN, Blob, Pickled, get_data
 
 Owner = Union[Future[Any], Outcomes]  # receives the outcome of a call
 
@@ -28,7 +28,8 @@ TIME_LIMIT_SHARE = 0.25  # nor after this share of the time limit, so that the l
 WARM_UP_S = 5.0  # the first call of a process may spend this long on imports and caches
 PROBE_BACKLOG = 8  # calls for each slot, from which it pays to measure a second call in one process
 BATCH_CALLS_MAX = 10_000  # bounds the work that one lost batch repeats
-BATCH_BYTES_MAX = 64 << 20  # of the arguments that further calls add to those of the first
+BATCH_BYTES_MAX = 32 << 20  # of the arguments that further calls add to those of the first
+VALUES_BYTES_MAX = 256 << 20  # a batch starts no more calls at this size, which bounds the disk space of its result
 TASKS_PER_SLOT = 2  # one runs, and one is ready to start
 TASKS_MIN = 16  # once tasks stay for a while, this many show an autoscaler that there is work
 TASKS_MAX = 10_000  # see also QUEUED_BYTES_MAX in _tracker.py
@@ -50,38 +51,51 @@ class Function(NamedTuple):
 
     name: str
     key: Hashable  # calls with the same key are expected to take similar times
-    bundle: Bundle
+    context: bytes  # what the process inherits from the client
     mapped: Pickled | None  # None after submit(), whose function is pickled with its arguments
     chunksize: int | None
     submitted: float  # by time.monotonic()
 
 
 class Call:
-    """A call is held back while it has no batch. It is finished once it has no arguments."""
+    """A call is held back while it has no batch. It is finished once it has no owner.
 
-    __slots__ = "function", "arguments", "keywords", "owner", "index", "batch", "task", "alone", "attempts", "losses"
+    Attributes:
+        pack: pickles the arguments, and returns them with their files. None if they must be kept as they are.
+    """
+
+    __slots__ = ("function", "pack", "arguments", "bundle", "error", "keywords", "owner", "index", "batch", "task",
+                 "alone", "attempts", "losses", "is_cancelled")
 
     def __init__(
-        self, function: Function, arguments: Pickled, keywords: tuple[str, ...], owner: Owner, index: int
+        self, function: Function, pack: Callable[[], tuple[Pickled, Bundle]], keywords: tuple[str, ...], owner: Owner,
+        index: int,
     ) -> None:
         self.function, self.keywords, self.index = function, keywords, index
-        self.arguments: Pickled | None = arguments
+        self.pack: Callable[[], tuple[Pickled, Bundle]] | None = pack
+        self.arguments: Pickled | None = None
+        self.bundle: Bundle | None = None
+        self.error: BaseException | None = None  # why it cannot be pickled
         self.owner: Owner | None = owner
         self.batch: Batch | None = None
         self.task: CallTask | None = None
         self.alone = False  # it has failed in a batch, or may have caused a batch to fail
         self.attempts = 0  # failures in batches that count against its retries
         self.losses = 0  # how often its value was lost
+        self.is_cancelled = False  # set before the tracker's thread finishes it
 
     @property
     def finished(self) -> bool:
-        return self.arguments is None
+        return self.owner is None
 
     def get_parts(self) -> tuple[bytes | Blob, ...]:
-        """Return the data of an unfinished call."""
-        assert self.arguments
-        mapped = self.function.mapped
-        return self.arguments.parts + self.arguments.buffers + (mapped.parts + mapped.buffers if mapped else ())
+        """Return the data of an unfinished call, and pickle it if necessary."""
+        if self.pack and not self.arguments:
+            try:
+                self.arguments, self.bundle = self.pack()
+            except (Exception, SystemExit) as error:
+                self.pack, self.error = None, error
+        return tuple(part for one in (self.arguments, self.function.mapped) if one for part in one.parts + one.buffers)
 
 
 class State(enum.Enum):
@@ -90,34 +104,49 @@ class State(enum.Enum):
     NEW = enum.auto()  # there is certainly no task
     UNCONFIRMED = enum.auto()  # the task may exist, so the same definition must be submitted until that is known
     LIVE = enum.auto()
-    CANCELLING = enum.auto()  # one of its calls was cancelled
+    CANCELLING = enum.auto()  # its task is being cancelled
     ENDED = enum.auto()  # its outcome is being downloaded
 
 
 class Batch:
     def __init__(self, calls: list[Call], budget_s: float = math.inf) -> None:
         self.calls, self.budget_s = calls, budget_s
-        self.unfinished = len(calls)
+        self.unfinished = len(calls)  # and not held back again
+        self.is_held: bool | None = None  # whether an attempt to keep its task from starting has succeeded
         self.state = State.NEW
         self.definition: Json = {}
         self.size = 0  # of the definition as JSON
         self.info: Json = {}  # shared with the handles of its task
 
+    def list_open(self, calls: slice = slice(None)) -> list[Call]:
+        """Return those of these calls that still depend on the batch."""
+        return [call for call in self.calls[calls] if call.batch is self]
+
 
 class Settings:
     """The options of an executor, and the tasks that follow from them."""
 
-    def __init__(self, task: Json, pythons: list[str], max_workers: int | None, setup: Pickled | None) -> None:
+    def __init__(
+        self, task: Json, pythons: list[str], max_workers: int | None, calls_max: int | None, setup: Pickled | None,
+        exclude: list[str],
+    ) -> None:
+        self.calls_max = min(calls_max or BATCH_CALLS_MAX, BATCH_CALLS_MAX)  # of an automatic batch
         self.task, self.max_workers, self.setup, self._pythons = dict(task), max_workers, setup, pythons
         self.task.update({name: to_seconds(name, task[name]) for name in DURATION_FIELDS & task.keys()})
         self.may_repeat = task.get("mode") != "at-most-once" and task.get("on_lost", "requeue") == "requeue"
-        self.may_batch = self.may_repeat and not any(map(task.get, SINGLE_OPTIONS))
+        # A batch reports an overrun through an output stream that does not go to a file.
+        self.report_stream = int("stdout" in task)
+        self.may_batch = self.may_repeat and not any(map(task.get, SINGLE_OPTIONS)) and not task.keys() >= {*STREAMS}
+        seed = os.environ.get("PYTHONHASHSEED", "")
+        seed = seed if seed.isdigit() else str(uuid.uuid4().time_low)
+        self.task["env"] = {"PYTHONHASHSEED": seed, **task.get("env", {})}
         # The task stays in its scratch directory, from which the values are returned, and the runner leaves it.
         self._cwd = self.task.pop("cwd", None)
-        for stream in {"stdout", "stderr"} & task.keys() if self._cwd else ():
+        for stream in task.keys() & STREAMS if self._cwd else ():
             self.task[stream] = os.path.join(self._cwd.replace("%", "%%"), task[stream])
-        self._returns = task.get("return", [])
-        self.task["return"] = [*self._returns, _runner.VALUES_FILE]
+        self.returns = task.get("return", [])
+        self.unwanted = exclude + self.returns  # patterns of the local files that calls are not meant to find
+        self.task["return"] = [*self.returns, _runner.VALUES_FILE]
         if max_workers:
             self.task["limits"] = {**task.get("limits", {}), f"python-{uuid.uuid4().hex[:12]}": max_workers}
 
@@ -153,6 +182,8 @@ class Settings:
 
         def place(part: bytes | Blob) -> Any:
             nonlocal end
+            if isinstance(part, Blob) and part.size < BLOB_MIN:
+                part = part.data
             if isinstance(part, Blob) and part not in places:
                 places[part] = end, end + part.size
                 end += len(part.data)
@@ -161,13 +192,21 @@ class Settings:
         def refer(pickled: Pickled | None) -> Any:
             return pickled and (pickled.objects, tuple(map(place, pickled.parts)), tuple(map(place, pickled.buffers)))
 
+        first = batch.calls[0]
+        has_futures = any(isinstance(call.owner, Future) for call in batch.calls)
         plan = {
+            "context": first.function.context,
+            "script": get_script(),
+            "is_chunk": bool(first.function.chunksize),
             "setup": refer(self.setup),
             "calls": [(refer(call.function.mapped), refer(call.arguments), call.keywords) for call in batch.calls],
             "cwd": self._cwd,
-            "returns": self._returns,
-            "earlier_attempts": batch.calls[0].attempts,
+            "returns": self.returns,
+            "earlier_attempts": first.attempts,
             "budget_s": batch.budget_s,
+            "report_stream": self.report_stream,
+            # A future must not depend on the others. The iterator of map() would wait for a slow call in any case.
+            "values_bytes_max": _runner.OVERRUN_BYTES_MAX if has_futures else VALUES_BYTES_MAX,
             "warm_up_s": WARM_UP_S,
             "latest_start_s": TIME_LIMIT_SHARE * self.task.get("time_limit", math.inf),
         }
@@ -192,12 +231,13 @@ class Planner:
     exponentially while the calls are too long for batches.
     """
 
-    def __init__(self, may_batch: bool) -> None:
+    def __init__(self, may_batch: bool, calls_max: int) -> None:
         self.held: collections.deque[Call] = collections.deque()  # may contain finished calls
         self.capacity = 1  # the tasks that can run at once
         self.tasks_max = TASKS_MAX
         self.is_stalled = False  # no task has ended for a while
-        self._may_batch = may_batch
+        self._may_batch, self._calls_max = may_batch, calls_max
+        self._taken_bytes = 0  # of the arguments that the current call of take() has pickled
         self._estimates: dict[Hashable, Estimate] = {}
         self._share = 0  # the most calls for each slot since the backlog began
         self._long_calls = 0  # consecutive ones
@@ -223,7 +263,8 @@ class Planner:
         # Dividing only the remaining calls each time would end with ever smaller batches.
         share = math.ceil(len(self.held) / self.capacity)
         share = self._share = max(share, self._share) if share > 1 else share
-        while self.held and len(batches) < most and active + len(batches) < self.tasks_max:
+        most, self._taken_bytes = min(most, self.tasks_max - active), 0
+        while self.held and len(batches) < most and self._taken_bytes < BATCH_BYTES_MAX:
             if self.held[0].finished:
                 self.held.popleft()
                 continue
@@ -243,7 +284,9 @@ class Planner:
         if first.alone or not self._may_batch:
             return Batch([first])
         if first.function.chunksize:
-            return Batch(self._select(first.function.chunksize, math.inf))
+            return Batch(self._select(first.function.chunksize - first.index % first.function.chunksize, math.inf))
+        if self._calls_max == 1:
+            return Batch([first])
         estimate = self._estimates.get(first.function.key)
         if active >= self._get_window(estimate, share):
             return None
@@ -255,7 +298,7 @@ class Planner:
                 share, seconds = 2, 2 * WARM_UP_S
         elif share * estimate.call_s <= OVERRUN_FACTOR * seconds:  # a remainder is not worth a further task
             seconds *= OVERRUN_FACTOR
-        return Batch(self._select(share, seconds), OVERRUN_FACTOR * estimate.batch_s)
+        return Batch(self._select(min(share, self._calls_max), seconds), OVERRUN_FACTOR * estimate.batch_s)
 
     def _get_window(self, estimate: Estimate | None, share: int) -> int:
         """Return the number of active tasks at which the next batch waits."""
@@ -264,15 +307,15 @@ class Planner:
             window <<= min(self._long_calls // self.capacity, TASKS_MAX.bit_length())
         if self.is_stalled:
             return max(window, TASKS_MIN)
-        if estimate is None or share < BATCH_CALLS_MAX and share * estimate.call_s < estimate.batch_s:
+        if estimate is None or share < self._calls_max and share * estimate.call_s < estimate.batch_s:
             return self.capacity  # the batch can still grow, so it waits for a free slot
         return window
 
     def _select(self, count: int, seconds: float) -> list[Call]:
         """Return the first call, and those after it that fit into the same batch."""
-        function = self.held[0].function
+        first = self.held[0]
+        function, parts, size = first.function, set(first.get_parts()), 0
         calls: list[Call] = []
-        parts, size = set(self.held[0].get_parts()), 0
         for call in self.held:
             if call.finished:
                 continue
@@ -281,11 +324,14 @@ class Planner:
             else:
                 estimate = self._estimates.get(call.function.key)
                 seconds -= estimate.call_s if estimate else math.inf
-                fits = seconds >= 0 and call.function.bundle is function.bundle and len(calls) < BATCH_CALLS_MAX
+                fits = seconds >= 0 and call.function.context == function.context
+            if calls and (not fits or call.alone or len(calls) == count):
+                break
             for part in call.get_parts():
                 size += 0 if part in parts else len(get_data(part))
                 parts.add(part)
-            if calls and (not fits or call.alone or len(calls) == count or size > BATCH_BYTES_MAX):
+            if call.bundle is not first.bundle and not call.error or size > BATCH_BYTES_MAX:
                 break
             calls.append(call)
+        self._taken_bytes += sum(len(get_data(part)) for part in parts) if first.pack else 0
         return calls

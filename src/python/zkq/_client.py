@@ -12,7 +12,7 @@ import urllib.parse
 import uuid
 import warnings
 import weakref
-from typing import Any, AsyncGenerator, Callable, Iterable, Mapping
+from typing import TYPE_CHECKING, Any, AsyncGenerator, Callable, Iterable, Mapping
 
 from ._async import Stream, operation
 from ._definition import Command, Duration, make_graph, make_single_stage_job, make_task, to_json, to_request, to_seconds
@@ -24,6 +24,11 @@ from ._schedule import Schedule
 from ._task import Job, Task, make_handle
 from ._transport import Call, Transport, get_ids
 from ._upload import upload_input
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+    from ._options import JobOptions, Options, RunOptions, ScheduleOptions
 
 # Longer timeouts, such as infinity, would overflow the timers of Python. This is about 30 years.
 WAIT_MAX_S = 1e9
@@ -108,7 +113,7 @@ class Client:
     # ---- submitting ----
 
     @operation
-    async def submit(self, /, command: Command, *, queue: str = "default", **options: Any) -> Task:
+    async def submit(self, /, command: Command, *, queue: str = "default", **options: Unpack[Options]) -> Task:
         """Submit a command, and return when the cluster has accepted it.
 
         command is a list of arguments, or a string with shell=True. A local script is sent with the
@@ -127,7 +132,7 @@ class Client:
         return Task(self, {"id": item["id"], "state": "waiting"}, item["existed"], task.get("return", []))
 
     @operation
-    async def run(self, /, command: Command, *, check: bool = False, **options: Any) -> Task:
+    async def run(self, /, command: Command, *, check: bool = False, **options: Unpack[RunOptions]) -> Task:
         """Like submit(), but wait until the task has ended. With check, raise TaskFailed unless it is done.
 
         Ctrl-C, or cancelling the coroutine, cancels the task.
@@ -140,7 +145,9 @@ class Client:
             raise
 
     @operation
-    async def map(self, /, command: Command, items: Iterable[Any], *, queue: str = "default", **options: Any) -> Job:
+    async def map(
+        self, /, command: Command, items: Iterable[Any], *, queue: str = "default", **options: Unpack[JobOptions]
+    ) -> Job:
         """Submit one job that runs the command for each item, with the item in place of "{}"; see zkq-jobs(7).
 
         The options are those of submit(), and max_running and max_fails. There must be at least one item.
@@ -149,13 +156,15 @@ class Client:
 
     @operation
     async def array(
-        self, /, command: Command, indexes: Iterable[int] | str, *, queue: str = "default", **options: Any
+        self, /, command: Command, indexes: Iterable[int] | str, *, queue: str = "default", **options: Unpack[JobOptions]
     ) -> Job:
         """Like map(), for indexes such as range(100) or "1-9:2". A member also has its index in $ZKQ_INDEX."""
         return await self._submit_job(queue, make_single_stage_job({"command": command, "array": indexes, **options}))
 
     @operation
-    async def graph(self, /, tasks: Iterable[Mapping[str, Any]], *, queue: str = "default", **options: Any) -> Job:
+    async def graph(
+        self, /, tasks: Iterable[Mapping[str, Any]], *, queue: str = "default", **options: Unpack[JobOptions]
+    ) -> Job:
         """Submit tasks that depend on each other as one job; see GRAPHS in zkq-jobs(7).
 
         Each task is a mapping with "command", the options of submit(), and optionally "label", "after", "receive",
@@ -252,8 +261,8 @@ class Client:
     # ---- schedules ----
 
     @operation
-    async def set_schedule(
-        self, /, name: str, times: str, command: Command, *, queue: str = "default", **options: Any
+    async def set_schedule(  # type: ignore[misc]  # name is that of the schedule
+        self, /, name: str, times: str, command: Command, *, queue: str = "default", **options: Unpack[ScheduleOptions]
     ) -> Schedule:
         """Create or replace a schedule that submits the command at times such as "30 2 * * *" or "@daily".
 
@@ -261,13 +270,14 @@ class Client:
         submit(); with items or array, each run is a job.
         """
         settings = "zone", "overlap", "catch_up", "start_within", "follows"
-        request = to_request({key: options.pop(key, None) for key in settings})
+        fields = {"command": command, **options}
+        request = to_request({key: fields.pop(key, None) for key in settings})
         if "start_within" in request:
             request["start_within_seconds"] = to_seconds("start_within", request.pop("start_within"))
         if "items" in options or "array" in options:
-            request["job"] = make_single_stage_job({"command": command, **options})
+            request["job"] = make_single_stage_job(fields)
         else:
-            request["task"] = make_task({"command": command, **options})
+            request["task"] = make_task(fields)
         await upload_input(self, queue, request.get("job") or request["task"])
         await self._call("schedule.set", {"name": name, "queue": queue, "times": times, **request})
         return await self.schedule.aio(name, queue=queue)

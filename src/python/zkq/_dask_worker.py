@@ -23,7 +23,7 @@ from typing import Any
 
 # Both variables are encoded dictionaries, with an entry for each local module of the client.
 MODULES_VARIABLE = "PYTHON_ZKQ_MODULES"  # see _LocalModules in dask.py
-ROOTS_VARIABLE = "PYTHON_ZKQ_ROOTS"  # the shared directories from which the module is imported
+ROOTS_VARIABLE = "PYTHON_ZKQ_ROOTS"  # the directories from which the module is imported
 FINGERPRINT_DIGITS = 16  # rules out an accidental match, and keeps the task small
 
 
@@ -54,10 +54,9 @@ def make_fingerprint(tops: list[str], with_data: bool) -> str:
 def choose_roots() -> dict[str, list[str]]:
     roots = {}
     for name, module in decode(os.environ.pop(MODULES_VARIABLE)).items():
-        if make_fingerprint(module["paths"] + module["data"], module["needed"]) == module["fingerprint"]:
-            roots[name] = [os.path.dirname(path) for path in module["paths"]]
-        else:
-            roots[name] = []
+        roots[name] = [os.path.normpath(os.path.join(os.path.dirname(__file__), place)) for place in module["places"]]
+        if make_fingerprint(module["paths"], module["needed"]) == module["fingerprint"]:
+            roots[name][:0] = map(os.path.dirname, module["paths"])
     return roots
 
 
@@ -73,7 +72,7 @@ class LocalFinder:
             return None
         # Client.upload_file() and calls put directories in front of sys.path, in order to replace modules.
         added = itertools.takewhile(lambda entry: entry not in self._search_path, sys.path)
-        spec = PathFinder.find_spec(name, [*added, *self._roots[name], os.path.dirname(__file__)])
+        spec = PathFinder.find_spec(name, [*added, *self._roots[name]])
         if spec is None:
             raise ModuleNotFoundError(
                 f"the local module {name!r} was not sent, and is missing or different on this worker; import it before "

@@ -12,6 +12,7 @@ from datetime import datetime, timedelta, timezone
 from typing import Any, Iterable, Mapping, Sequence, Union
 
 from . import _archive, _script
+from ._environment import separate_inherited
 from ._errors import Invalid, Json
 from ._upload import INPUT_MAX, Files
 
@@ -152,6 +153,7 @@ def make_task(options: Mapping[str, Any], defaults: Mapping[str, Any] | None = N
     inherited = to_request({name: (defaults or {}).get(name) for name in ("cwd", "exclude", "files", "send", "share")})
     for name in ALTERNATIVES.keys() & task.keys():
         raise TypeError(f"there is no option {name}; {ALTERNATIVES[name]}")
+    separate_inherited(task)
     argv = _add_command(task, task.pop("command"), inherited) if "command" in task else []
     if isinstance(task.get("cwd"), str) and not os.path.isabs(task["cwd"]):
         task["cwd"] = os.path.join(os.getcwd(), task["cwd"])

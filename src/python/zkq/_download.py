@@ -19,11 +19,13 @@ MISSED_ATTEMPTS_MAX = 10
 class Download:
     """One download of the stream "stdout", "stderr", "both" or "result"."""
 
-    def __init__(self, task: Task, stream: str, follow: bool) -> None:
+    def __init__(self, task: Task, stream: str, follow: bool, offsets: dict[str, int] | None = None) -> None:
+        """offsets has the bytes to skip in each stream."""
         self._task, self._stream, self._follow = task, stream, follow
         self._names = ("stdout", "stderr") if stream == "both" else (stream,)
         self._attempt = 1  # changes only with follow
-        self._delivered: collections.Counter[tuple[int, str]] = collections.Counter()  # bytes by attempt and stream
+        # The bytes for each attempt and stream.
+        self._delivered = collections.Counter({(1, name): count for name, count in (offsets or {}).items()})
 
     async def read(self) -> AsyncGenerator[bytes, None]:
         """Yield the pieces, and update the task. Raise OutputIncomplete if trying again would not help."""

@@ -5,31 +5,41 @@ from __future__ import annotations
 import atexit
 import concurrent.futures
 import contextlib
+import decimal
 import functools
+import itertools
 import math
 import os
+import pickle
 import re
 import sys
 import threading
 import time
 import types
 import weakref
-from typing import Any, Callable, Hashable, Iterable, Sequence, TypeVar
+from typing import TYPE_CHECKING, Any, Callable, Hashable, Iterable, Sequence, TypeVar
 
 from ._async import run_blocking
 from ._batch import TASKS_MIN, Call, Function, Owner, Settings
 from ._client import INTERRUPTIONS, Client
 from ._definition import make_task, to_request
+from ._environment import find_changed, warn_of_changes
 from ._errors import Error
 from ._future import Future, Outcomes, Results
 from ._modules import Bundle, FileOptions, Snapshot, import_cloudpickle
-from ._payload import Blob, Pickled, compress_within, get_data, pickle_objects
+from ._payload import BLOB_MIN, Blob, Pickled, compress_within, get_data, pickle_objects
 from ._tracker import Tracker
 from ._transfer import Sender
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+    from ._options import CommonOptions
 
 T = TypeVar("T")
 
 INLINE_CALL_MAX = 63 << 10  # the standard input of a task, less room for the plan
+COPIED_BYTES_MAX = 16 << 20  # map() pickles its first items at once, and the others when they are sent
 NAME_MAX = 32  # characters of a function's name; at most 128 bytes, which is the limit of a task's name
 # The executor sets these fields itself, or they would not work for many tasks.
 RESERVED = {"argv", "command", "idempotency_key", "restart", "script", "shell", "stdin"}
@@ -40,12 +50,13 @@ class Executor(concurrent.futures.Executor):
     """A concurrent.futures.Executor that runs each call, or a batch of short calls, as a task in a new process.
 
     Args:
-        max_workers: the most tasks of this executor that run at once. The default is no limit.
+        max_workers: the most tasks of this executor that run at once. The default is no limit. 1 keeps the order.
         client: the connection to use. The default is a Client() that all executors share.
         queue: the queue for the tasks.
         python: the interpreter on the workers, which must have the same minor version as this one. The default is the
             path of this interpreter if it exists there, and otherwise python3.N or python3 in the worker's PATH.
         initializer: a function that each process calls with initargs before its calls.
+        max_tasks_per_child: the most calls in a batch, unless map() has a chunksize. 1 turns batches off.
         options: as for Client.submit(), such as cpus, mem, env, time_limit, retries, cwd, send or returns.
 
     Functions and local modules are sent with the tasks, and installed packages are not. Values come back as pickles,
@@ -61,31 +72,34 @@ class Executor(concurrent.futures.Executor):
         python: str | os.PathLike[str] | None = None,
         initializer: Callable[..., object] | None = None,
         initargs: Iterable[Any] = (),
-        **options: Any,
+        max_tasks_per_child: int | None = None,
+        **options: Unpack[CommonOptions],
     ) -> None:
-        if max_workers is not None and max_workers <= 0:
-            raise ValueError("max_workers must be greater than 0")
+        _check_counts(max_workers=max_workers, max_tasks_per_child=max_tasks_per_child)
         import_cloudpickle()
-        options = to_request(options)
-        if RESERVED & options.keys():
-            raise TypeError(f"an Executor does not accept {', '.join(sorted(RESERVED & options.keys()))}")
+        self._follows_environment = options.get("env") is os.environ
+        fields = to_request(options)
+        if RESERVED & fields.keys():
+            raise TypeError(f"an Executor does not accept {', '.join(sorted(RESERVED & fields.keys()))}")
         for stream in "stdout", "stderr":
-            if not re.search(r"\{id\}|%j|^/dev/null$", str(options.get(stream, os.devnull)).replace("%%", "_")):
+            if not re.search(r"\{id\}|%j|^/dev/null$", str(fields.get(stream, os.devnull)).replace("%%", "_")):
                 raise ValueError(f"{stream}: all calls would overwrite the same file; put {{id}} into its name")
-        send, share = ([os.path.abspath(path) for path in options.pop(name, [])] for name in ("send", "share"))
-        self._file_options = FileOptions(
-            send, options.pop("files", {}), os.getcwd() if send or share else ".", options.pop("exclude", []), share)
+        send, share = ([os.path.abspath(path) for path in fields.pop(name, [])] for name in ("send", "share"))
+        exclude = fields.pop("exclude", [])
+        self._file_options = FileOptions(send, fields.pop("files", {}), os.getcwd(), exclude, share)
         modules: set[str] = set()
         setup = pickle_objects([functools.partial(initializer, *initargs)], modules, True) if initializer else None
         self._snapshot = Snapshot(modules, self._file_options)  # reports a missing file early
         pythons = [os.fspath(python)] if python else [sys.executable, "python%d.%d" % sys.version_info[:2], "python3"]
-        self._settings = Settings(make_task(options), pythons, max_workers, setup)
+        self._settings = Settings(make_task(fields), pythons, max_workers, max_tasks_per_child, setup, exclude)
         self._client, self._queue = client or _get_default_client(), queue
         example = {**self._settings.task, "argv": self._settings.make_command("")}
         self._client.call("task.submit", tasks=[example], queue=queue, dry_run=True)  # validates the options
         self._may_lack_store = True
         self._tracker: Tracker | None = None
         self._shut_down = False
+        self._context = b""
+        self._variables: tuple[object, dict[str, str]] = None, {}  # a copy of the environment, and the changes in it
 
     @property
     def _max_workers(self) -> int:
@@ -101,13 +115,10 @@ class Executor(concurrent.futures.Executor):
 
         The call is pickled immediately. TooLarge is raised if it needs a file store, and the cluster has none.
         """
-        modules: set[str] = set()
-        arguments = self._pickle([fn, *args, *kwargs.values()], modules)
-        function = Function(*_identify(fn), self._pack_files(modules), None, None, time.monotonic())
         future: Future[T] = Future()
-        tracker = self._add(future, [Call(function, arguments, tuple(kwargs), future, 0)])
-        future._explain_delay = tracker.explain_delay
-        future.add_done_callback(tracker.on_future_done)
+        function = Function(*_identify(fn), self._get_context(), None, None, time.monotonic())
+        pack = functools.partial(self._pack, [fn, *args, *kwargs.values()], set(), [])
+        self._add(future, [Call(function, pack, tuple(kwargs), future, 0)])
         return future
 
     def map(
@@ -116,23 +127,35 @@ class Executor(concurrent.futures.Executor):
         *iterables: Iterable[Any],
         timeout: float | None = None,
         chunksize: int | None = None,
+        buffersize: int | None = None,
     ) -> Results[T]:
         """Like the built-in map(), but schedule all calls now. chunksize replaces the automatic size of the batches.
+
+        With buffersize, at most that many calls or chunks are scheduled whose values have not been yielded. As in a
+        process pool, an item must not change until its call has ended.
 
         The iterator raises the exception of the first call that fails, or TimeoutError after timeout seconds; the
         remaining calls are then cancelled.
         """
-        if chunksize is not None and chunksize < 1:
-            raise ValueError("chunksize must be >= 1.")
+        _check_counts(chunksize=chunksize, buffersize=buffersize)
         self._check_open()
         deadline = math.inf if timeout is None else time.monotonic() + timeout
         modules: set[str] = set()
         mapped = self._pickle([fn], modules)
-        items = [self._pickle(args, modules) for args in zip(*iterables)]
-        function = Function(*_identify(fn), self._pack_files(modules), mapped, chunksize, time.monotonic())
-        outcomes = Outcomes(len(items))
-        tracker = self._add(outcomes, [Call(function, item, (), outcomes, index) for index, item in enumerate(items)])
-        return Results(outcomes, deadline, functools.partial(tracker.cancel, outcomes))
+        bundles = [self._pack_files(modules)]
+        function = Function(*_identify(fn), self._get_context(), mapped, chunksize, time.monotonic())
+        outcomes, items, step = Outcomes(), enumerate(zip(*iterables)), chunksize or 1
+
+        def add(count: int | None) -> None:
+            calls = [Call(function, functools.partial(self._pack, args, modules, bundles), (), outcomes, index)
+                     for index, args in itertools.islice(items, count and count - count % step)]
+            outcomes.tasks += [None] * len(calls)
+            if calls:
+                self._add(outcomes, calls)
+
+        window = buffersize and buffersize * step
+        add(window)
+        return Results(outcomes, deadline, window, add)
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
         """Accept no more calls. cancel_futures cancels those that have not started; Ctrl-C cancels all."""
@@ -159,8 +182,8 @@ class Executor(concurrent.futures.Executor):
         if _exiting:
             raise RuntimeError("cannot schedule new futures after interpreter shutdown")
 
-    def _add(self, owner: Owner, calls: list[Call]) -> Tracker:
-        self._check_sizes(calls)
+    def _add(self, owner: Owner, calls: list[Call]) -> None:
+        self._copy_arguments(calls)
         with _lock:
             self._check_open()
             if self._tracker is None or self._tracker not in _trackers:  # at first, after fork() or cancel_calls()
@@ -168,7 +191,29 @@ class Executor(concurrent.futures.Executor):
                 _trackers.add(self._tracker)
                 weakref.finalize(self, _close_abandoned, self._tracker)
             self._tracker.add(owner, calls)
-            return self._tracker
+
+    def _get_context(self) -> bytes:
+        """Return what a call inherits from the present state of this thread."""
+        environment = getattr(os.environ, "_data", os.environ)  # much faster to compare
+        if environment != self._variables[0]:
+            self._variables = dict(environment), find_changed(self._settings.task)
+        variables = self._variables[1]
+        if not self._follows_environment:
+            warn_of_changes(variables)
+        numbers = decimal.getcontext().copy()
+        numbers.clear_flags()
+        context = pickle.dumps((sys.argv, numbers, variables if self._follows_environment else {}))
+        previous = self._context
+        self._context = context = previous if context == previous else context  # so that the calls share one object
+        return context
+
+    def _pack(self, objects: Sequence[Any], modules: set[str], bundles: list[Bundle]) -> tuple[Pickled, Bundle]:
+        """Pickle a call. The calls of a map() share modules and bundles, so that they check the files only once."""
+        count = len(modules)
+        pickled = self._pickle(objects, modules)
+        if not bundles or len(modules) > count:
+            bundles.append(self._pack_files(modules))
+        return pickled, bundles[-1]
 
     def _pickle(self, objects: Sequence[Any], modules: set[str]) -> Pickled:
         return pickle_objects(objects, modules, self._settings.setup is not None)
@@ -183,14 +228,21 @@ class Executor(concurrent.futures.Executor):
         self._snapshot = snapshot
         return snapshot.bundle
 
-    def _check_sizes(self, calls: list[Call]) -> None:
-        setup = self._settings.setup
+    def _copy_arguments(self, calls: list[Call]) -> None:
+        """Pickle the first calls, and raise the errors of zkq. Others belong to their call, as in a process pool."""
+        setup, size = self._settings.setup, 0
+        seen: set[bytes | Blob] = set()
         for call in calls:
-            if not self._may_lack_store:
-                return
             parts = call.get_parts() + (setup.parts + setup.buffers if setup else ())
-            if sum(len(get_data(part)) for part in parts) > INLINE_CALL_MAX:
+            call.pack = None
+            if isinstance(call.error, Error):
+                raise call.error
+            if self._may_lack_store and sum(len(get_data(part)) for part in parts) > INLINE_CALL_MAX:
                 self._require_store(f"{call.function.name}() with its global variables and arguments", parts)
+            size += BLOB_MIN + sum(len(get_data(part)) for part in set(parts) - seen)
+            seen.update(parts)
+            if size > COPIED_BYTES_MAX:
+                return
 
     def _require_store(self, subject: str, parts: Sequence[bytes | Blob] = ()) -> None:
         """Raise TooLarge if the cluster has no file store, unless compression makes the parts small enough."""
@@ -203,6 +255,14 @@ class Executor(concurrent.futures.Executor):
         if error and not (parts and compress_within(parts, INLINE_CALL_MAX)):
             error.args = (f"{subject}: {error}",)
             raise error
+
+
+def _check_counts(**counts: int | None) -> None:
+    for name, count in counts.items():
+        if count is not None and not hasattr(count, "__index__"):
+            raise TypeError(f"{name} must be an integer or None")
+        if count is not None and count <= 0:
+            raise ValueError(f"{name} must be greater than 0")
 
 
 def _identify(fn: Any) -> tuple[str, Hashable]:
@@ -275,4 +335,5 @@ def _forget_parent() -> None:
 
 # The standard executors use this hook too. Unlike atexit, it runs while threads can still be started.
 getattr(threading, "_register_atexit", atexit.register)(_finish_at_exit)
-os.register_at_fork(after_in_child=_forget_parent)
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_forget_parent)

@@ -2,35 +2,42 @@
 """The files that an Executor sends: _runner.py, cloudpickle, local modules, and those of its options.
 
 A local module is one that is neither part of Python nor installed in site-packages, such as a file next to the script.
+The scratch directory of a task stands for the client's current directory, and for each directory outside it that has
+local modules. A module thus has the same place relative to the files of the option "send" on both machines.
 """
 from __future__ import annotations
 
 import ast
-import contextlib
+import collections
 import dis
 import functools
+import glob
 import importlib.util
+import json
 import mmap
 import os
 import pkgutil
-import site
+import subprocess
 import sys
-import sysconfig
 import tempfile
 import time
 import types
 from pathlib import Path
-from typing import Any, Iterator, Mapping, NamedTuple
+from typing import Any, Iterable, Iterator, Mapping, NamedTuple
 
-from . import _archive, _runner
+from . import _runner
+from ._imports import ImportedPackage, is_installed, parse
 from ._outage import log
-from ._upload import Files
+from ._upload import Files, is_excluded
 
 RUNNER = "zkq_runner.py"
 IN_MEMORY_MAX = 16 << 20  # a larger archive is kept in a temporary file
 # File times advance in ticks, so a second change within this time may not be visible in them.
 CLOCK_TICK_NS = 20_000_000
-NEVER_SENT = {"", "__main__", "__mp_main__", "cloudpickle"}
+# A data file of a package, such as a log, is no longer sent after so many changes, because each needs a new bundle.
+CHANGES_MAX = 3
+NEVER_SENT = {"", "__main__", "__mp_main__", "cloudpickle", "zkq"}
+CODE_SUFFIXES = {".py", ".pyc", ".so"}
 
 
 def import_cloudpickle() -> Any:
@@ -49,7 +56,7 @@ def import_cloudpickle() -> Any:
 class FileOptions(NamedTuple):
     send: list[str]  # absolute paths
     files: Mapping[str, str | bytes]
-    directory: str  # to which the names on the worker are relative
+    directory: str  # absolute; the names on the worker are relative to it
     exclude: list[str]
     share: list[str]  # absolute paths
 
@@ -57,8 +64,10 @@ class FileOptions(NamedTuple):
 class Bundle:
     """An immutable copy of the files as they were when a call was submitted."""
 
-    def __init__(self, files: Files, names: list[str]) -> None:
-        self.names = names  # for messages
+    def __init__(self, files: Files, names: list[str], roots: set[str]) -> None:
+        """roots are the directories for which the scratch directory stands."""
+        self.names, self._roots = names, roots  # names are for messages
+        self._sent = {str(part) for name in files.list_names() for part in [name, *Path(name).parents]}
         self.inline = files.pack_inline()
         with tempfile.TemporaryFile() as file:
             spans = [(file.tell(), file.write(piece)) for piece in files.generate_pieces()]
@@ -70,108 +79,120 @@ class Bundle:
         self.digest, self.size = fields["files_digest"], files.size
         self.share = {"share": fields["share"]} if "share" in fields else {}  # for a task with the stored pieces
 
-
-class Imported(NamedTuple):
-    """The source of an imported module, as it was when this package first saw the module."""
-
-    name: str
-    spec: object  # importlib.reload() replaces it
-    source: bytes
-
-
-_imported: dict[Path, Imported] = {}
-
-
-def _get_spec(name: str) -> Any:
-    """Return the spec of an imported module or None, without triggering a lazy import."""
-    module = sys.modules.get(name)
-    if not issubclass(type(module), types.ModuleType):
+    def find_unsent(self, patterns: Iterable[str], exclude: list[str]) -> str | None:
+        """Describe a local path that a call has looked for in vain. The patterns come from _runner.PathObserver."""
+        for pattern in patterns:
+            for root in self._roots:
+                for path in glob.iglob(os.path.join(glob.escape(root), pattern), recursive=True):
+                    name, path = os.path.relpath(path, root), os.path.normpath(path)
+                    is_sent = name in self._sent and not os.path.isabs(pattern) or path == get_script()
+                    if not is_sent and not is_excluded([*exclude, "__pycache__"], name):
+                        top = next((one for one in reversed(Path(name).parents) if str(one) not in self._sent), name)
+                        return (f"the call has looked for {path}, which exists on the client but was not sent; use "
+                                f"Executor(send={os.path.join(root, top)!r}), or exclude=... if calls do not need it")
         return None
-    return object.__getattribute__(module, "__dict__").get("__spec__")
 
 
-def _record_imports() -> dict[Path, Imported]:
-    """Return the local modules that are imported, and remember the sources of new and reloaded ones."""
-    current = {}
-    for name in list(sys.modules):
-        spec = _get_spec(name)
-        origin = str(getattr(spec, "origin", ""))
-        if origin.endswith(".py") and spec.name == name and not is_installed(origin):
-            path = Path(os.path.abspath(origin))
-            with contextlib.suppress(OSError):
-                if path not in _imported or _imported[path].spec is not spec:
-                    _imported[path] = Imported(name, spec, path.read_bytes())
-                current[path] = _imported[path]
-    return current
+def get_script() -> str | None:
+    """Return the path of the main script, if there is one."""
+    return getattr(sys.modules.get("__main__"), "__file__", None)
 
 
 class Snapshot:
-    """A bundle for a set of modules, and the state of the files from which it was made."""
+    """A bundle for a set of modules, and the state of the files and modules from which it was made.
+
+    Attributes:
+        packages: the top-level modules that are sent.
+        edited: for each file that differs from the module that this process uses, the name of that top-level module.
+        local_paths: the file or the directories of each local top-level module, whether it is sent or not.
+    """
 
     def __init__(self, modules: set[str], options: FileOptions, old: Snapshot | None = None) -> None:
         """The bundle of old is reused if it has the same contents."""
-        sent, contents, directory, exclude, share = options
+        sent, contents, directory, exclude, share = self._options = options
         began = time.time_ns()
         self.modules, self._search_path = modules, list(sys.path)
-        self._sources: dict[str, Path] = {}
+        self._sources: dict[str, str | bytes] = {}  # by their names on the worker: a path, or the contents
         self._contents = {**contents, **_read_support_files()}
         self._watched: list[str] = []
-        self._imported = _record_imports()
-        self.edited: dict[Path, Imported] = {}  # these files differ from the modules that this process uses
-        self.data_files: dict[str, set[str]] = {}  # those that the sources of each top-level module name
-        self.packages = packages = self._add_modules(modules)
-        self.local_paths = {name: _find_local(name) for name in sorted(_list_local_names().union(packages))}
+        self._changes: collections.Counter[str] = collections.Counter(old._list_changed() if old else ())
+        self._changes.update(old._changes if old else ())
+        self.packages: dict[str, ImportedPackage] = {}
+        self.edited: dict[Path, str] = {}
+        self._add_modules(modules)
+        self.local_paths = {name: _find_local(name) for name in sorted(_list_local_names().union(self.packages))}
         for path in self.edited.keys() - (old.edited if old else {}).keys():
-            log.warning("%s has changed since it was imported; workers use the imported version until you reload it "
+            log.warning("%s has changed since it was imported; calls do not use the new version until you reload it "
                         "with importlib.reload()", path)
-        self._contents[_runner.LOCAL_NAMES_FILE] = "\n".join(self.local_paths)
+        places = {name: list(map(self.get_place, tops)) for name, tops in self.local_paths.items()}
+        expected = sorted(entry for package in self.packages.values() for entry in package.expected)
+        self._contents[_runner.LOCAL_FILE] = json.dumps([places, expected])
         files = Files(sent, self._contents, directory=directory, exclude=exclude, share=share)
-        for name, path in sorted(self._sources.items()):
-            files.add_missing(name, self.edited[path].source if path in self.edited else str(path))
-        self._watched += files.list_paths()
-        self._states = list(map(_get_state, self._watched))
+        for name, source in sorted(self._sources.items()):
+            files.add_missing(name, source, replace=isinstance(source, bytes))
+        self._states = {path: _get_state(path) for path in self._watched + files.list_paths()}
         now = time.time_ns()
-        self._is_settled = not any(state and began - CLOCK_TICK_NS < state[0] <= now for state in self._states)
-        bundle = Bundle(files, [*packages, *sent, *contents])
+        self._is_settled = not any(state and began - CLOCK_TICK_NS < state[0] <= now for state in self._states.values())
+        tops = [top for name in self.packages for top in self.local_paths[name]]
+        roots = {directory, *(str(top.parent) for top in tops if self.get_place(top) == ".")}
+        bundle = Bundle(files, [*sorted(self.packages), *sent, *contents], roots)
         self.bundle: Bundle = old.bundle if old and old.bundle.digest == bundle.digest else bundle
 
+    def get_place(self, top: Path) -> str:
+        """Return the directory on the worker that has a top-level module, relative to the scratch directory."""
+        directory = self._options.directory
+        return top.parent.relative_to(directory).as_posix() if top.parent.is_relative_to(directory) else "."
+
     def covers(self, modules: set[str]) -> bool:
-        """Return whether the bundle has the current files for these modules."""
+        """Return whether the bundle has the current code and files for these modules."""
         if not self._is_settled or sys.path != self._search_path:
             return False
-        if any(_get_spec(module.name) is not module.spec for module in self.edited.values()):
-            return False
+        for name, old in self.packages.items():
+            if not old.is_current():
+                new = ImportedPackage(name)
+                if (new.texts, new.expected) != (old.texts, old.expected):
+                    return False
+                self.packages[name] = new
         if any(_find_local(name.partition(".")[0]) for name in modules - self.modules):
             return False
         self.modules = self.modules | modules
-        return self._states == list(map(_get_state, self._watched))
+        return not self._list_changed()
 
-    def _add_modules(self, modules: set[str]) -> list[str]:
-        """Add the local top-level modules among these and their imports, and return their names."""
-        pending, seen, found = set(modules), set(), set()
+    def _list_changed(self) -> list[str]:
+        return [path for path, state in self._states.items() if _get_state(path) != state]
+
+    def _add_modules(self, modules: set[str]) -> None:
+        """Add the local top-level modules among these and their imports."""
+        pending, seen = set(modules), set()
         while pending:
             name = pending.pop().partition(".")[0]
             for top in [] if name in seen else _find_local(name):
-                found.add(name)
-                base = Path(name if top.is_dir() else name + top.suffix)
+                self.packages[name] = ImportedPackage(name)
+                base = Path(self.get_place(top), name if top.is_dir() else name + top.suffix)
+                unignored = _list_unignored(top) if top.is_dir() else None
                 for path in self._walk(top, []):
-                    self._sources.setdefault(str(base / path.relative_to(top)), path)
+                    target = (base / path.relative_to(top)).as_posix()
+                    if path.suffix in CODE_SUFFIXES or self._should_send(path, target, unignored):
+                        self._sources.setdefault(target, str(path))
                     if path.suffix == ".py":
-                        pending |= self._scan_source(name, path, top.parent)
+                        pending |= self._scan_source(name, path, target)
             seen.add(name)
-        return sorted(found)
 
-    def _scan_source(self, package: str, path: Path, root: Path) -> set[str]:
-        """Add the data files and the metadata that a source file names, and return its imports."""
-        source = path.read_bytes()
-        if path in self._imported and self._imported[path].source != source:
-            self.edited[path] = self._imported[path]
-            source = self.edited[path].source
-        imports, strings = _parse(source)
-        for name in strings if b"__file__" in source else ():
-            if _archive.is_below(name) and "/." not in "/" + name and os.path.isfile(root / name):
-                self._sources[os.path.normpath(name)] = root / name
-                self.data_files.setdefault(package, set()).add(str(root / name))
+    def _should_send(self, path: Path, target: str, unignored: set[Path] | None) -> bool:
+        """Return whether a data file of a package is sent."""
+        if is_excluded(self._options.exclude, target):
+            return False
+        if any(map(path.is_relative_to, self._options.send + self._options.share)):
+            return True
+        return (unignored is None or path in unignored) and self._changes[str(path)] < CHANGES_MAX
+
+    def _scan_source(self, package: str, path: Path, target: str) -> set[str]:
+        """Select the version of a source file, add the metadata that it may read, and return its imports."""
+        in_file = path.read_bytes()
+        source = self.packages[package].texts.get(path, in_file)
+        if source != in_file:
+            self.edited[path], self._sources[target] = package, source
+            self._watched.append(str(path))
         if b"importlib" in source and b"metadata" in source:
             from importlib import metadata  # slow to import, and rarely needed
 
@@ -180,7 +201,7 @@ class Snapshot:
                 self._contents[f"{package}.dist-info/METADATA"] = text or ""
                 entry_points = distribution.read_text("entry_points.txt")
                 self._contents[f"{package}.dist-info/entry_points.txt"] = entry_points or ""
-        return imports
+        return _find_source_imports(source)
 
     def _walk(self, path: Path, above: list[Path]) -> Iterator[Path]:
         if path.is_file():
@@ -191,6 +212,18 @@ class Snapshot:
             for child in path.iterdir():
                 if child.name != "__pycache__" and not child.name.startswith("."):
                     yield from self._walk(child, above)
+
+
+def _list_unignored(directory: Path) -> set[Path] | None:
+    """Return the files that git does not ignore, or None outside a work tree. If git fails, there are none."""
+    if not any((parent / ".git").exists() for parent in (directory.resolve() / "file").parents):
+        return None
+    try:
+        command = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
+        output = subprocess.run(command, cwd=directory, capture_output=True).stdout
+    except OSError:
+        return set()
+    return {directory / name for name in os.fsdecode(output).split("\0")}
 
 
 def _get_state(path: str) -> tuple[int, int, int] | None:
@@ -211,18 +244,17 @@ def find_imports(code: types.CodeType) -> set[str]:
 
 
 @functools.lru_cache(maxsize=4096)
-def _parse(source: bytes) -> tuple[set[str], set[str]]:
-    """Return the modules that a source file may import, and its strings."""
+def _find_source_imports(source: bytes) -> set[str]:
+    """Return the modules that a source file may import."""
     try:
-        nodes = list(ast.walk(ast.parse(source)))
+        nodes = list(ast.walk(parse(source)))
     except (SyntaxError, ValueError):  # the file fails only if something imports it
-        return set(), set()
-    strings = {node.value for node in nodes if isinstance(node, ast.Constant) and isinstance(node.value, str)}
+        return set()
     names = {alias.name for node in nodes if isinstance(node, ast.Import) for alias in node.names}
     names |= {node.module or "" for node in nodes if isinstance(node, ast.ImportFrom) and not node.level}
     if b"import_module" in source or b"__import__" in source:
-        names |= _select_modules(strings)
-    return names, strings
+        names |= _select_modules({str(node.value) for node in nodes if isinstance(node, ast.Constant)})
+    return names
 
 
 def _select_modules(strings: set[str]) -> set[str]:
@@ -247,18 +279,6 @@ def _list_local_names() -> set[str]:
     directories = [os.path.abspath(path) for path in sys.path if not is_installed(path)]
     names = {module.name for module in pkgutil.iter_modules(directories)}.union(list(sys.modules))
     return {name for name in names if name.isidentifier() and _find_local(name)}
-
-
-def is_installed(path: str) -> bool:
-    """Return whether a path belongs to Python or to an installed package."""
-    path = os.path.abspath(path) + "/"
-    return "/site-packages/" in path or "/dist-packages/" in path or path.startswith(_get_installed())
-
-
-@functools.lru_cache(maxsize=None)
-def _get_installed() -> tuple[str, ...]:
-    paths = sysconfig.get_path("stdlib"), sysconfig.get_path("platstdlib"), *site.getsitepackages()
-    return tuple(os.path.abspath(path) + "/" for path in paths)
 
 
 @functools.lru_cache(maxsize=None)

@@ -12,9 +12,10 @@ import zlib
 from typing import Any, Iterable, NamedTuple, Sequence
 
 from . import _runner
-from ._modules import find_imports, import_cloudpickle
+from ._modules import find_imports
 
 BLOB_MIN = 32 << 10  # smaller data is not worth requests of its own to the file store
+SHARED_MIN = 512  # smaller data takes less memory than its blob would
 FRAME_MAX = 256 << 10  # a pickler writes frames of about 64 KiB, and larger strings separately
 ALIGNMENT = 64  # of the arrays that the runner maps into memory
 SAMPLE_BYTES = 256
@@ -24,14 +25,14 @@ _sent_classes: weakref.WeakSet[type] = weakref.WeakSet()  # those that were pick
 
 
 class Blob:
-    """An immutable copy of large data, padded to ALIGNMENT. There is one blob for each content."""
+    """An immutable copy of data, padded to ALIGNMENT from BLOB_MIN on. There is one blob for each content."""
 
     _by_sample: weakref.WeakValueDictionary[tuple[int, bytes], Blob] = weakref.WeakValueDictionary()
     _by_checksum: weakref.WeakValueDictionary[tuple[int, bytes], Blob] = weakref.WeakValueDictionary()
 
     def __init__(self, data: memoryview) -> None:
         self.size = len(data)
-        self.data = b"".join([data, bytes(-self.size % ALIGNMENT)])
+        self.data = b"".join([data, bytes(-self.size % ALIGNMENT if self.size >= BLOB_MIN else 0)])
 
     @classmethod
     def of(cls, data: memoryview) -> Blob:
@@ -80,7 +81,8 @@ def pickle_objects(objects: Sequence[Any], modules: set[str], with_namespaces: b
     # Each object begins a new frame, so its bytes do not depend on the length of the arguments before it.
     for value in objects:
         pickler.dump(value)
-        parts += (bytes(part) if len(part) < BLOB_MIN else Blob.of(memoryview(part)) for part in _join(chunks.parts))
+        parts += (bytes(part) if len(part) < SHARED_MIN else Blob.of(memoryview(part))
+                  for part in _join(chunks.parts))
         chunks.parts.clear()
     return Pickled(len(objects), tuple(parts), tuple(buffers))
 
@@ -97,7 +99,7 @@ def _join(chunks: list[Any]) -> list[Any]:
 
 @functools.lru_cache(maxsize=None)
 def _get_pickler_class() -> Any:
-    base: Any = import_cloudpickle().CloudPickler
+    base: Any = _runner.get_pickler_class()
 
     class Pickler(base):  # type: ignore[misc]
         def reducer_override(self, value: object) -> Any:

@@ -9,32 +9,48 @@ plan that refers to them by offset and size (see _batch.py), and then the size o
 The outcome is VALUES_FILE, or $ZKQ_RESULT_FILE if it fits there after compression. A record is added after each call,
 so that it survives a crash in the next one. A record has a HEADER, a pickled report and the pickled value. After a
 regular end, the last record has the report for the whole batch.
+
+If a batch overruns its time, its Monitor writes the records so far to the task's output, as one line with
+OVERRUN_PREFIX, the number of finished calls, and the compressed records in Base64. Only the next call can still run.
+
+This file must be valid in Python 3.7, so that an old interpreter can report its version.
 """
 from __future__ import annotations
 
+import binascii
+import decimal
+import functools
+import glob
 import importlib.machinery
 import io
+import json
+import marshal
+import math
 import mmap
 import os
 import pickle
+import select
 import struct
 import sys
 import threading
 import time
 import types
 import zlib
-from typing import Any, Iterable, Optional, Tuple
+from typing import Any, Callable, Iterable, Optional, Tuple
 
 # The pickled exception (None if it is not the function's own), a message and the traceback.
 Failure = Tuple[Optional[bytes], str, str]
 
 CALLS_FILE, VALUES_FILE = "zkq-calls", "zkq-values"
-LOCAL_NAMES_FILE = "zkq-local"  # the names of all local modules of the client, including those that were not sent
+LOCAL_FILE = "zkq-local"  # describes the local modules of the client; see Snapshot in _modules.py
 HEADER = struct.Struct("<QQ")  # the sizes of the report and the value
 PLAN_SIZE = struct.Struct("<Q")
 RESULT_MAX = 4096  # the limit of $ZKQ_RESULT_FILE
 COMPRESSIBLE_MAX = 64 << 10  # a larger outcome is unlikely to fit there
-VALUES_BYTES_MAX = 256 << 20  # a batch starts no more calls at this size, which bounds the disk space of its result
+OVERRUN_S = 5
+OVERRUN_PREFIX = "\nzkq: finished calls of task %s: "
+OVERRUN_BYTES_MAX = 24 << 20  # in Base64 and after the output that they repeat, such records fit into a task's output
+TAIL_BYTES = 4096  # the end of the output is stored in ZooKeeper, and the worker would not find a secret in Base64
 MAPPED_MIN = 16 << 20  # smaller buffers are copied, because each mapping holds a file descriptor
 FORWARD_INTERVAL_S = 0.2  # how long the output of a batch may be delayed
 LEFT_FILES_MAX = 5  # the files that a warning names
@@ -43,6 +59,14 @@ PROTOCOL = 5  # passes arrays without copying them
 REPORT_PROTOCOL = 4  # older versions of Python can write it, which the report of a version mismatch needs
 THREAD_VARIABLES = [f"{name}_NUM_THREADS" for name in "BLIS MKL NUMBA NUMEXPR OMP OPENBLAS RAYON".split()]
 THREAD_VARIABLES += ["LOKY_MAX_CPU_COUNT", "POLARS_MAX_THREADS"]
+# The objects that these modules own are pickled by name. A copy of a marker of dataclasses is not recognized, and a
+# copy of a global generator would give each call the same numbers.
+SINGLETON_MODULES = {"dataclasses", "numpy.random.mtrand", "random"}
+# These modules only look for code, or announce the pattern for which they list a directory.
+SEARCHING_MODULES = ("glob.", "importlib._bootstrap", "importlib.metadata.", "importlib_metadata.", "pathlib.",
+                     "pkg_resources.", "pkgutil.")
+GLOB_EVENT = "glob.glob/2" if sys.version_info >= (3, 10) else "glob.glob"
+PATH_EVENTS = {"open": "", "os.listdir": "*", "os.scandir": "*", "pathlib.Path.glob": "", "pathlib.Path.rglob": "**"}
 
 
 def get_version() -> str:
@@ -60,13 +84,68 @@ class Chunks:
         self.parts.append(data.raw() if isinstance(data, pickle.PickleBuffer) else data)
 
 
-def dump(value: object) -> list[Any]:
-    """Pickle a value. Classes that came with the call are pickled by value, and match the client's originals."""
+@functools.lru_cache(maxsize=None)
+def get_pickler_class() -> Any:
+    """Return the pickler for both directions."""
     import cloudpickle
 
+    class Pickler(cloudpickle.CloudPickler):  # type: ignore[misc]
+        def reducer_override(self, value: object) -> Any:
+            module = type(value).__module__
+            for name, member in vars(sys.modules[module]).items() if module in SINGLETON_MODULES else ():
+                if member is value:
+                    return getattr, (sys.modules[module], name)
+            return super().reducer_override(value)
+
+    return Pickler
+
+
+def dump(value: object) -> list[Any]:
+    """Pickle a value. Classes that came with the call are pickled by value, and match the client's originals."""
     chunks = Chunks()
-    cloudpickle.dump(value, chunks, PROTOCOL)
+    get_pickler_class()(chunks, PROTOCOL).dump(value)
     return chunks.parts
+
+
+def find_member(module: str, name: str) -> Any:
+    """Return a member such as "Class.method" of an imported module, or None."""
+    value = sys.modules.get(module)
+    for part in name.split("."):
+        value = getattr(value, "__dict__", {}).get(part)
+    return value
+
+
+def list_functions(value: Any) -> list[Any]:
+    """Return the value if it is a function, and the functions that it wraps. Does not trigger lazy proxies."""
+    functions = [value] if type(value) is types.FunctionType else []
+    for name in "__func__", "fget", "__wrapped__":
+        try:
+            return functions + list_functions(object.__getattribute__(value, name))
+        except Exception:
+            pass
+    return functions
+
+
+def list_defaults(function: Any) -> list[Any]:
+    """Return the default values of the parameters of a function."""
+    return [*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()]
+
+
+def compute_checksum(value: Any) -> int:
+    """Identify code or plain data in any process, regardless of line numbers. Other objects count by their type."""
+    kind, parts = type(value), list_functions(value)
+    if kind is types.CodeType:
+        parts = [value.co_name, value.co_code, value.co_names, value.co_varnames, *value.co_consts]
+    elif kind is frozenset:
+        parts = sorted(map(compute_checksum, value))
+    elif issubclass(kind, type):
+        parts = list(filter(list_functions, vars(value).values()))
+    elif parts:
+        parts = [part for one in parts for part in (one.__code__, *list_defaults(one)) if type(part).__hash__ is not None]
+    try:
+        return zlib.crc32(marshal.dumps(list(map(compute_checksum, parts)) or value, 2))  # version 2 has no references
+    except ValueError:
+        return zlib.crc32(kind.__name__.encode())
 
 
 def describe(error: BaseException, problem: str | None = None) -> Failure:
@@ -90,7 +169,7 @@ class LoadError(Exception):
     """This machine cannot load a call. The argument is the Failure."""
 
 
-def explain_load_error(error: Exception) -> LoadError:
+def explain_load_error(error: BaseException) -> LoadError:
     if type(error) is ModuleNotFoundError and error.name:
         remedy = "install it there, or select another interpreter with Executor(python=...)"
         return LoadError((None, f"{sys.executable} has no module {error.name!r}; {remedy}", describe(error)[2]))
@@ -104,20 +183,92 @@ class LocalFinder:
     """Finds the client's local modules among the sent files, and never in an installed package of the same name."""
 
     def __init__(self, scratch: str) -> None:
-        self._scratch = scratch
-        with open(LOCAL_NAMES_FILE, encoding="utf-8") as file:
-            self._names = set(file.read().split())
+        with open(LOCAL_FILE, encoding="utf-8") as file:
+            places, self._expected = json.load(file)
+        self._places = {name: [os.path.normpath(f"{scratch}/{one}") for one in places[name]] for name in places}
+        sys.path[:0] = filter(os.path.isdir, {scratch}.union(*self._places.values()).difference(sys.path))
 
     def find_spec(self, name: str, path: object, target: object = None) -> importlib.machinery.ModuleSpec | None:
-        if name not in self._names:
+        if name not in self._places:
             return None
-        sent = importlib.machinery.PathFinder.find_spec(name, [self._scratch])
+        sent = importlib.machinery.PathFinder.find_spec(name, self._places[name])
         if sent is None:
             remedy = f"add 'import {name}' to the function, or name its file in Executor(send=...)"
             raise ModuleNotFoundError(f"the local module {name!r} was not sent to the worker; {remedy}")
         # A namespace package may have further parts that are installed.
         joined = importlib.machinery.PathFinder.find_spec(name)
         return joined if joined and not joined.origin and not sent.origin else sent
+
+    def compare_modules(self) -> None:
+        """Raise LoadError if a module that has been imported here differs from the client's; see _imports.py."""
+        for module, name, checksum in [entry for entry in self._expected if entry[0] in sys.modules]:
+            if compute_checksum(find_member(module, name)) != checksum:
+                remedy = "reload the module, pass the value as an argument, or set it in an initializer"
+                raise LoadError((None, f"{module}.{name} differs between the client and a new import; {remedy}", ""))
+            self._expected.remove([module, name, checksum])
+
+
+class Placeholder(Exception):
+    """Stands for each name in the package zkq if that is not installed here, so that modules can still import it."""
+
+    def __class_getitem__(cls, item: object) -> type:
+        return cls
+
+    def __init__(self, *args: object, **options: object) -> None:
+        raise ModuleNotFoundError(f"the call uses zkq, but {sys.executable} does not have that package; install it")
+
+
+class PlaceholderImporter:
+    """The finder and loader of that package. It comes after all others."""
+
+    def find_spec(self: Any, name: str, path: object, target: object = None) -> importlib.machinery.ModuleSpec | None:
+        return importlib.machinery.ModuleSpec(name, self, is_package=True) if name.split(".")[0] == "zkq" else None
+
+    def create_module(self, spec: object) -> None:
+        pass
+
+    def exec_module(self, module: Any) -> None:
+        module.__getattr__ = lambda name: getattr(None, name) if name.startswith("__") else Placeholder
+
+
+class PathObserver:
+    """Collects glob patterns for what the calls look for among the sent files. The client knows what is missing."""
+
+    def __init__(self, scratch: str, script: str | None) -> None:
+        self.patterns: set[str] = set()
+        self._scratch = glob.escape(scratch)
+        # A module may look above its directory. The main script has the client's path, which may not exist here.
+        self._near = os.path.dirname(self._scratch)
+        self._absent = glob.escape(os.path.dirname(script)) if script and not os.path.exists(script) else self._near
+        sys.addaudithook(self._on_event)
+
+    def _on_event(self, event: str, args: Any) -> None:
+        if event == GLOB_EVENT:
+            self._add(args[2] if args[2:] else None, os.fsdecode(args[0]))
+        elif event.startswith("pathlib.") and event in PATH_EVENTS:
+            self._add(args[0], os.path.join(PATH_EVENTS[event], args[1]))
+        elif event in PATH_EVENTS and not isinstance(args[0], int):
+            frame: Any = sys._getframe().f_back
+            while frame and "pathlib" in str(frame.f_globals.get("__name__")) and "glob" not in frame.f_code.co_name:
+                frame = frame.f_back
+            if not frame or f"{frame.f_globals.get('__name__')}.".startswith(SEARCHING_MODULES):
+                return
+            if event == "open":
+                # The relative path of os.open() may begin at another directory, which the event does not include.
+                is_known = args[1] or os.path.isabs(args[0])
+                if not is_known or args[2] & (os.O_WRONLY | os.O_TRUNC) or os.path.exists(args[0]):
+                    return
+            self._add(args[0], PATH_EVENTS[event])
+
+    def _add(self, path: Any, pattern: str) -> None:
+        try:
+            pattern = os.path.normpath(os.path.join(glob.escape(os.path.realpath(os.fsdecode(path or "."))), pattern))
+        except (OSError, ValueError):  # the operation itself reports that
+            return
+        if pattern.startswith(self._near + "/"):
+            self.patterns.add(os.path.relpath(pattern, self._scratch))
+        elif pattern.startswith(self._absent + "/"):
+            self.patterns.add(pattern)
 
 
 class Input:
@@ -147,55 +298,85 @@ class Input:
             stream = b"".join(part if isinstance(part, bytes) else self._data[part[0] : part[1]] for part in parts)
             unpickler = pickle.Unpickler(io.BytesIO(stream), buffers=(self._copy_buffer(*span) for span in buffers))
             return [unpickler.load() for _ in range(count)]
-        except Exception as error:
+        except BaseException as error:
             raise explain_load_error(error) from None
 
 
 class Capture:
-    """Records what each call writes to a file descriptor, and passes it on to the task's output."""
+    """Redirects a file descriptor to a file, from which the runner and the monitor read independently."""
 
     def __init__(self, fd: int) -> None:
         path = f"zkq-output-{fd}"
-        self._target = open(os.dup(fd), "wb")
+        self.fd, self.target = fd, open(os.dup(fd), "wb")
         with open(path, "ab") as file:
             os.dup2(file.fileno(), fd)
-        self._reader = open(path, "rb", buffering=0)
+        self.for_runner, self._for_monitor = open(path, "rb", buffering=0), open(path, "rb", buffering=0)
         os.unlink(path)
-        self._lock = threading.RLock()
-        self._parts: list[bytes] = []
-        threading.Thread(target=self._forward_forever, daemon=True).start()
 
-    def _forward_forever(self) -> None:
-        while True:
-            time.sleep(FORWARD_INTERVAL_S)
-            self._forward()
+    def forward(self, extra: bytes = b"") -> None:
+        """Pass the new output on to the task's output, and then extra."""
+        self.target.writelines([self._for_monitor.read(), extra])
+        self.target.flush()
 
-    def _forward(self) -> None:
-        with self._lock:
-            data = self._reader.read()
-            if data:
-                self._parts.append(data)
-                self._target.write(data)
-                self._target.flush()
 
-    def take(self) -> bytes:
-        """Return the output since the last call of this method."""
-        with self._lock:
-            self._forward()
-            parts, self._parts = self._parts, []
-        return b"".join(parts)
+class Monitor:
+    """A process that passes on the output of a batch, and reports an overrun. A call could block a thread.
+
+    The runner counts a call as finished before it reads STOPPED, and the monitor sets STOPPED before it reads the
+    count. So at most one more call runs than the report says have finished.
+    """
+
+    DEADLINE, FINISHED, STOPPED = range(3)  # the indexes of the shared numbers
+
+    def __init__(self, journal: Journal, stream: int) -> None:
+        import socket
+
+        self.captures = [Capture(1), Capture(2)]
+        self.shared: Any = memoryview(mmap.mmap(-1, mmap.PAGESIZE)).cast("d")
+        self.shared[self.DEADLINE] = math.inf
+        self._socket, other = socket.socketpair()
+        child = os.fork()
+        if child == 0:
+            try:
+                self._socket.close()
+                if os.fork() == 0:  # so that a call that waits for all its children does not wait for the monitor
+                    self._serve(other, journal, self.captures[stream])
+            finally:
+                os._exit(0)
+        os.waitpid(child, 0)
+        other.close()
+
+    def _serve(self, runner: Any, journal: Journal, report_to: Capture) -> None:
+        has_ended = False
+        while not has_ended:
+            has_ended = bool(select.select([runner], [], [], FORWARD_INTERVAL_S)[0])
+            for capture in self.captures:
+                capture.forward()
+            if not has_ended and not self.shared[self.STOPPED] and time.monotonic() > self.shared[self.DEADLINE]:
+                self.shared[self.STOPPED] = 1
+                records = zlib.compress(os.pread(journal.file.fileno(), OVERRUN_BYTES_MAX, 0), 1)
+                text = binascii.b2a_base64(records, newline=False) + b" " * TAIL_BYTES
+                prefix = OVERRUN_PREFIX % os.environ["ZKQ_ID"]
+                report_to.forward(b"%s%d %s\n" % (prefix.encode(), self.shared[self.FINISHED], text))
+
+    def stop(self) -> None:
+        """Wait until the monitor has passed on all output, and end the redirection."""
+        self._socket.shutdown(1)  # SHUT_WR
+        self._socket.recv(1)
+        for capture in self.captures:
+            os.dup2(capture.target.fileno(), capture.fd)
 
 
 class Caller:
     """Loads and makes calls, and runs the initializer before the first one."""
 
-    def __init__(self, source: Input) -> None:
+    def __init__(self, source: Input, finder: LocalFinder, on_loaded: Callable[[], None]) -> None:
         self._source, self._setup = source, source.plan["setup"]
+        self._finder, self._on_loaded = finder, on_loaded
         self._directory, self._pid = os.getcwd(), os.getpid()
         self._globals: dict[int, dict[str, Any]] = {}
         self._attributes: list[tuple[type, str, Any]] = []
         self._mapped: tuple[Any, list[Any]] = None, []
-        self.loaded_at = time.monotonic()
         self.status = 0
 
     def _initialize(self) -> None:
@@ -216,11 +397,11 @@ class Caller:
         return objects
 
     def _load_mapped(self, mapped: Any) -> list[Any]:
-        """Load the function of map(). Only a plain function is reused, because a call may change an object."""
+        """Load the function of map(). A call may change an object, so that is reused only within a chunk."""
         if mapped == self._mapped[0]:
             return self._mapped[1]
         (function,) = self._load(mapped)
-        if isinstance(function, types.FunctionType) and not function.__closure__:
+        if self._source.plan["is_chunk"] or isinstance(function, types.FunctionType) and not function.__closure__:
             self._mapped = mapped, [function]
         return [function]
 
@@ -228,8 +409,8 @@ class Caller:
         """End a child that a call has forked. It would repeat the rest of the batch, and add its own records."""
         if os.getpid() == self._pid:
             return
-        if isinstance(error, SystemExit) and isinstance(code := error.code or 0, int):
-            os._exit(code)
+        if isinstance(error, SystemExit) and isinstance(error.code or 0, int):
+            os._exit(int(error.code or 0))
         if error is not None:
             sys.__excepthook__(type(error), error, error.__traceback__)
         os._exit(int(error is not None))
@@ -241,10 +422,15 @@ class Caller:
             if self._setup:
                 self._initialize()
             function, *args = (self._load_mapped(mapped) if mapped else []) + self._load(pickled)
-            self.loaded_at = time.monotonic()
+            self._finder.compare_modules()
+            self._on_loaded()
             count = len(args) - len(keywords)
-            value = function(*args[:count], **dict(zip(keywords, args[count:])))
+            try:
+                value = function(*args[:count], **dict(zip(keywords, args[count:])))
+            finally:
+                self._finder.compare_modules()  # those that the call has imported
         except LoadError as error:
+            self._exit_if_forked(error)
             self.status = 1
             return [], error.args[0]
         except BaseException as error:
@@ -254,7 +440,7 @@ class Caller:
         self._exit_if_forked()
         try:
             return dump(value), None
-        except Exception as error:
+        except BaseException as error:
             self.status = EXIT_CALL_FAILED
             return [], describe(error, "the function returned a value that cannot be pickled")
 
@@ -300,7 +486,6 @@ def list_files(tops: Iterable[str]) -> set[tuple[str, int]]:
 
 def collect_returned(patterns: list[str], directory: str, scratch: str) -> set[tuple[str, int]]:
     """Copy the files to return into the scratch directory, where the worker looks for them, and list them."""
-    import glob
     import shutil
 
     os.chdir(directory)
@@ -311,25 +496,36 @@ def collect_returned(patterns: list[str], directory: str, scratch: str) -> set[t
     return list_files(os.path.join(scratch, name) for name in names)
 
 
-def run_calls(source: Input, journal: Journal, captures: list[Capture]) -> tuple[int, float]:
+def run_calls(source: Input, journal: Journal, finder: LocalFinder, paths: set[str], monitor: Any) -> tuple[int, float]:
     """Make calls until the batch has used its time. Return the exit code, and the seconds before the first call."""
-    plan, caller = source.plan, Caller(source)
-    began = started = time.monotonic()
+    plan, shared = source.plan, monitor.shared if monitor else [0] * 3
+    began = started = loaded = time.monotonic()
+
+    def on_loaded() -> None:
+        nonlocal started, loaded
+        if number == 0:  # its imports are not part of the time of the calls
+            started = loaded = time.monotonic()
+            shared[Monitor.DEADLINE] = loaded + plan["budget_s"] + OVERRUN_S
+
+    caller = Caller(source, finder, on_loaded)
     for number, call in enumerate(plan["calls"]):
         value, failure = caller.call(*call)
+        report = {"failure": failure, "paths": list(paths)}
         if failure:
             print(failure[2] or failure[1], file=sys.stderr)
         now = time.monotonic()
-        if number == 0:  # its imports are not part of the time of the calls
-            started = caller.loaded_at
-            startup = started - began
-            deadline = min(began + plan["latest_start_s"], min(now, started + plan["warm_up_s"]) + plan["budget_s"])
-        journal.add({"seconds": now - started, "failure": failure, "output": [one.take() for one in captures]}, value)
+        if number == 0:
+            planned_end = min(now, started + plan["warm_up_s"]) + plan["budget_s"]
+            deadline = min(began + plan["latest_start_s"], planned_end)
+            shared[Monitor.DEADLINE] = planned_end + OVERRUN_S
+        output = [capture.for_runner.read() for capture in monitor.captures] if monitor else []
+        journal.add({**report, "seconds": now - started, "output": output}, value)
         del value
-        started = now
-        if now >= deadline or journal.file.tell() >= VALUES_BYTES_MAX:
+        paths.clear()
+        started, shared[Monitor.FINISHED] = now, number + 1
+        if shared[Monitor.STOPPED] or now >= deadline or journal.file.tell() >= plan["values_bytes_max"]:
             break
-    return caller.status, startup
+    return caller.status, loaded - began
 
 
 def refuse(journal: Journal, message: str) -> int:
@@ -347,21 +543,25 @@ def main(version: str) -> int:
         return refuse(journal, f"{message}; install that version, or select it with Executor(python=...)")
     source = Input()
     plan = source.plan
+    sys.argv[:], decimal_context, variables = pickle.loads(plan["context"])
+    decimal.setcontext(decimal_context)
+    os.environ.update(variables)
     for name in THREAD_VARIABLES:
         threads = os.environ.get("OMP_NUM_THREADS", "")
         os.environ.setdefault(name, threads if threads.isdigit() else str(max(1, int(float(os.environ["ZKQ_CPUS"])))))
     os.environ["ZKQ_ATTEMPT"] = str(int(os.environ["ZKQ_ATTEMPT"]) + plan["earlier_attempts"])
-    if sys.path[0] != scratch:  # with PYTHONSAFEPATH
-        sys.path.insert(0, scratch)
-    sys.meta_path.insert(0, LocalFinder(scratch))
+    finder = LocalFinder(scratch)
+    sys.meta_path[:] = [finder, *sys.meta_path, PlaceholderImporter()]
     known = list_files([scratch])
-    captures = [Capture(1), Capture(2)] if len(plan["calls"]) > 1 else []
     directory = os.environ["PWD"] = plan["cwd"] or scratch
+    monitor = Monitor(journal, plan["report_stream"]) if len(plan["calls"]) > 1 else None
     try:
         os.chdir(directory)
     except OSError as error:
         return refuse(journal, f"cwd {directory}: {error.strerror}; it must be on a file system that the workers share")
-    status, startup = run_calls(source, journal, captures)
+    status, startup = run_calls(source, journal, finder, PathObserver(scratch, plan["script"]).patterns, monitor)
+    if monitor:
+        monitor.stop()
     if plan["returns"]:
         known |= collect_returned(plan["returns"], directory, scratch)
     left = {os.path.relpath(path, scratch) for path, _ in list_files([scratch]) - known} - {VALUES_FILE}

@@ -9,26 +9,32 @@ An unfinished call is either held back by the planner, or in exactly one batch. 
     the runner survived SIGTERM     as if the runner had died in it, because its value may be partial
     the outcome is lost             it is held back again, unless it must not run twice
 
+If a running batch reports an overrun, its records are handled in the same way, and only its slow call stays in it.
+
 Every request is repeated for as long as its error is temporary.
 """
 from __future__ import annotations
 
 import asyncio
+import concurrent.futures
 import contextlib
 import json
+import math
 import signal
 import threading
 import time
 import warnings
 from typing import Any, Coroutine, Iterable
 
+from ._async import run_blocking
 from ._batch import TASKS_MAX, Batch, Call, Owner, Planner, Settings, State
 from ._client import Client
 from ._errors import Error, Invalid, Json, NotFound, OutcomeUnknown, OutputIncomplete, check_item, escape
 from ._future import CallTask
-from ._outage import EXPLAIN_MAX_S, EXPLAIN_MIN_S, Backoff, explain_wait, is_temporary, log
+from ._outage import EXPLAIN_MAX_S, EXPLAIN_MIN_S, Backoff, explain_wait, is_temporary, log, repeat
+from ._runner import OVERRUN_S
 from ._task import Task, make_failure
-from ._transfer import Outcome, Sender, fetch_outcome, make_exception
+from ._transfer import Outcome, Sender, fetch_outcome, fetch_overrun, make_exception, reject_incomplete_calls
 from ._transport import SIGNAL_CHECK_S
 
 REQUEST_BYTES_MAX = 512 << 10  # half of the default --max-body of zkq-web
@@ -41,22 +47,30 @@ RESTART_S, REBOOT_S = 10, 600
 DOWNLOAD_PAUSE_S = 1.0
 LOSSES_MAX = 3  # a value that is lost more often points to a lasting problem, such as a firewall
 SURVEY_INTERVAL_S = 3.0  # of reading the number of slots while calls are held back
+# The output of an overdue batch is read after pauses of this share of its age, within these bounds.
+POLL_SHARE, POLL_MIN_S, POLL_MAX_S = 0.125, 1.0, 60.0
+RELEASED_MIN = 16 << 10  # smaller values take less space in the store than the other files of their task
 NOT_STARTED = "waiting", "held", "blocked", "delayed"
 CRASHED = "done", "failed", "timeout", "lost"  # the states that a call can cause by ending its process
 
 
 class Tracker:
-    """Runs an event loop in a thread. Its public methods may be called by any thread, the others only by that one."""
+    """Runs an event loop in a thread. Any thread may call its public methods, which pass the work to that one."""
 
     def __init__(self, client: Client, queue: str, settings: Settings) -> None:
         self.client, self._queue, self._settings = client, queue, settings
-        self._planner, self._sender = Planner(settings.may_batch), Sender(client, queue)
+        self._planner, self._sender = Planner(settings.may_batch, settings.calls_max), Sender(client, queue)
         self._open: dict[Owner, dict[int, Call]] = {}  # the unfinished calls
+        self._lock = threading.RLock()  # for changes of _open and _broken, and for the start of a submission
+        self._broken: BaseException | None = None  # for all calls, once the thread has failed
+        self._defect: BaseException | None = None  # an exception that no coroutine or callback has handled
+        self._last_input: object = None  # while the next batch is pickled, so that it finds the same blobs
         self._unsent: list[Batch] = []  # NEW and UNCONFIRMED
         self._live: dict[str, Batch] = {}  # LIVE and CANCELLING, the oldest first
         self._live_bytes = 0
         self._ended_batches: set[Batch] = set()
         self._to_cancel: list[str] = []
+        self._to_release: list[str] = []
         self._waits: list[tuple[set[str], asyncio.Task[None]]] = []
         self._activities: set[asyncio.Task[None]] = set()
         self._closing = self._cancel_waiting = self._cancel_all = False
@@ -64,23 +78,55 @@ class Tracker:
         self._advanced_at = self._next_survey = time.monotonic()
         self._backoff = Backoff(client)
         self._loop = asyncio.new_event_loop()
+        self._loop.set_exception_handler(self._on_defect)
         self._ready, self._ended = threading.Event(), threading.Event()
         self._thread = threading.Thread(target=self._run, name="zkq-executor", daemon=True)
         self._thread.start()
         self._ready.wait()
 
     def add(self, owner: Owner, calls: list[Call]) -> None:
-        """Run all calls of a future or of a map()."""
-        if calls:
-            self._post(self._accept, owner, calls)
+        """Run calls of a future or of a map(). Raise BrokenExecutor if the thread has failed."""
+        with self._lock:
+            if self._broken:
+                raise self._broken
+            owner._tracker = self
+            if not self._open:
+                self._note_progress()
+            self._open.setdefault(owner, {}).update((call.index, call) for call in calls)
+        self._post(self._planner.held.extend, calls)
 
     def cancel(self, owner: Owner) -> None:
-        """Cancel those of them that are unfinished."""
+        """Cancel those of them that are unfinished. A batch that has other calls continues, unless it is held."""
         self._post(lambda: self._cancel_calls(self._open.get(owner, {}).values()))
 
-    def on_future_done(self, future: Any) -> None:
-        if future.cancelled():
-            self.cancel(future)
+    def allow_cancel(self, future: Owner) -> bool:
+        """Return whether the call of a future can be stopped alone. If so, cancel() must follow. May block."""
+        call = self._open.get(future, {}).get(0)
+        if not call:
+            return False
+        batch = call.batch
+        if batch and batch.state is State.LIVE and batch.unfinished > 1 and batch.is_held is None:
+            batch.is_held = self._hold(Task(self.client, batch.info))
+        with self._lock:
+            batch = call.batch
+            call.is_cancelled |= bool(not batch or batch.state is State.NEW or batch.unfinished == 1 or batch.is_held)
+            return call.is_cancelled
+
+    def _hold(self, task: Task) -> bool:
+        """Keep a task from starting, and return whether that has succeeded. Runs in the thread that cancels."""
+        try:
+            if run_blocking(task._call("task.get"))["state"] not in NOT_STARTED:
+                return False
+            task.hold("one of its futures is being cancelled")
+            return True
+        except Error:
+            self._post(lambda: self._spawn(self._undo_hold(task)))
+            return False
+
+    async def _undo_hold(self, task: Task) -> None:
+        """The hold may still take effect, for example if the task is requeued."""
+        with contextlib.suppress(Error):
+            await repeat(self.client, f"release task {task.id}", task.release.aio)
 
     def explain_delay(self) -> str:
         """Return why calls wait in the executor."""
@@ -107,16 +153,37 @@ class Tracker:
 
     def _notify(self) -> None:
         self._may_submit.set()
-        if self._closing or self._to_cancel:
+        if self._closing or self._to_cancel or self._to_release or self._defect:
             self._changed.set()
 
     def _run(self) -> None:
         try:
             self._loop.run_until_complete(self._serve())
-            self._loop.run_until_complete(self._loop.shutdown_asyncgens())
+        except BaseException as error:
+            self._break(error)
+        self._activities.clear()
+        try:
+            self._loop.run_until_complete(self._stop_activities())
         finally:
             self._loop.close()
             self._ended.set()
+
+    def _on_defect(self, loop: object, context: Json) -> None:
+        self._defect = context.get("exception")
+        self._notify()
+
+    def _break(self, cause: BaseException) -> None:
+        """Fail all calls, including later ones, and cancel their tasks."""
+        error = concurrent.futures.BrokenExecutor(f"the executor's thread has ended with {cause!r}; create a new one")
+        error.__cause__ = cause
+        with self._lock:
+            self._broken = error
+        for call in self._list_calls():
+            with contextlib.suppress(BaseException):  # from a callback of the future
+                self._fail([call], error)
+        self._to_cancel, self._cancel_all = list(self._live), True
+        with contextlib.suppress(Exception):
+            run_blocking(self._cancel_tasks())
 
     async def _serve(self) -> None:
         self._changed, self._may_submit = asyncio.Event(), asyncio.Event()
@@ -126,22 +193,38 @@ class Tracker:
         self._spawn(self._keep_checking())
         while True:
             self._changed.clear()
+            if self._defect:
+                raise self._defect
             if self._to_cancel:
                 await self._cancel_tasks()
+            elif self._to_release:
+                ids, self._to_release = self._to_release[:REQUEST_TASKS_MAX], self._to_release[REQUEST_TASKS_MAX:]
+                with contextlib.suppress(Error):  # the values then expire with the results
+                    await self.client._call("store.release", {"ids": ids})
             elif self._closing and not self._open and all(batch.state is State.NEW for batch in self._unsent):
-                break
+                return
             else:
                 await self._changed.wait()
-        for activity in self._activities:
+
+    async def _stop_activities(self) -> None:
+        activities = asyncio.all_tasks() - {asyncio.current_task()}
+        for activity in activities:
             activity.cancel()
-        await asyncio.gather(*self._activities, return_exceptions=True)
+        await asyncio.gather(*activities, return_exceptions=True)
+        await self._loop.shutdown_asyncgens()
         self._planner.held.clear()
+        self._last_input = None
 
     def _spawn(self, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         activity = self._loop.create_task(coroutine)
         self._activities.add(activity)
-        activity.add_done_callback(self._activities.discard)
+        activity.add_done_callback(self._on_activity_done)
         return activity
+
+    def _on_activity_done(self, activity: asyncio.Task[None]) -> None:
+        if activity in self._activities:  # otherwise it was cancelled on purpose
+            self._activities.remove(activity)
+            activity.result()  # passes an exception to _on_defect()
 
     # ---- reporting delays ----
 
@@ -175,24 +258,26 @@ class Tracker:
 
     # ---- calls ----
 
-    def _accept(self, owner: Owner, calls: list[Call]) -> None:
-        if not self._open:
-            self._note_progress()
-        self._open[owner] = {call.index: call for call in calls}
-        self._planner.held.extend(calls)
+    def _list_calls(self) -> list[Call]:
+        with self._lock:
+            return [call for calls in self._open.values() for call in calls.values()]
 
     def _release(self, call: Call) -> Owner:
         """Mark a call as finished, and return its owner, which still needs the outcome."""
-        owner, call.owner, call.arguments = call.owner, None, None
+        owner, call.owner, call.pack, call.arguments, call.bundle = call.owner, None, None, None, None
         assert owner
-        del self._open[owner][call.index]
-        if not self._open[owner]:
-            del self._open[owner]
-        if call.batch:
-            call.batch.unfinished -= 1
-            call.batch = None
-        self._notify()
+        with self._lock:
+            del self._open[owner][call.index]
+            if not self._open[owner]:
+                del self._open[owner]
+        self._detach(call)
         return owner
+
+    def _detach(self, call: Call) -> None:
+        if call.batch:
+            batch, call.batch = call.batch, None
+            batch.unfinished -= 1
+        self._notify()
 
     def _fail(self, calls: Iterable[Call], error: BaseException) -> None:
         for call in calls:
@@ -203,7 +288,8 @@ class Tracker:
         """Take calls out of their batch, and make them the next to be submitted."""
         for call in reversed(calls):
             if call.owner:
-                call.batch = call.task = None
+                self._detach(call)
+                call.task = None
                 call.owner._set_task(call.index, None)
                 self._planner.held.appendleft(call)
         if self._cancel_waiting:
@@ -236,6 +322,8 @@ class Tracker:
             queue = check_item((await self.client._call("queue.list", {"queue": self._queue}))["items"][0])
             planner.capacity = self._settings.get_capacity(queue.get("slots", 0))
             planner.tasks_max = min(TASKS_MAX, max(1, (queue.get("max_waiting") or 2 * TASKS_MAX) // 2))
+            if self._settings.max_workers == 1:  # a second task would overtake the calls that the first has left
+                planner.tasks_max = 1
             if not self._sender.has_store:
                 await self._sender.probe_store()
             self._next_survey = time.monotonic() + SURVEY_INTERVAL_S
@@ -247,15 +335,26 @@ class Tracker:
 
     async def _prepare(self, batch: Batch) -> None:
         """Make the definition of a new batch, and upload its input."""
+        for call in batch.calls:
+            call.get_parts()
+            if call.error:
+                self._fail([call], call.error)
+        self._apply_cancellations(batch)
+        if batch not in self._unsent:
+            return
         parts = self._settings.make_input(batch)
         while not self._sender.has_store and len(batch.calls) > 1 and not self._sender.compress(parts):
-            batch.unfinished = half = len(batch.calls) // 2
+            half = len(batch.calls) // 2
             batch.calls, rest = batch.calls[:half], batch.calls[half:]
             self._hold_back(rest)
             parts = self._settings.make_input(batch)
-        bundle = batch.calls[0].function.bundle
+        bundle = batch.calls[0].bundle
+        assert bundle
         batch.definition = await self._sender.attach(self._settings.make_task(batch), bundle, parts)
         batch.size = len(json.dumps(batch.definition))
+        for call in batch.calls:
+            if call.pack:
+                call.arguments, self._last_input = None, parts if self._planner.held else None
 
     async def _prepare_request(self) -> list[Batch]:
         """Return the first unsent batches. A cancellation may remove any new one while another is uploaded."""
@@ -279,8 +378,13 @@ class Tracker:
         had_uploads = bool(self._sender.uploaded)
         batches = await self._prepare_request()
         states = [batch.state for batch in batches]
-        for batch in batches:
-            batch.state = State.UNCONFIRMED
+        with self._lock:
+            cancelled = [call for batch in batches for call in batch.list_open() if call.is_cancelled]
+            for batch in () if cancelled else batches:
+                batch.state = State.UNCONFIRMED
+        if cancelled:
+            self._cancel_calls(cancelled)
+            return
         failure: Exception = Error("the reply is incomplete")
         request = {"queue": self._queue, "tasks": [batch.definition for batch in batches]}
         try:
@@ -326,6 +430,8 @@ class Tracker:
             if call.owner:
                 call.task = CallTask(self.client, batch.info, returns=self._settings.task["return"])
                 call.owner._set_task(call.index, call.task)
+        if len(batch.calls) > 1 and batch.budget_s < math.inf:
+            self._spawn(self._await_overrun(batch))
 
     # ---- waiting ----
 
@@ -334,6 +440,7 @@ class Tracker:
         # logarithmic, and restarts the wait for a task only a logarithmic number of times.
         while self._waits and len(self._waits[-1][0]) <= 2 * len(ids):
             absorbed, activity = self._waits.pop()
+            self._activities.discard(activity)
             activity.cancel()
             ids |= absorbed
         if ids:
@@ -354,25 +461,44 @@ class Tracker:
                 self._ended_batches.add(batch)
         except Exception as error:
             while ids:
-                self._fail(self._end(ids.pop()).calls, error)
+                self._fail(self._end(ids.pop()).list_open(), error)
+
+    async def _await_overrun(self, batch: Batch) -> None:
+        task, began, overrun = Task(self.client, batch.info), time.monotonic(), None
+        await asyncio.sleep(batch.budget_s + OVERRUN_S)
+        while batch.state is State.LIVE and not overrun:
+            await asyncio.sleep(min(max(POLL_MIN_S, POLL_SHARE * (time.monotonic() - began)), POLL_MAX_S))
+            with contextlib.suppress(Error):
+                handles = [call.task if call.batch is batch else None for call in batch.calls]
+                overrun = await fetch_overrun(task, self._settings.report_stream, handles)
+        if overrun and task.id in self._live:
+            count, outcome = overrun
+            self._deliver(batch, task, outcome)
+            self._hold_back(batch.list_open(slice(len(outcome.calls))) + batch.list_open(slice(count + 1, None)))
+            self._apply_cancellations(batch)
 
     async def _complete(self, batch: Batch, item: Json, was_cancelled: bool) -> None:
         try:
             task = Task(self.client, check_item(item))
             for call in batch.calls:
-                if call.task:
+                if call.task and call.task.id == task.id:
                     call.task.info = item
-            self._distribute(batch, task, await self._download(batch, task), was_cancelled)
+            outcome = await self._download(batch, task)
+            if self._sender.has_store and not self._settings.returns and item.get("files_bytes", 0) >= RELEASED_MIN:
+                self._to_release.append(task.id)
+            self._deliver(batch, task, outcome)
+            if "startup" not in (outcome.last or {}) and not was_cancelled:
+                self._handle_crash(batch, task, outcome)
         except (NotFound, OutputIncomplete) as error:
-            for call in batch.calls:
+            for call in batch.list_open():
                 call.losses += 1
                 if call.losses > LOSSES_MAX or not self._settings.may_repeat:
                     self._fail([call], error)
             if batch.unfinished:
                 log.warning("running %d calls again, because their values are lost: %s", batch.unfinished, error)
-            self._hold_back(batch.calls)
         except Exception as error:
-            self._fail(batch.calls, error)
+            self._fail(batch.list_open(), error)
+        self._hold_back(batch.list_open())
         self._ended_batches.remove(batch)
         self._notify()
 
@@ -392,30 +518,30 @@ class Tracker:
             await asyncio.sleep(DOWNLOAD_PAUSE_S)
         return Outcome()
 
-    def _distribute(self, batch: Batch, task: Task, outcome: Outcome, was_cancelled: bool) -> None:
-        """Finish the calls of a batch, or hold them back, as the table at the top of this file describes."""
+    def _deliver(self, batch: Batch, task: Task, outcome: Outcome) -> None:
+        """Finish the calls that have a record, unless they must be repeated."""
         last, is_shared = outcome.last or {}, len(batch.calls) > 1
         self._planner.measure(batch, [report["seconds"] for report, _, _ in outcome.calls], last.get("startup", 0))
         if last.get("left"):
             _warn_of_left_files(batch.calls[0].function.name, last["left"])
+        for call in batch.list_open()[:1]:
+            assert call.bundle
+            reject_incomplete_calls(task, outcome, call.bundle, self._settings.unwanted)
         for call, (report, value, error) in zip(batch.calls, outcome.calls):
-            if call.finished:
+            if call.batch is not batch:
                 continue
             assert call.task
-            call.task._output = report["output"]
+            call.task._output, call.task._offsets = report["output"], ()
             if report["failure"] and is_shared and self._settings.task.get("retries"):
                 call.alone, call.attempts = True, 1
             elif error is None and task.info.get("reason_code") == "ReturnFailed":
                 self._fail([call], make_failure(task))
             else:
                 self._release(call)._set_outcome(call.index, value, error)
-        if "startup" not in last and not was_cancelled:
-            self._handle_crash(batch, task, outcome)
-        self._hold_back(batch.calls)
 
     def _handle_crash(self, batch: Batch, task: Task, outcome: Outcome) -> None:
         """Deal with the calls without a record, after a task that has not ended regularly."""
-        rest = batch.calls[len(outcome.calls) :]
+        rest = batch.list_open(slice(len(outcome.calls), None))
         if len(batch.calls) > 1 and task.state in CRASHED:
             # Without records, the position of the runner may be unknown.
             is_known = outcome.calls or task.info.get("files_bytes") and not task.info.get("files_incomplete")
@@ -432,7 +558,7 @@ class Tracker:
     # ---- cancelling ----
 
     def _cancel_calls(self, calls: Iterable[Call]) -> None:
-        unfinished = [call for call in calls if not call.finished]
+        unfinished = [call for call in list(calls) if not call.finished]
         batches = {call.batch for call in unfinished if call.batch}
         for call in unfinished:
             self._release(call)._set_cancelled(call.index)
@@ -440,13 +566,13 @@ class Tracker:
             self._apply_cancellations(batch)
 
     def _apply_cancellations(self, batch: Batch) -> None:
-        """Stop a batch that has a cancelled call. Its other calls will be held back again."""
+        """Stop a batch that has lost a call, unless that could interrupt another. The others are held back again."""
         if batch.unfinished == len(batch.calls):
             return
         if batch.state is State.NEW and batch in self._unsent:
             self._unsent.remove(batch)
             self._hold_back(batch.calls)
-        elif batch.state is State.LIVE:
+        elif batch.state is State.LIVE and (batch.is_held or not batch.unfinished):
             batch.state = State.CANCELLING
             self._to_cancel.append(batch.info["id"])
             self._notify()
@@ -456,7 +582,7 @@ class Tracker:
         self._cancel_waiting |= cancel_waiting
         self._cancel_all |= cancel_all
         if cancel_all:
-            self._cancel_calls(call for calls in self._open.values() for call in calls.values())
+            self._cancel_calls(self._list_calls())
         elif cancel_waiting:
             self._cancel_calls([*self._planner.held, *(call for batch in self._unsent for call in batch.calls)])
             self._spawn(self._cancel_waiting_tasks())
@@ -470,7 +596,7 @@ class Tracker:
             items = []
         for id, item in zip(ids, items):
             if id in self._live and item.get("state") in NOT_STARTED:
-                self._cancel_calls(self._live[id].calls)
+                self._cancel_calls(self._live[id].list_open())
 
     async def _cancel_tasks(self) -> None:
         ids, self._to_cancel = self._to_cancel, []

@@ -2,9 +2,11 @@
 """Moves the data of a batch: its input into the task or the file store, and its outcome back; see _runner.py."""
 from __future__ import annotations
 
+import base64
 import dataclasses
 import io
 import pickle
+import re
 import tarfile
 import weakref
 import zlib
@@ -14,6 +16,7 @@ from . import _runner, _upload
 from ._client import Client
 from ._definition import encode
 from ._errors import Json, RemoteError, TooLarge
+from ._future import STREAMS
 from ._modules import Bundle
 from ._payload import Blob, OutcomeUnpickler, compress_within
 from ._task import Task
@@ -106,6 +109,38 @@ async def fetch_outcome(task: Task) -> Outcome:
     return Outcome()
 
 
+async def fetch_overrun(task: Task, stream: int, handles: list[Any]) -> tuple[int, Outcome] | None:
+    """Return the number of finished calls and their outcome, if the output of a running batch reports an overrun.
+
+    Also limits the output of the next call to its own. handles has the CallTask of each call, or None.
+    """
+    data = await task.output.aio(STREAMS[stream], wait=False)
+    prefix = re.escape(_runner.OVERRUN_PREFIX % task.id)
+    match = re.search(prefix.encode() + rb"(\d+) (\S+) *\n", data)
+    if not match:
+        return None
+    count, records = int(match[1]), zlib.decompress(base64.b64decode(match[2]))
+    outcome = _load_outcome(task, io.BytesIO(records), len(records))
+    if count < len(handles) and (handle := handles[count]):
+        offsets = [sum(len(report["output"][number]) for report, _, _ in outcome.calls[:count]) for number in (0, 1)]
+        handle._output = [data[offsets[stream] : match.start()] if number == stream else b"" for number in (0, 1)]
+        offsets[stream] = match.end()
+        handle._offsets = offsets
+    return count, outcome
+
+
+def reject_incomplete_calls(task: Task, outcome: Outcome, bundle: Bundle, unwanted: list[str]) -> None:
+    """Fail the calls that have looked for a local file that was not sent."""
+    inherited = None
+    for number, (report, _, cause) in enumerate(outcome.calls):
+        if message := bundle.find_unsent(report["paths"], unwanted) or inherited:
+            error = make_exception(task, (None, message, ""))
+            error.__cause__ = cause
+            outcome.calls[number] = report, None, error
+            if not isinstance(cause, FileNotFoundError):  # the process may have kept a default for the later calls
+                inherited = message
+
+
 def _load_outcome(task: Task, file: IO[bytes], end: int) -> Outcome:
     outcome, offset = Outcome(), file.tell()
     while offset + _runner.HEADER.size <= end:
@@ -122,7 +157,7 @@ def _load_outcome(task: Task, file: IO[bytes], end: int) -> Outcome:
         else:
             try:
                 outcome.calls.append((report, OutcomeUnpickler(file).load(), None))
-            except Exception as problem:
+            except BaseException as problem:
                 error = make_exception(task, (None, f"cannot load the returned value: {problem!r}", ""))
                 error.__cause__ = problem
                 outcome.calls.append((report, None, error))
@@ -138,7 +173,7 @@ def make_exception(task: Task, failure: _runner.Failure) -> BaseException:
     if pickled:
         try:
             error = OutcomeUnpickler(io.BytesIO(pickled)).load()
-        except Exception:
+        except BaseException:
             pass  # the RemoteError has the name and the text of the exception
     if trace:
         error.__cause__ = RemoteTraceback(f"{where}\n{trace.rstrip()}")

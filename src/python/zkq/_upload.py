@@ -120,13 +120,19 @@ class Files:
                 path, os.path.join(directory, name))
             self._walk(name, path, path, {MEMBER} if of_member else {EXTERNAL} if is_external else set())
 
-    def add_missing(self, name: str, source: str | bytes) -> None:
-        """Add a regular file from its path or its contents, unless there is one with that name."""
+    def add_missing(self, name: str, source: str | bytes, replace: bool = False) -> None:
+        """Add a regular file from its path or its contents, unless there is one with that name and replace is false."""
+        if replace:
+            self._entries.pop(name, None)
         flags = {PROGRAM} if name == self._script else set()
         if isinstance(source, bytes):
             self._entries.setdefault(name, Entry(name, FILE, source, flags | {EXTERNAL, NO_TIME}))
         else:
             self._entries.setdefault(name, Entry(name, FILE, source, flags | {EXTERNAL}, os.stat(source)))
+
+    def list_names(self) -> list[str]:
+        """Return the names on the worker."""
+        return list(self._entries)
 
     def list_paths(self) -> list[str]:
         """Return the local files and directories."""

@@ -23,7 +23,8 @@ from . import _dask_worker
 from ._client import Client
 from ._definition import make_task, to_request
 from ._errors import Error, Json, OutcomeUnknown, TooLarge, check_item, escape
-from ._modules import FileOptions, Snapshot, is_installed
+from ._imports import is_installed
+from ._modules import FileOptions, Snapshot
 from ._outage import EXPLAIN_MAX_S, EXPLAIN_MIN_S, Backoff, explain_wait, is_temporary, repeat
 from ._task import Task, make_failure
 from ._upload import put_tree
@@ -83,7 +84,7 @@ class _LocalModules:
         files = {**task.pop("files", {}), LAUNCHER: Path(_dask_worker.__file__).read_bytes()}
         sent, shared = ([os.path.abspath(path) for path in task.pop(name, [])] for name in ("send", "share"))
         own = FileOptions(sent, files, os.getcwd(), task.pop("exclude", []), shared)
-        modules = {name.partition(".")[0] for name in list(sys.modules)} - {"zkq"}
+        modules = {name.partition(".")[0] for name in list(sys.modules)}
         if not self._snapshot or not self._snapshot.covers(modules):
             self._snapshot = Snapshot(modules, own, self._snapshot)
         bundle, queue, name = self._snapshot.bundle, options["queue"], "Python modules"
@@ -96,7 +97,7 @@ class _LocalModules:
                 archive = await put_tree(client, queue, map(bytes, bundle.pieces), name, bundle.size)
         except TooLarge as error:
             if not self._warned:
-                names = ", ".join(self._snapshot.packages + own.send)
+                names = ", ".join(sorted(self._snapshot.packages) + own.send)
                 log.warning("cannot send %s, so Dask workers need a shared file system: %s", names, error)
             self._warned = True
             return {**task, "send": own.send, "share": own.share, "exclude": own.exclude, "files": files}
@@ -105,13 +106,12 @@ class _LocalModules:
     @staticmethod
     def _describe(snapshot: Snapshot) -> str:
         """Return the data from which a worker decides whether it shares each local module with this process."""
-        edited = {module.name.partition(".")[0] for module in snapshot.edited.values()}
         modules = {}
-        for name in snapshot.local_paths.keys() - {"zkq"}:
-            paths, data = list(map(str, snapshot.local_paths[name])), list(snapshot.data_files.get(name, ()))
-            needed = name in snapshot.packages
-            fingerprint = None if name in edited else _dask_worker.make_fingerprint(paths + data, needed)
-            modules[name] = {"paths": paths, "data": data, "needed": needed, "fingerprint": fingerprint}
+        for name, tops in snapshot.local_paths.items():
+            paths, needed = list(map(str, tops)), name in snapshot.packages
+            fingerprint = None if name in snapshot.edited.values() else _dask_worker.make_fingerprint(paths, needed)
+            places = list(map(snapshot.get_place, tops))
+            modules[name] = {"paths": paths, "places": places, "needed": needed, "fingerprint": fingerprint}
         return _dask_worker.encode(modules)
 
 
