@@ -5,6 +5,7 @@ pytest runs this file only when it is named. "sh tests/run libraries" installs t
 """
 import asyncio
 import concurrent.futures
+import dataclasses
 import functools
 import multiprocessing
 import re
@@ -141,6 +142,15 @@ def test_global_generator_of_numpy_is_fresh(cluster):
     normal = np.random.normal
     with zkq.Executor(1) as executor:
         assert len({future.result() for future in [executor.submit(lambda: normal()) for _ in range(20)]}) == 20
+
+
+def test_dataclass_with_slots(cluster):
+    @dataclasses.dataclass(slots=True)
+    class Point:
+        x: int
+
+    with zkq.Executor() as executor:
+        assert executor.submit(dataclasses.replace, Point(1), x=2).result() == Point(2)
 
 
 def test_autoreload_of_ipython(cluster, tmp_path):

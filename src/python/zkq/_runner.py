@@ -62,6 +62,7 @@ THREAD_VARIABLES += ["LOKY_MAX_CPU_COUNT", "POLARS_MAX_THREADS"]
 # The objects that these modules own are pickled by name. A copy of a marker of dataclasses is not recognized, and a
 # copy of a global generator would give each call the same numbers.
 SINGLETON_MODULES = {"dataclasses", "numpy.random.mtrand", "random"}
+SLOTTED_DATACLASS = {"__dataclass_fields__", "__slots__"}
 # These modules only look for code, or announce the pattern for which they list a directory.
 SEARCHING_MODULES = ("glob.", "importlib._bootstrap", "importlib.metadata.", "importlib_metadata.", "pathlib.",
                      "pkg_resources.", "pkgutil.")
@@ -95,7 +96,11 @@ def get_pickler_class() -> Any:
             for name, member in vars(sys.modules[module]).items() if module in SINGLETON_MODULES else ():
                 if member is value:
                     return getattr, (sys.modules[module], name)
-            return super().reducer_override(value)
+            reduced = super().reducer_override(value)
+            # Cloudpickle 3 leaves the slots out of the new class, whose instances the original class then cannot load.
+            if isinstance(value, type) and reduced is not NotImplemented and vars(value).keys() >= SLOTTED_DATACLASS:
+                reduced[1][3]["__slots__"] = vars(value)["__slots__"]
+            return reduced
 
     return Pickler
 
