@@ -109,6 +109,22 @@ class Runs(unittest.TestCase):
         self.zkq("cron", "cancel", "load", code=1)
         self.cluster.audit()
 
+    def test_cancelled_days_are_missing(self):
+        """The days between the two backfills have never been requested, and must not run."""
+        self.set_load(*daily(2))
+        self.client.write("hold", "")
+        first = self.zkq("cron", "run", "--date=2025-11-01..2025-11-04", "load").stdout.split()[0]
+        self.cluster.wait(self.logged, 60, "the first day runs")
+        self.zkq("cron", "run", "--date=2025-11-06..2025-11-07", "load")
+        self.zkq("cron", "cancel", "load")
+        os.remove(self.client.path("hold"))
+        self.zkq("wait", first)
+        for line in self.zkq("cron", "show", "load").stdout.splitlines():
+            if line.startswith("Missing"):
+                self.zkq(*shlex.split(line.partition(": ")[2])[1:], "--wait")
+        self.assertEqual(sorted(line[0] for line in self.logged()), ["2025-11-0%d" % day for day in (1, 2, 3, 4, 6, 7)])
+        self.assertNotIn("Missing", self.zkq("cron", "show", "load").stdout)
+
     def test_concurrent_backfills_run_each_time_once(self):
         def backfill(name):
             return self.zkq("cron", "run", "--date=2025-11-01..2025-11-08", name).stdout.split()

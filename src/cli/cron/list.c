@@ -162,7 +162,7 @@ print_upcoming(const json_t *runs)
 static bool
 is_alike(const json_t *run, const json_t *other)
 {
-	return other && !get_string(run, "id") && !get_string(other, "id") &&
+	return other && !get_bool(other, "before_gap") && !get_string(run, "id") && !get_string(other, "id") &&
 	    has_string(other, "state", get_string(run, "state")) &&
 	    strcmp(get_string_or(run, "reason_code", ""), get_string_or(other, "reason_code", "")) == 0 &&
 	    strcmp(get_string_or(run, "detail", ""), get_string_or(other, "detail", "")) == 0;
@@ -198,25 +198,32 @@ measure_time(const char *time)
 	return has_prefix(time + strlen("2026-12-24T02:30"), ":00") ? 16 : 19;
 }
 
-/* Prints how many scheduled times have not succeeded, and the command that runs them. */
+/*
+ * Prints how many scheduled times have not succeeded, and the command that runs them. A range must not include times
+ * without a row, which would run too, so each gap in the table begins another line.
+ */
 static void
-print_gaps(const json_t *schedule)
+print_missing(const json_t *schedule)
 {
+	const json_t *runs = json_object_get(schedule, "last");
 	const char *first = NULL, *last = NULL;
 	int count = 0;
 
-	EACH_ITEM (run, json_object_get(schedule, "last")) {
-		if (has_any(run, "state", "done blocked unknown") || get_bool(run, "live") ||
-		    has_string(run, "trigger", "manual"))
+	EACH_ITEM (run, runs) {
+		const json_t *older = json_array_get(runs, run_index + 1);
+
+		if (!has_any(run, "state", "done blocked unknown") && !get_bool(run, "live") &&
+		    !has_string(run, "trigger", "manual")) {
+			first = get_string(run, "at");
+			last = count++ ? last : first;
+		}
+		if (count == 0 || (older && !get_bool(older, "before_gap")))
 			continue;
-		first = get_string(run, "at");
-		last = count++ ? last : first;
+		printf("Missing   %d time%s: zkq cron run %s -Q %s --date %.*s..%.*s\n", count, plural(count),
+		    get_string(schedule, "name"), get_string(schedule, "queue"), measure_time(first), first,
+		    measure_time(last), last);
+		count = 0;
 	}
-	if (count == 0)
-		return;
-	printf("Missing   %d time%s: zkq cron run %s -Q %s --date %.*s..%.*s\n", count, plural(count),
-	    get_string(schedule, "name"), get_string(schedule, "queue"), measure_time(first), first, measure_time(last),
-	    last);
 }
 
 static void
@@ -267,7 +274,7 @@ print_schedule(const json_t *schedule)
 	print_table(json_object_get(schedule, "last"));
 	if (cron_clock(get_string(schedule, "forgotten"), time))
 		printf("          other times up to %s are no longer remembered\n", time);
-	print_gaps(schedule);
+	print_missing(schedule);
 	printf("See also  'zkq status -Q %s --schedule %s', which lists every try\n", get_string(schedule, "queue"),
 	    get_string(schedule, "name"));
 }

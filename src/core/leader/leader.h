@@ -229,6 +229,8 @@ bool schedule_is_absent(const struct queue *queue, const char *name);
 const struct rec_cursor *schedule_table(const struct queue *queue, const char *name);
 /* Returns whether the outcome of the task with this token has yet to reach the table of the schedule. */
 bool schedule_is_recording(const struct queue *queue, const char *name, const char *token);
+/* Returns whether the task is a waiting try that must not end until its time has a row, and then requests that row. */
+bool schedule_request_row(struct dispatcher *d, const struct task *task);
 /* Returns whether the schedule has no problem left, such as an open failure. Only then is a success a recovery. */
 bool schedule_has_recovered(const struct dispatcher *d, const struct queue *queue, const char *name);
 /* Returns whether a table may still need a result of this segment, which retention must then keep. */

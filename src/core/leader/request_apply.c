@@ -328,12 +328,16 @@ apply_request(struct dispatcher *d, struct request_item *item)
 {
 	struct task *task = item->task;
 
-	if (request_queue_first(task) != item)
+	if (request_queue_first(task) != item) {
 		request_queue_block(item); /* wait until the earlier request is complete */
-	else if (task->phase == TASK_CLAIMED)
+	} else if (task->phase == TASK_CLAIMED) {
 		return apply_to_claimed(d, item, task->aux.claim);
-	else
+	} else if (item->request->wanted.cancel && schedule_request_row(d, task)) {
+		item->not_before_ms = d->now_ms + ASK_AGAIN_PAUSE_MS;
+		return false;
+	} else {
 		apply_to_waiting(d, item, task);
+	}
 	return true;
 }
 

@@ -564,6 +564,7 @@ decide_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_rep
 	if (admits)
 		turn_count = tries_admit(d->tree, schedule->queue, schedule->name, record, input.followed,
 		    &decided.cursor, &turns);
+	decided.changed |= tries_record_cancelled(arena, schedule->queue, schedule->name, &decided.cursor);
 	if (!decided.changed && !has_outcomes && turn_count == 0) {
 		set_next_check_at(d, schedule, decided.next_ms);
 		return;
@@ -1073,6 +1074,26 @@ schedule_is_recording(const struct queue *queue, const char *name, const char *t
 		if (strcmp(schedule->table.live[i].id.token, token) == 0)
 			return true;
 	return !schedule->is_current;
+}
+
+bool
+schedule_request_row(struct dispatcher *d, const struct task *task)
+{
+	const struct condition *condition = condition_find(task->conditions, CONDITION_TURN);
+	const struct queue *queue = task->segment->queue;
+	struct turn turn;
+
+	/* A cancellation must not wait for a table that cannot be written. */
+	if (!condition || !turn_parse(condition->text, &turn) || queue->deleting || queue->signing_key_warned)
+		return false;
+	struct schedule *schedule = find_schedule(queue, turn.schedule);
+
+	if (!schedule || is_suspended(schedule))
+		return !queue->rules->schedule->list->answered;
+	if (schedule->is_current && !tries_lacks_row(&schedule->table, &turn))
+		return false;
+	check_soon(d, schedule);
+	return true;
 }
 
 bool

@@ -16,6 +16,7 @@
 #include "core/tree/condition.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
+#include "core/tree/request_queue.h"
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
 #include "core/util/alloc.h"
@@ -240,6 +241,35 @@ tries_track(struct tree *tree, struct tries *tries, const struct rec_cursor *tab
 	}
 }
 
+/* ---- cancellation before admission ---- */
+
+static bool
+is_being_cancelled(const struct task *task)
+{
+	const struct request_item *item = task ? request_queue_first(task) : NULL;
+
+	return item && item->request->wanted.cancel;
+}
+
+bool
+tries_lacks_row(const struct rec_cursor *table, const struct turn *turn)
+{
+	return turn->origin != RUN_MANUAL && turn->at_ms > table->forgotten_ms && !run_table_find(table, turn->at_ms);
+}
+
+bool
+tries_record_cancelled(struct arena *arena, const struct queue *queue, const char *name, struct rec_cursor *table)
+{
+	const int run_count = table->run_count;
+	struct turn turn;
+
+	for (const struct condition_znode *znode = queue->turns; znode; znode = znode->waiting_next)
+		if (is_being_cancelled(znode->conditions->task) && turn_parse(znode->value.text, &turn) &&
+		    strcmp(turn.schedule, name) == 0 && tries_lacks_row(table, &turn))
+			run_table_add_cancelled(arena, table, turn.at_ms);
+	return table->run_count > run_count;
+}
+
 /* ---- admission ---- */
 
 struct candidate {
@@ -253,7 +283,7 @@ tries_parse_turn(const struct tree *tree, const struct condition_znode *znode, s
 	const struct task *task = znode->conditions->task;
 
 	/* A try that still waits for something else must not delay the regular runs. */
-	return task && task->phase == TASK_BLOCKED && !condition_has_dependency(task) &&
+	return task && task->phase == TASK_BLOCKED && !is_being_cancelled(task) && !condition_has_dependency(task) &&
 	    !condition_start_ms(tree, task) && turn_parse(znode->value.text, turn);
 }
 

@@ -33,6 +33,11 @@ enum tries_state tries_poll(struct tree *tree, struct tries *tries);
 /* Applies the known outcomes and dismissals to a copy of the table. Returns false if there are no outcomes. */
 bool tries_record(struct arena *arena, const struct tries *tries, struct rec_cursor *table);
 
+/* Returns whether the time of a waiting try needs a row before that try may end. */
+bool tries_lacks_row(const struct rec_cursor *table, const struct turn *turn);
+/* Adds those rows for the tries of the named schedule that are being cancelled. Returns whether there are any. */
+bool tries_record_cancelled(struct arena *arena, const struct queue *queue, const char *name, struct rec_cursor *table);
+
 /* Parses a condition from queue.turns. Returns false if its task is unknown, or waits for something else as well. */
 bool tries_parse_turn(const struct tree *tree, const struct condition_znode *znode, struct turn *turn);
 /*

@@ -144,6 +144,12 @@ run_table_add_no_task(struct arena *arena, struct rec_cursor *table, int64_t at_
 }
 
 void
+run_table_add_cancelled(struct arena *arena, struct rec_cursor *table, int64_t at_ms)
+{
+	put_row(arena, table, (struct rec_run){ .at_ms = at_ms, .state = STATE_CANCELLED });
+}
+
+void
 run_table_start_try(struct arena *arena, struct rec_cursor *table, const struct rec_try *try)
 {
 	const struct rec_run *old = run_table_find(table, try->at_ms);

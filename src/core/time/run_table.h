@@ -28,6 +28,8 @@ bool run_table_excludes(const struct rec_cursor *table, int64_t at_ms);
 /* Records that a time gets no task, unless it has had one. why is borrowed, and may be NULL. */
 void run_table_add_no_task(struct arena *arena, struct rec_cursor *table, int64_t at_ms, enum no_task_reason reason,
     const char *why);
+/* Records that the only try of a time is cancelled before its admission. */
+void run_table_add_cancelled(struct arena *arena, struct rec_cursor *table, int64_t at_ms);
 /* Adds a try to the live ones. */
 void run_table_start_try(struct arena *arena, struct rec_cursor *table, const struct rec_try *try);
 /*

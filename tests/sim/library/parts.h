@@ -184,6 +184,7 @@ action_fn act_run;
 void runs_on_created(struct library *library, struct known_task *try, const struct known_task *old,
     const json_t *definition);
 void runs_on_assigned(struct library *library, struct known_task *task);
+void runs_on_ended(struct library *library, const struct known_task *try);
 /* Call it after the other changes of the transaction have been processed. */
 void runs_on_cursor(struct library *library, const struct txn *txn, const struct change *change,
     const struct node *node);

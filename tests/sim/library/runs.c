@@ -212,6 +212,24 @@ lists_try(const struct rec_cursor *table, const struct rec_try *try)
 }
 
 void
+runs_on_ended(struct library *library, const struct known_task *try)
+{
+	const struct known_schedule *schedule = try->schedule;
+	struct arena arena = { 0 };
+
+	if (try->end != STATE_CANCELLED || try->is_live || try->is_manual || !schedule->exists.value ||
+	    try->accepted_zxid < schedule->exists.changed_zxid)
+		return;
+	const struct znode *cursor = tree_find(ensemble_tree(library->cluster->ensemble),
+	    arena_printf(&arena, QUEUE_PATH "/cursors/own%d", (int)(schedule - library->schedules)));
+	const struct rec_cursor table = decode_cursor(&arena, cursor ? cursor->blob : NULL);
+
+	if (try->at_ms > table.forgotten_ms && !find_row(&table, try->at_ms))
+		VIOLATION(library, "R2: %s is cancelled before its turn, and its time has no row", try->id);
+	arena_free(&arena);
+}
+
+void
 runs_on_cursor(struct library *library, const struct txn *txn, const struct change *change, const struct node *node)
 {
 	struct known_schedule *schedule = schedules_find(library, node->schedule);

@@ -139,6 +139,8 @@ on_result_changed(struct library *library, const struct txn *txn, const struct c
 		task->ended_zxid = txn->zxid;
 		if (task->end == STATE_DONE)
 			retry_on_done(library, task);
+		if (task->schedule)
+			runs_on_ended(library, task);
 	}
 	arena_free(&arena);
 }

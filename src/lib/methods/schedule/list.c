@@ -238,12 +238,26 @@ add_unfinished(struct reading *reading, json_t *ids, struct rec_cursor *table, c
 		run_table_add_no_task(&reading->arena, table, at_ms, NO_TASK_NONE, NULL);
 }
 
-static void
-describe_table(struct reading *reading, json_t *item, struct schedule_znodes *schedule, const struct zone *zone)
+/* Returns whether a scheduled time between two rows has none, which happens only before the schedule's creation. */
+static bool
+has_gap(const struct rec_cursor *table, const struct calendar *calendar, int64_t older_ms, int64_t newer_ms)
 {
+	if (!calendar || older_ms >= table->since_ms)
+		return false;
+	/* One time is allowed, because it takes the place of either row if the times have changed. */
+	const int64_t next_s = calendar_next(&calendar->times, &calendar->zone, older_ms / 1000);
+
+	return calendar_next(&calendar->times, &calendar->zone, next_s) <= newer_ms / 1000;
+}
+
+/* calendar is NULL if the schedule is invalid. */
+static void
+describe_table(struct reading *reading, json_t *item, struct schedule_znodes *schedule, const struct calendar *calendar)
+{
+	const struct zone *zone = calendar ? &calendar->zone : NULL;
 	struct rec_cursor *table = &schedule->cursor;
 	json_t *rows = put_value(item, "last", json_array()), *unfinished = put_value(item, "unfinished", json_array());
-	int64_t skipped = table->skipped;
+	int64_t skipped = table->skipped, newer_ms = 0;
 
 	for (int i = 0; i < table->live_count; i++)
 		add_unfinished(reading, unfinished, table, &table->live[i].id, table->live[i].at_ms);
@@ -255,11 +269,17 @@ describe_table(struct reading *reading, json_t *item, struct schedule_znodes *sc
 			    &try->id, try->turn.at_ms);
 	}
 	for (int i = table->run_count - 1; i >= 0; i--) {
-		if (json_array_size(rows) < (size_t)reading->query.history)
-			add_value(rows, describe_row(schedule, &table->runs[i], zone));
-		if (table->runs[i].open && reading->query.history > 0)
-			add_value(ensure_array(item, "open_failures"), describe_run(&table->runs[i], zone));
-		skipped -= table->runs[i].reason == NO_TASK_WAITING;
+		const struct rec_run *run = &table->runs[i];
+		const bool is_shown = json_array_size(rows) < (size_t)reading->query.history;
+		json_t *row = is_shown ? add_value(rows, describe_row(schedule, run, zone)) : NULL;
+
+		if (row && run->origin != RUN_MANUAL && has_gap(table, calendar, run->at_ms, newer_ms))
+			put_bool(row, "before_gap", true);
+		if (run->origin != RUN_MANUAL)
+			newer_ms = run->at_ms;
+		if (run->open && reading->query.history > 0)
+			add_value(ensure_array(item, "open_failures"), describe_run(run, zone));
+		skipped -= run->reason == NO_TASK_WAITING;
 	}
 	put_zoned_time(item, "last_done", table->done_ms, zone);
 	put_zoned_time(item, "forgotten", table->forgotten_ms, zone);
@@ -370,7 +390,7 @@ describe_schedule(struct reading *reading, json_t *item, struct schedule_znodes 
 		if (reading->query.upcoming)
 			put_upcoming(item, &calendar, now_ms, reading->query.upcoming);
 	}
-	describe_table(reading, item, schedule, zone);
+	describe_table(reading, item, schedule, problem ? NULL : &calendar);
 	put_json(item, "schedule", schedule->text, schedule->len);
 }
 
