@@ -270,5 +270,5 @@ const struct field cursor_fields[] = { TIME(rec_cursor, "at", at_ms), FIELD(rec_
 	FIELD(rec_cursor, "created", created, .always = true), FIELD(rec_cursor, "skipped", skipped, .always = true),
 	FIELD(rec_cursor, "missed", missed, .always = true), FIELD(rec_cursor, "missed_since", missed_since),
 	TIME(rec_cursor, "since", since_ms), TIME(rec_cursor, "forgotten", forgotten_ms),
-	TIME(rec_cursor, "dismissed", dismissed_ms), LIST(rec_cursor, "live", live, live_count, try_fields),
+	TIME(rec_cursor, "zone_changed", zone_changed_ms), TIME(rec_cursor, "dismissed", dismissed_ms), LIST(rec_cursor, "live", live, live_count, try_fields),
 	OWN(write_runs, read_runs), END };

@@ -148,7 +148,35 @@ class Runs(unittest.TestCase):
         self.zkq("cron", "run", "--date=2025-11-01 02:30", "mart")
         self.assertRegex(self.zkq("status").stdout, r"SCHEDULED .*\n.*BLOCKED +2025-1[01]-")
         self.assertIn("cancels any other run", self.zkq("cron", "cancel", "mart", code=1).stderr)
-        self.assertIn("their days in Asia/Tokyo", self.zkq("cron", "set", "mart", "--tz=Asia/Tokyo").stderr)
+
+    def test_change_never_repeats_a_day(self):
+        """Each date has succeeded, except for the one that fails. No backfill may run any of them again unasked."""
+        def apply(name, times, zone):
+            self.client.write("s.yaml", json.dumps({"schedules": {name: {"at": times, "tz": zone, "shell": "[ $ZKQ_DATE != 2025-11-02 ]"}}}))
+            self.zkq("cron", "apply", "s.yaml")
+
+        def planned(name, *options):
+            lines = self.zkq("cron", "run", "--dry-run", "--date=2025-11-01..2025-11-03", *options, name).stdout.splitlines()
+            return [line.split()[1] for line in lines]
+
+        days = ["2025-11-01", "2025-11-02", "2025-11-03"]
+        for name, before, after, expected in (
+                ("same-instant", ("0 23 * 10,11 *", "UTC"), ("0 0 * 10,11 *", "Europe/Berlin"), []),
+                ("west", ("30 2 * 11 *", "Asia/Tokyo"), ("30 2 * 11 *", "America/New_York"), []),
+                ("later", ("30 2 * 11 *", "UTC"), ("0 20 * 11 *", "UTC"), days[1:2]),
+                ("twice", ("0 2,14 * 11 *", "UTC"), ("30 2,14 * 11 *", "UTC"), days[1:2] * 2)):
+            with self.subTest(name):
+                apply(name, *before)
+                self.zkq("cron", "run", "--wait", "--date=2025-11-01..2025-11-03", "-j6", name, code=1)
+                apply(name, *after)
+                self.assertEqual(planned(name), expected)
+                self.assertEqual("Missing" in self.zkq("cron", "show", name).stdout, bool(expected))
+                self.assertEqual(sorted(set(planned(name, "--again"))), days)
+
+        # A correction before the first try costs nothing.
+        apply("new", "0 2 * 11 *", "UTC")
+        apply("new", "0 2 * 11 *", "Asia/Tokyo")
+        self.assertEqual(planned("new"), days)
 
     def test_paused_follower(self):
         self.zkq("cron", "set", "load", *daily(2), "true")

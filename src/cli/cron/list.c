@@ -213,7 +213,7 @@ print_missing(const json_t *schedule)
 		const json_t *older = json_array_get(runs, run_index + 1);
 
 		if (!has_any(run, "state", "done blocked unknown") && !get_bool(run, "live") &&
-		    !has_string(run, "trigger", "manual")) {
+		    !has_string(run, "trigger", "manual") && get_time(run, "at") > get_time(schedule, "zone_changed")) {
 			first = get_string(run, "at");
 			last = count++ ? last : first;
 		}
@@ -274,6 +274,8 @@ print_schedule(const json_t *schedule)
 	print_table(json_object_get(schedule, "last"));
 	if (cron_clock(get_string(schedule, "forgotten"), time))
 		printf("          other times up to %s are no longer remembered\n", time);
+	if (cron_clock(get_string(schedule, "zone_changed"), time))
+		printf("          the time zone was changed on %s; earlier times may have run for other dates\n", time);
 	print_missing(schedule);
 	printf("See also  'zkq status -Q %s --schedule %s', which lists every try\n", get_string(schedule, "queue"),
 	    get_string(schedule, "name"));

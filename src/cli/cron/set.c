@@ -100,11 +100,6 @@ print_warnings(const char *queue, const char *name, const char *script, const js
 		    "%s: the runs of the old schedule from %s (%s) until now %s caught up: there was no leader at "
 		    "that time",
 		    name, time, get_string(reply, "dropped_zone"), dry ? "would not be" : "are not");
-	EACH_ITEM (field, json_object_get(reply, "changes"))
-		if (strcmp(json_string_value(field), "zone") == 0)
-			cli_message("%s: past runs count for their days in %s, which may not be the dates "
-				    "that they ran for; check a backfill of those days with --dry-run",
-			    name, used);
 	if (script && get_bool(reply, "changed"))
 		cli_message("%s: the schedule keeps a copy of %s; repeat this command after you change the script",
 		    name, script);

@@ -502,6 +502,7 @@ decide_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_rep
 		.cursor = schedule->cursor_version < 0 || schedule->broken_ms ? NULL : &table,
 		.times = &schedule->calendar.times,
 		.zone = &schedule->calendar.zone,
+		.has_waiting_tries = schedule->turns != 0,
 		.followed = record->follows ? &followed : NULL,
 		.now_ms = clock_for_deadlines(d->tree),
 		.set_back = is_set_back(d, schedule),

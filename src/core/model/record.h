@@ -889,6 +889,7 @@ struct rec_cursor {
 	/* Each scheduled time after since_ms and up to at_ms has had a row, whatever the schedule's times were then. */
 	int64_t since_ms;
 	int64_t forgotten_ms; /* the latest time whose row has been dropped; 0 = none */
+	int64_t zone_changed_ms; /* tries up to this time may have had dates in another time zone; 0 = none */
 	int64_t dismissed_ms; /* when a user last dismissed a failure, as far as the leader has noticed; 0 = never */
 	struct rec_run *runs; /* sorted by time */
 	int run_count, run_room;

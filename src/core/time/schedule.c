@@ -50,9 +50,21 @@ schedule_calendar(const struct rec_schedule *schedule, const char *name, struct 
 }
 
 bool
-schedule_continues(const struct rec_schedule *schedule, const struct rec_cursor *cursor)
+schedule_restart_cursor(const struct rec_schedule *schedule, int64_t changed_ms, bool has_waiting_tries,
+    struct rec_cursor *cursor)
 {
-	return same_text(schedule->times, cursor->times) && same_text(schedule->zone, cursor->zone);
+	const bool same_zone = same_text(schedule->zone, cursor->zone);
+
+	if (same_zone && same_text(schedule->times, cursor->times))
+		return false;
+	if (!same_zone && cursor->since_ms && (cursor->run_count > 0 || has_waiting_tries))
+		cursor->zone_changed_ms = changed_ms;
+	cursor->at_ms = changed_ms;
+	cursor->since_ms = cursor->since_ms ? cursor->since_ms : changed_ms;
+	cursor->times = schedule->times;
+	cursor->zone = schedule->zone;
+	cursor->late_ms = 0;
+	return true;
 }
 
 /* Returns whether the last SCHEDULE_BLOCKED_RUNS runs, all after since_ms, were skipped because an earlier one ran. */

@@ -29,10 +29,11 @@ const char *schedule_date(struct arena *arena, const struct zone *zone, int64_t 
 bool schedule_calendar(const struct rec_schedule *schedule, const char *name, struct cron_expr *times,
     struct zone *zone, char why[CRON_EXPR_WHY_SIZE]);
 /*
- * Returns whether the cursor was written for the schedule's current cron expression and time zone. If not, times before
- * the change of the schedule are not due.
+ * If the cursor is empty, or was written for another cron expression or time zone, restarts it at changed_ms (the mtime
+ * of the record), and returns true. The cursor then borrows strings from the schedule.
  */
-bool schedule_continues(const struct rec_schedule *schedule, const struct rec_cursor *cursor);
+bool schedule_restart_cursor(const struct rec_schedule *schedule, int64_t changed_ms, bool has_waiting_tries,
+    struct rec_cursor *cursor);
 /*
  * Returns the server time at which a schedule becomes overdue unless one of its tasks succeeds first, or NEVER if it
  * has no further runs. The first run after the last success must succeed before the following run, or within a day if

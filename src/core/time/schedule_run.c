@@ -19,12 +19,7 @@ set_start_time(struct arena *arena, const struct schedule_run_input *input, stru
 {
 	struct rec_cursor *cursor = &decision->cursor;
 
-	if (!input->cursor || !schedule_continues(input->schedule, input->cursor)) {
-		cursor->at_ms = input->changed_ms;
-		cursor->since_ms = cursor->since_ms ? cursor->since_ms : input->changed_ms;
-		cursor->times = input->schedule->times;
-		cursor->zone = input->schedule->zone;
-		cursor->late_ms = 0;
+	if (schedule_restart_cursor(input->schedule, input->changed_ms, input->has_waiting_tries, cursor)) {
 		decision->changed = true;
 	} else if (cursor->at_ms < input->created_ms && input->created_ms <= input->now_ms) {
 		/* The cursor is left over from an earlier schedule of this name, which was deleted by hand. */

@@ -32,7 +32,6 @@ struct schedule_znodes {
 	const char *problem; /* why it cannot be used, or NULL */
 	int64_t set_ms, paused_ms;
 	struct rec_remark pause;
-	bool has_cursor;
 	struct rec_cursor cursor;
 	struct waiting_tries waiting;
 };
@@ -121,7 +120,6 @@ on_znode(void *context, const struct zk_reply *reply)
 		if (record_decode(&reading->arena, REC_REMARK, text, len, &record, &why))
 			schedule->pause = record.remark;
 	} else if (record_decode(&reading->arena, REC_CURSOR, text, len, &record, &why)) {
-		schedule->has_cursor = true;
 		schedule->cursor = record.cursor;
 	}
 }
@@ -283,6 +281,7 @@ describe_table(struct reading *reading, json_t *item, struct schedule_znodes *sc
 	}
 	put_zoned_time(item, "last_done", table->done_ms, zone);
 	put_zoned_time(item, "forgotten", table->forgotten_ms, zone);
+	put_zoned_time(item, "zone_changed", table->zone_changed_ms, zone);
 	put_int(item, "created", table->created);
 	put_int(item, "skipped", skipped);
 	put_int(item, "missed", table->missed);
@@ -317,19 +316,17 @@ describe_following(struct reading *reading, json_t *item, const struct schedule_
 }
 
 static void
-describe_future(json_t *item, const struct schedule_znodes *schedule, const struct rec_schedule *record,
-    const struct calendar *calendar, int64_t now_ms)
+describe_future(json_t *item, const struct schedule_znodes *schedule, const struct calendar *calendar, int64_t now_ms)
 {
-	const struct rec_cursor *cursor = schedule->has_cursor ? &schedule->cursor : NULL;
-	const int64_t since_ms = cursor && schedule_continues(record, cursor) ? cursor->at_ms : schedule->set_ms;
-	const int64_t next_s = calendar_next(&calendar->times, &calendar->zone, since_ms / 1000);
+	const struct rec_cursor *cursor = &schedule->cursor;
+	const int64_t next_s = calendar_next(&calendar->times, &calendar->zone, cursor->at_ms / 1000);
 
 	put_bool(item, "overdue",
 	    schedule_overdue_ms(&calendar->times, &calendar->zone, cursor, schedule->set_ms) <= now_ms);
 	if (next_s == CALENDAR_NEVER)
 		return;
 	put_zoned_time(item, "next", next_s * 1000, &calendar->zone);
-	if (cursor && next_s * 1000 <= cursor->late_ms)
+	if (next_s * 1000 <= cursor->late_ms)
 		put_bool(item, "catching_up", true);
 }
 
@@ -369,6 +366,7 @@ describe_schedule(struct reading *reading, json_t *item, struct schedule_znodes 
 	if (!problem &&
 	    record_decode(&reading->arena, REC_SCHEDULE, schedule->text, schedule->len, &record, &problem)) {
 		describe_schedule_settings(item, &record.schedule);
+		schedule_restart_cursor(&record.schedule, schedule->set_ms, false, &schedule->cursor);
 		problem =
 		    schedule_calendar(&record.schedule, schedule->node.schedule, &calendar.times, &calendar.zone, why)
 		    ? NULL
@@ -384,7 +382,7 @@ describe_schedule(struct reading *reading, json_t *item, struct schedule_znodes 
 	if (!problem && !schedule->paused && !record.schedule.removed) {
 		const int64_t now_ms = ensemble_clock_now(reading->call->handle);
 
-		describe_future(item, schedule, &record.schedule, &calendar, now_ms);
+		describe_future(item, schedule, &calendar, now_ms);
 		if (reading->query.upcoming_series)
 			describe_upcoming_series(item, &calendar, now_ms);
 		if (reading->query.upcoming)

@@ -50,19 +50,32 @@ next_time(const struct runs *runs, int64_t at_ms)
 	return next_s == CALENDAR_NEVER ? NEVER : next_s * 1000;
 }
 
-/* Returns whether this is the only time of its day, and the day has a row. The times may have been changed since. */
-static bool
-day_has_row(const struct runs *runs, int64_t at_ms)
+/* Returns the last time of the calendar before at_ms, or 0. */
+static int64_t
+previous_time(const struct runs *runs, int64_t at_ms)
 {
-	const struct rec_cursor *table = &runs->schedule.table;
-	const struct calendar *calendar = &runs->schedule.calendar;
+	return calendar_latest(&runs->schedule.calendar.times, &runs->schedule.calendar.zone, at_ms / 1000 - 1) * 1000;
+}
+
+static bool
+is_only_time_of_day(const struct runs *runs, int64_t at_ms)
+{
 	const int64_t day = local_day(runs, at_ms), next_ms = next_time(runs, at_ms);
 
-	for (int i = 0; i < table->run_count && at_ms <= table->since_ms; i++)
-		if (table->runs[i].origin != RUN_MANUAL && local_day(runs, table->runs[i].at_ms) == day)
-			return (next_ms == NEVER || local_day(runs, next_ms) != day) &&
-			    local_day(runs,
-				calendar_latest(&calendar->times, &calendar->zone, at_ms / 1000 - 1) * 1000) != day;
+	return (next_ms == NEVER || local_day(runs, next_ms) != day) && local_day(runs, previous_time(runs, at_ms)) != day;
+}
+
+/* Returns whether the day of at_ms has a row from before a change of the times. */
+static bool
+day_has_former_time(const struct runs *runs, int64_t at_ms)
+{
+	const struct rec_cursor *table = &runs->schedule.table;
+	const int64_t day = local_day(runs, at_ms);
+
+	for (const struct rec_run *run = table->runs; run < table->runs + table->run_count; run++)
+		if (run->origin != RUN_MANUAL && local_day(runs, run->at_ms) == day &&
+		    next_time(runs, run->at_ms - 1) != run->at_ms)
+			return true;
 	return false;
 }
 
@@ -86,9 +99,11 @@ find_times(struct runs *runs, int64_t since_ms, int64_t until_ms)
 			runs->times[runs->count++] = run->at_ms;
 	for (int64_t at_ms = next_time(runs, since_ms - 1); at_ms < until_ms && runs->count <= RUN_TIMES_KEPT;
 	     at_ms = next_time(runs, at_ms)) {
-		if (run_table_excludes(table, at_ms))
+		const bool is_only_time = is_only_time_of_day(runs, at_ms);
+
+		if (!is_only_time && run_table_excludes(table, at_ms))
 			at_ms = table->at_ms; /* the rows are complete up to there */
-		else if (!run_table_find(table, at_ms) && !day_has_row(runs, at_ms))
+		else if (!run_table_find(table, at_ms) && !(is_only_time && day_has_former_time(runs, at_ms)))
 			runs->times[runs->count++] = at_ms;
 	}
 	qsort(runs->times, (size_t)runs->count, sizeof *runs->times, compare_times);
@@ -106,11 +121,10 @@ static int
 check_scheduled(struct runs *runs, int64_t at_ms)
 {
 	const struct calendar *calendar = &runs->schedule.calendar;
-	const int64_t before_ms = calendar_latest(&calendar->times, &calendar->zone, at_ms / 1000) * 1000;
-	const int64_t after_ms = next_time(runs, at_ms);
+	const int64_t before_ms = previous_time(runs, at_ms), after_ms = next_time(runs, at_ms - 1);
 	struct arena *arena = &runs->call->arena;
 
-	if (before_ms == at_ms || run_table_find(&runs->schedule.table, at_ms))
+	if (after_ms == at_ms || run_table_find(&runs->schedule.table, at_ms))
 		return ZKQ_OK;
 	return call_fail(runs->call, ZKQ_EINVAL, "%s has no run at %s; give a scheduled time (previous: %s, next: %s)",
 	    runs->name, format_run_time(arena, &calendar->zone, at_ms),
@@ -160,6 +174,19 @@ needs_forgotten_run(const struct runs *runs, int64_t at_ms)
 	return needed_ms && run_table_has_forgotten(followed.table, needed_ms);
 }
 
+/* Returns whether the table cannot show if the work of this time has been done. run is its row, or NULL. */
+static bool
+is_unknown(const struct runs *runs, const struct rec_run *run, int64_t at_ms)
+{
+	const struct rec_cursor *table = &runs->schedule.table;
+
+	if (at_ms <= table->zone_changed_ms)
+		return true;
+	if (run)
+		return !run->reason && run->state == STATE_WAITING;
+	return at_ms <= table->forgotten_ms || run_table_excludes(table, at_ms) || day_has_former_time(runs, at_ms);
+}
+
 /* Returns the member of the reply that counts this time as left out of a backfill, or NULL if it is to run. */
 static const char *
 find_exclusion(const struct runs *runs, int64_t at_ms)
@@ -173,12 +200,11 @@ find_exclusion(const struct runs *runs, int64_t at_ms)
 		return "unfinished";
 	if (get_bool(runs->call->request, "again"))
 		return NULL;
+	if (is_unknown(runs, run, at_ms))
+		return "forgotten";
 	if (run && run->state == STATE_DONE)
 		return "succeeded";
-	if (run_table_has_forgotten(table, at_ms) || (run && !run->reason && run->state == STATE_WAITING) ||
-	    needs_forgotten_run(runs, at_ms))
-		return "forgotten";
-	return NULL;
+	return needs_forgotten_run(runs, at_ms) ? "forgotten" : NULL;
 }
 
 static int
@@ -241,7 +267,11 @@ read_backfill_state(struct runs *runs)
 	}
 	if (error == ZKQ_OK)
 		error = waiting_tries_read(runs->call, runs->queue, &runs->waiting);
-	return error == ZKQ_OK ? load_schedules(runs) : error;
+	if (error == ZKQ_OK)
+		error = load_schedules(runs);
+	if (error == ZKQ_OK)
+		waiting_tries_add_rows(&runs->call->arena, &runs->waiting, runs->name, &runs->schedule.table);
+	return error;
 }
 
 static int

@@ -87,8 +87,7 @@ schedule_load(struct zkq_call *call, const char *queue, const char *name, struct
 	schedule->is_valid = true;
 	schedule->record = znode->record.schedule;
 	schedule->table = run_table_copy(&call->arena, has_record(cursor) ? &cursor->record.cursor : NULL);
-	if (!has_record(cursor))
-		schedule->table.since_ms = schedule->table.at_ms = znode->stat.mtime_ms;
+	schedule_restart_cursor(&schedule->record, znode->stat.mtime_ms, false, &schedule->table);
 	return tables_update(call, &call->arena, &(struct rec_cursor *){ &schedule->table }, 1);
 }
 
@@ -146,6 +145,14 @@ waiting_tries_find(const struct waiting_tries *tries, const char *name, int64_t 
 		if (tries->list[i].turn.at_ms == at_ms && strcmp(tries->list[i].turn.schedule, name) == 0)
 			return &tries->list[i];
 	return NULL;
+}
+
+void
+waiting_tries_add_rows(struct arena *arena, const struct waiting_tries *tries, const char *name, struct rec_cursor *table)
+{
+	for (const struct waiting_try *try = tries->list; try < tries->list + tries->count; try++)
+		if (strcmp(try->turn.schedule, name) == 0 && !run_table_find(table, try->turn.at_ms))
+			run_table_add_no_task(arena, table, try->turn.at_ms, NO_TASK_NONE, NULL);
 }
 
 const char *
