@@ -265,10 +265,10 @@ read_last_created(struct reader *reader, void *record)
 }
 
 const struct field cursor_fields[] = { TIME(rec_cursor, "at", at_ms), FIELD(rec_cursor, "times", times),
-	FIELD(rec_cursor, "zone", zone), OWN(write_last_created, read_last_created), TIME(rec_cursor, "late", late_ms),
-	TIME(rec_cursor, "done", done_ms), TIME(rec_cursor, "paused", paused_ms),
+	FIELD(rec_cursor, "zone", zone), FIELD(rec_cursor, "rule", rule), OWN(write_last_created, read_last_created),
+	TIME(rec_cursor, "late", late_ms), TIME(rec_cursor, "done", done_ms), TIME(rec_cursor, "paused", paused_ms),
 	FIELD(rec_cursor, "created", created, .always = true), FIELD(rec_cursor, "skipped", skipped, .always = true),
 	FIELD(rec_cursor, "missed", missed, .always = true), FIELD(rec_cursor, "missed_since", missed_since),
 	TIME(rec_cursor, "since", since_ms), TIME(rec_cursor, "forgotten", forgotten_ms),
-	TIME(rec_cursor, "zone_changed", zone_changed_ms), TIME(rec_cursor, "dismissed", dismissed_ms), LIST(rec_cursor, "live", live, live_count, try_fields),
-	OWN(write_runs, read_runs), END };
+	TIME(rec_cursor, "zone_changed", zone_changed_ms), TIME(rec_cursor, "dismissed", dismissed_ms),
+	LIST(rec_cursor, "live", live, live_count, try_fields), OWN(write_runs, read_runs), END };

@@ -163,6 +163,7 @@ class Runs(unittest.TestCase):
         for name, before, after, expected in (
                 ("same-instant", ("0 23 * 10,11 *", "UTC"), ("0 0 * 10,11 *", "Europe/Berlin"), []),
                 ("west", ("30 2 * 11 *", "Asia/Tokyo"), ("30 2 * 11 *", "America/New_York"), []),
+                ("same-rule", ("30 2 * 11 *", "Europe/Berlin"), ("30 2 * 11 *", "Europe/Paris"), days[1:2]),
                 ("later", ("30 2 * 11 *", "UTC"), ("0 20 * 11 *", "UTC"), days[1:2]),
                 ("twice", ("0 2,14 * 11 *", "UTC"), ("30 2,14 * 11 *", "UTC"), days[1:2] * 2)):
             with self.subTest(name):

@@ -323,7 +323,7 @@ START_TEST(test_overdue)
 	schedule.times = rows[_i].times;
 	ck_assert(schedule_calendar(&schedule, "s", &times, &zone, why));
 	cursor = (struct rec_cursor){ .done_ms = rows[_i].done * 60000, .paused_ms = rows[_i].paused * 60000 };
-	ck_assert_int_eq(schedule_overdue_ms(&times, &zone, rows[_i].done ? &cursor : NULL, rows[_i].changed * 60000),
+	ck_assert_int_eq(schedule_overdue_ms(&times, &zone, &cursor, rows[_i].changed * 60000),
 	    rows[_i].overdue * 60000);
 }
 END_TEST

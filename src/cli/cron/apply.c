@@ -320,7 +320,7 @@ plan_schedule(json_t *top, const char *name, const json_t *existing, json_t *ste
 
 	/* Otherwise, applying the file on a machine in another time zone would move every run. */
 	put_string(request, "zone", stored ? get_string(existing, "zone") : NULL);
-	json_decref(files_take_checksums()); /* those of the previous schedule */
+	json_decref(files_take_checksums()); /* discards the checksums of the previous schedule */
 	struct definition definition = { .is_schedule = true };
 	int code = make_request(top, name, &definition, request);
 	json_auto_t *check = json_deep_copy(request);

@@ -61,7 +61,7 @@ write_stdin(json_t *mapping, const json_t *input, int directory_fd)
 {
 	static const char name[] = "standard-input";
 
-	unlinkat(directory_fd, name, 0); /* it may be a link */
+	unlinkat(directory_fd, name, 0); /* the old file may be a link */
 	const int fd = openat(directory_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666);
 	if (fd < 0)
 		return cli_fail_file(EXIT_IO, "create", name);

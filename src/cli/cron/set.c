@@ -19,13 +19,13 @@
 #include "core/util/alloc.h"
 
 static bool dry, replace;
-static bool has_command; /* the command line says what to run */
+static bool has_command; /* the command line has a command, script or pipeline */
 
 struct change {
 	struct definition definition; /* the first member, so that on_queue() can reach the others */
 	const char *name;
 	json_t *existing;     /* the item of schedule.list, or NULL */
-	const json_t *record; /* its schedule, unless that is replaced as a whole */
+	const json_t *record; /* the existing record, unless it is replaced as a whole */
 	json_t *request;
 	json_t *origin;
 };

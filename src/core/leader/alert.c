@@ -27,7 +27,7 @@
 
 #define SCAN_INTERVAL_MS 5000 /* a scan may visit every task of the queue */
 #define CONFIRM_MS 10000      /* a problem that passes within this time needs no operator */
-#define CONFIRM_WAIT_MS 30000 /* the same for tasks that lack a worker, which may be restarting */
+#define CONFIRM_WAIT_MS 30000 /* longer for tasks that lack a worker, which may be restarting */
 #define CONFIRM_JOB_MS 1000   /* most jobs end right after a failure, and their end is the better report */
 #define GONE_MS 60000         /* a problem that returns within this time is still the same one */
 #define STUCK_TASKS_MAX 1000  /* tasks and jobs without a suitable worker that are examined; each costs a read */
@@ -50,8 +50,8 @@ struct alert {
 	} facts;
 	struct read *read;
 	uint32_t batch_index;
-	struct node
-	    next_node;      /* what is read after the task: its retry record, or the result of a job's failed member */
+	/* the znode to read after the task: its retry record, or the result of a job's failed member */
+	struct node next_node;
 	struct arena arena; /* holds the following members, each of which may be NULL */
 	const struct hooks *hooks;
 	const char *name;
@@ -62,7 +62,7 @@ struct alert {
 struct alerts {
 	struct alert *all; /* hash by key */
 	int64_t next_scan_ms;
-	struct read *store;  /* what the file store has published about the queue */
+	struct read *store;  /* the file store's report about the queue */
 	char *store_problem; /* NULL = none */
 };
 
@@ -380,7 +380,6 @@ static void
 report_job(struct scan *scan, const struct job *job)
 {
 	struct arena *arena = &scan->d->plan->arena;
-	const struct task_id *failed = &job->first_failure;
 	struct record record = { .kind = REC_HOOK,
 		.hook = { .state = STATE_FAILED, .job = subject_of(scan, job->entry), .early = true } };
 	struct rec_hook *hook = &record.hook;
@@ -390,8 +389,7 @@ report_job(struct scan *scan, const struct job *job)
 	alert->seen_ms = scan->d->now_ms;
 	if (!job->live || job->stop.state == STATE_EXPIRED || reported_covers(scan->reported, &marker, 0))
 		return;
-	if (!read_facts(scan->d->tree, alert, job->entry,
-		node_of_token(NODE_RESULT, failed->queue, failed->seg, failed->token))) {
+	if (!read_facts(scan->d->tree, alert, job->entry, node_result(&job->first_failure))) {
 		scan->queue->rules->alert->next_scan_ms = scan->d->now_ms + CONFIRM_JOB_MS;
 		return;
 	}
@@ -529,7 +527,7 @@ alert_run(struct dispatcher *d, struct queue *queue)
 		struct scan scan = { .d = d, .queue = queue, .reported = hook_reported(queue) };
 
 		if (!scan.reported || !d->tree->workers_ready)
-			return; /* a reply is pending, or hook.c has asked to be woken */
+			return; /* a reply is pending, or hook.c has set a timer */
 		alerts->next_scan_ms = d->now_ms + SCAN_INTERVAL_MS;
 		scan_queue(&scan);
 	}

@@ -168,8 +168,7 @@ add_leader_facts(struct dispatcher *d, struct rec_candidate *record)
 
 		list[record->known_count++] = (struct rec_leader_fact){ arena_string(arena, announced->worker),
 			announced->preempting ? KNOWN_PREEMPTING : KNOWN_RESERVED,
-			arena_printf(arena, "%s.%u.%s", announced->task.queue, (unsigned)announced->task.seg,
-			    announced->task.token) };
+			task_id_format(arena, &announced->task) };
 	}
 	record->known = list;
 }

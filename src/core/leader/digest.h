@@ -10,7 +10,7 @@
 struct digest {
 	struct hook_event *events; /* oldest first, each in the form in which it is sent */
 	int count, room;
-	size_t len;      /* of their lines */
+	size_t len;      /* total length of their lines */
 	int64_t omitted; /* further events that did not fit */
 	struct arena arena;
 };

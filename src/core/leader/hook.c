@@ -3,7 +3,7 @@
  * hook.c: creates the tasks that run hooks. An event that triggers hooks, such as the end of a task, leaves a record
  * below the queue's "hooks" znode, and the leader replaces these records with hook tasks.
  *
- * One transaction deletes records and creates what they ask for, so each record takes effect exactly once. After any
+ * One transaction deletes records and creates their tasks, so each record takes effect exactly once. After any
  * answer other than success, the leader discards its copies and lists the records again.
  *
  * A command gets one task for each event. Messages to a target (a notification address) are spaced by a growing

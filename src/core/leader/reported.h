@@ -29,7 +29,7 @@ bool reported_covers(const struct reported *reported, const struct node *marker,
 /* Returns report.at_ms of the marker for the same problem and target, or 0 if there is none. */
 int64_t reported_time(const struct reported *reported, const struct node *marker);
 
-/* These two change the copy at once, so it must be loaded again if txn fails. */
+/* The next two functions change the copy at once, so it must be loaded again if txn fails. */
 
 /* Unless reported_covers() the marker, adds its creation to txn, in place of an older one, and returns true. */
 bool reported_begin(struct reported *reported, struct txn *txn, struct node marker, int64_t changed_ms);

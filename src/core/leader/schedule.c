@@ -86,7 +86,7 @@ struct schedule {
 	int64_t created_ms; /* on the servers' clock */
 	int64_t overdue_ms; /* the result of schedule_overdue_ms(); 0 = the record is invalid */
 	/* For alerts: */
-	const struct hooks *hooks; /* of the last valid record, in hooks_arena; may be NULL */
+	const struct hooks *hooks; /* the hooks of the last valid record, in hooks_arena; may be NULL */
 	struct arena hooks_arena;
 	int64_t changed_ms; /* the mtime of the record */
 	char *error;        /* why the schedule was last suspended, or NULL */
@@ -272,8 +272,9 @@ on_run_written(struct dispatcher *d, struct txn *txn, const struct zk_reply *rep
 static void
 add_dependency(struct arena *arena, struct start_rule *when, const struct task_id *id)
 {
-	when->after_any = arena_printf(arena, "%s%s%s.%u.%s", when->after_any ? when->after_any : "",
-	    when->after_any ? "," : "", id->queue, (unsigned)id->seg, id->token);
+	const char *text = task_id_format(arena, id);
+
+	when->after_any = when->after_any ? arena_printf(arena, "%s,%s", when->after_any, text) : text;
 }
 
 /* Makes the new task wait for the tries that users have started. That must not make it expire. */
@@ -613,7 +614,7 @@ remove_schedule(struct dispatcher *d, struct schedule *schedule, int32_t version
 	assert(schedule->check == CHECK_RECORD);
 	tries_poll(d->tree, &schedule->tries);
 	tries_record(&d->plan->arena, &schedule->tries, &table);
-	if (count_unfinished(schedule->queue, &table) < table.live_count) { /* one may be too new for the tree */
+	if (count_unfinished(schedule->queue, &table) < table.live_count) { /* a try may be too new for the tree */
 		set_next_check(schedule, d->now_ms + POLL_INTERVAL_MS);
 		return;
 	}
@@ -1071,10 +1072,7 @@ schedule_is_recording(const struct queue *queue, const char *name, const char *t
 
 	if (!schedule || is_suspended(schedule))
 		return !queue->rules->schedule->list->answered;
-	for (int i = 0; i < schedule->table.live_count; i++)
-		if (strcmp(schedule->table.live[i].id.token, token) == 0)
-			return true;
-	return !schedule->is_current;
+	return !schedule->is_current || run_table_find_token(&schedule->table, token);
 }
 
 bool

@@ -47,15 +47,6 @@ struct probe {
 	int64_t dismissed_ms;
 };
 
-static bool
-is_live(const struct rec_cursor *table, const char *token)
-{
-	for (int i = 0; table && i < table->live_count; i++)
-		if (strcmp(table->live[i].id.token, token) == 0)
-			return true;
-	return false;
-}
-
 /* ---- dismissals ---- */
 
 static void
@@ -90,7 +81,7 @@ start_probes(struct tree *tree, struct tries *tries, bool all)
 		const struct task_id id = task_id_from_text(run->id);
 
 		if (all || !tries->probes)
-			add_probe(tree, tries, run, node_of_token(NODE_RESULT, id.queue, id.seg, id.token));
+			add_probe(tree, tries, run, node_result(&id));
 		add_probe(tree, tries, run, node_label(&id, LABEL_DISMISSED));
 	}
 }
@@ -170,8 +161,8 @@ poll_try(struct tree *tree, struct tracked *tracked)
 	} else if (tracked->phase == TRACKED_LIVE || has_listing(tree, tracked)) {
 		tracked->unlisted = tracked->phase == TRACKED_LISTING;
 		tracked->phase = TRACKED_READING;
-		tracked->result = read_start(tree, REQ_GET, node_of_token(NODE_RESULT, id->queue, id->seg, id->token),
-		    REC_RESULT, false, on_result_read, tracked);
+		tracked->result =
+		    read_start(tree, REQ_GET, node_result(id), REC_RESULT, false, on_result_read, tracked);
 	}
 }
 
@@ -219,7 +210,7 @@ tries_track(struct tree *tree, struct tries *tries, const struct rec_cursor *tab
 	tries->table = table;
 	LL_FOREACH_SAFE(tries->tracked, tracked, next)
 	{
-		if (is_live(table, tracked->id.token)) {
+		if (table && run_table_find_token(table, tracked->id.token)) {
 			has_outcome |= tracked->phase == TRACKED_ENDED;
 			continue;
 		}
@@ -234,7 +225,7 @@ tries_track(struct tree *tree, struct tries *tries, const struct rec_cursor *tab
 			tracked = tracked->next;
 		if (tracked)
 			continue;
-		tracked = xcalloc(1, sizeof *tracked);
+		tracked = xmalloc(sizeof *tracked);
 		*tracked = (struct tracked){ .tries = tries, .id = table->live[i].id };
 		await_listing(tracked);
 		LL_APPEND(tries->tracked, tracked);
@@ -266,7 +257,7 @@ tries_record_cancelled(struct arena *arena, const struct queue *queue, const cha
 	for (const struct condition_znode *znode = queue->turns; znode; znode = znode->waiting_next)
 		if (is_being_cancelled(znode->conditions->task) && turn_parse(znode->value.text, &turn) &&
 		    strcmp(turn.schedule, name) == 0 && tries_lacks_row(table, &turn))
-			run_table_add_cancelled(arena, table, turn.at_ms);
+			run_table_ensure_row(arena, table, turn.at_ms, STATE_CANCELLED);
 	return table->run_count > run_count;
 }
 
@@ -353,7 +344,8 @@ tries_admit(struct tree *tree, const struct queue *queue, const char *name, cons
 
 	for (znode = queue->turns; znode; znode = znode->waiting_next)
 		if (tries_parse_turn(tree, znode, &candidates[count].turn) &&
-		    strcmp(candidates[count].turn.schedule, name) == 0 && !is_live(table, znode->conditions->token))
+		    strcmp(candidates[count].turn.schedule, name) == 0 &&
+		    !run_table_find_token(table, znode->conditions->token))
 			candidates[count++].znode = znode;
 	qsort(candidates, (size_t)count, sizeof *candidates, compare_candidates);
 	for (int i = 0; i < table->live_count; i++)

@@ -22,7 +22,7 @@ struct tries {
 /* In the order of precedence: */
 enum tries_state {
 	TRIES_LIVE,    /* all tries are unfinished, if there are any */
-	TRIES_UNKNOWN, /* one may have ended; call tries_poll() again soon */
+	TRIES_UNKNOWN, /* a try may have ended; call tries_poll() again soon */
 	TRIES_ENDED,   /* tries_record() has an outcome to record */
 };
 

@@ -25,7 +25,7 @@ struct hooks {
 	const char *description;    /* for its result and its alerts, or NULL */
 	/* if the task itself runs a hook: its hook_task.subject, else NULL; such a task runs no commands */
 	const char *hook_of;
-	bool notification;     /* it runs only "zkq notify", or is invalid; its failure is not reported */
+	bool notification;     /* the task runs only "zkq notify", or is invalid; its failure is not reported */
 	const char *signature; /* the field "sig" of the task, which proves its hooks; or NULL */
 };
 

@@ -9,6 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/util/arena.h"
+
 static void
 copy_string(char *to, size_t size, const char *from)
 {
@@ -57,6 +59,12 @@ struct node
 node_plain(enum node_kind kind)
 {
 	return (struct node){ .kind = kind };
+}
+
+const char *
+task_id_format(struct arena *arena, const struct task_id *id)
+{
+	return arena_printf(arena, "%s.%u.%s", id->queue, (unsigned)id->seg, id->token);
 }
 
 bool
@@ -243,6 +251,12 @@ node_of_token(enum node_kind kind, const char *queue, uint32_t seg, const char *
 
 	COPY_STRING(node.task.token, token);
 	return node;
+}
+
+struct node
+node_result(const struct task_id *id)
+{
+	return node_of_token(NODE_RESULT, id->queue, id->seg, id->token);
 }
 
 struct node

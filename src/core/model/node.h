@@ -217,7 +217,10 @@ struct node tree_part(int part);
 #define QUEUE_PARTS 15
 struct node queue_part(const char *queue, int part);
 
+struct arena;
+
 struct task_id task_id_of(const char *queue, uint32_t seg, const char *token);
+const char *task_id_format(struct arena *arena, const struct task_id *id); /* "default.4.k3v9q7xa2m4t", in arena */
 bool task_id_is(const struct task_id *id, const char *queue, uint32_t seg, const char *token);
 /*
  * The node_*() constructors return a node whose other members are zero. A comment lists the kinds that a constructor
@@ -261,6 +264,7 @@ struct node node_of_segment(enum node_kind kind, const char *queue, uint32_t seg
 struct node node_task(const char *queue, uint32_t seg, const struct task_name *task);
 /* Returns a node that is identified by a task id: RETRY RESULT REQUEST HOOK. */
 struct node node_of_token(enum node_kind kind, const char *queue, uint32_t seg, const char *token);
+struct node node_result(const struct task_id *id);
 struct node node_label(const struct task_id *id, uint32_t state);
 struct node node_condition(const char *queue, uint32_t seg, const char *token, struct condition condition);
 struct node node_hold(const char *queue, uint32_t seg, const char *token); /* CONDITION_HOLD */

@@ -56,7 +56,7 @@ problem_subject(struct arena *arena, const struct problem *problem)
 {
 	if (problem->subject)
 		return problem->subject;
-	return arena_printf(arena, "%s.%u.%s", problem->id.queue, (unsigned)problem->id.seg, problem->id.token);
+	return task_id_format(arena, &problem->id);
 }
 
 const char *

@@ -94,7 +94,7 @@ struct rec_task {
 	 */
 	const char *schedule;
 	int64_t scheduled_ms; /* scheduled time of this run */
-	const char *date;     /* its day in the schedule's time zone: "2026-12-24" */
+	const char *date;     /* the day in the schedule's time zone: "2026-12-24" */
 	int64_t missed;       /* number of earlier scheduled times that got no task */
 	int64_t kill_grace_ms;
 	const char *key; /* idempotency key, or NULL; this and the next two members are used only for inbox tasks */
@@ -777,7 +777,7 @@ struct rec_exception {
 	int offset_s;              /* seconds ahead of UTC */
 };
 
-/* What happens at a scheduled time if the task of an earlier run has not ended. */
+/* The policy for a scheduled time at which the task of an earlier run has not ended. */
 enum overlap {
 	OVERLAP_SKIP,    /* no task is created; the run counts as skipped */
 	OVERLAP_ALLOW,   /* both tasks run */
@@ -786,7 +786,7 @@ enum overlap {
 	OVERLAPS
 };
 
-/* Which of the scheduled times that passed without a leader are run late. */
+/* The policy for scheduled times that passed without a leader. */
 enum catch_up {
 	CATCH_UP_LAST,
 	CATCH_UP_ALL,
@@ -838,11 +838,11 @@ enum no_task_reason {
 /* Returns the stable code, such as "Overlap"; NULL for NO_TASK_NONE. */
 const char *no_task_code(enum no_task_reason reason);
 
-/* Who has asked for a try, which is a task or job for one run. A retry has the origin of the try that it repeats. */
+/* The origin of a try, which is a task or job for one run. A retry has the origin of the try that it repeats. */
 enum run_origin {
-	RUN_REGULAR, /* the leader, at the scheduled time */
-	RUN_MANUAL,  /* a user, for no scheduled time; the time of such a run is never a whole second */
-	RUN_DATED,   /* a user, for a past time */
+	RUN_REGULAR, /* created by the leader at the scheduled time */
+	RUN_MANUAL,  /* submitted by a user for no scheduled time; its time is never a whole second */
+	RUN_DATED,   /* submitted by a user for a past time */
 	RUN_ORIGINS
 };
 
@@ -873,7 +873,7 @@ struct rec_try {
 struct rec_cursor {
 	int64_t at_ms; /* last scheduled time that was handled; since 1970, server clock */
 	/* cron expression and time zone at that time, to detect that the schedule was changed */
-	const char *times, *zone;
+	const char *times, *zone, *rule;
 	struct task_id id; /* the last task created; token "" = none yet */
 	/*
 	 * End of the backlog of late runs: a run scheduled up to this time is not skipped for overlap, but waits until
@@ -888,10 +888,10 @@ struct rec_cursor {
 	int64_t missed_since; /* scheduled times missed since the last task was created */
 	/* Each scheduled time after since_ms and up to at_ms has had a row, whatever the schedule's times were then. */
 	int64_t since_ms;
-	int64_t forgotten_ms; /* the latest time whose row has been dropped; 0 = none */
+	int64_t forgotten_ms;    /* the latest time whose row has been dropped; 0 = none */
 	int64_t zone_changed_ms; /* tries up to this time may have had dates in another time zone; 0 = none */
-	int64_t dismissed_ms; /* when a user last dismissed a failure, as far as the leader has noticed; 0 = never */
-	struct rec_run *runs; /* sorted by time */
+	int64_t dismissed_ms;    /* when a user last dismissed a failure, as far as the leader has noticed; 0 = never */
+	struct rec_run *runs;    /* sorted by time */
 	int run_count, run_room;
 	struct rec_try *live; /* in the order of their start */
 	int live_count;
@@ -900,7 +900,7 @@ struct rec_cursor {
 /* The event for the beginning or the end of a problem (core/model/problem.h). */
 struct problem_event {
 	const char *queue, *name, *title, *detail;
-	const char *id, *description, *worker, *error_line; /* of the task that shows the problem; may be NULL */
+	const char *id, *description, *worker, *error_line; /* from the affected task; may be NULL */
 	int exit_code;                                      /* 0 = none */
 };
 
@@ -922,14 +922,14 @@ struct hook_event {
 	const char *line, *brief; /* JSON with a newline; brief is for a digest that is filling up */
 	const char *subject;      /* the id of its task, "schedule NAME", or the code of its problem */
 	const char *topic;        /* the schedule or service whose earlier events it supersedes; NULL = none */
-	uint32_t name_hash;       /* of the name of its task */
+	uint32_t name_hash;       /* hash of the task's name */
 };
 
 /* A hook record: events, and the commands and notification targets that must receive them. */
 struct rec_hook {
 	const char *commands[HOOK_COMMANDS_MAX], *targets[HOOK_TARGETS_MAX];
 	int command_count, target_count;
-	enum task_state state; /* of the task that has ended; STATE_DONE also for the end of a problem */
+	enum task_state state; /* the task's final state; STATE_DONE also for the end of a problem */
 	/*
 	 * If the subject is set, the event begins or ends a problem, and goes only to the targets for which that is
 	 * news. The subject is the name of a schedule or of the queue, or "<seg>-<token>" for a task.
@@ -937,7 +937,7 @@ struct rec_hook {
 	const char *problem_subject;
 	unsigned problem; /* enum problem_code */
 	const char *job;  /* "<seg>-<token>" of the job whose failure it reports, which targets get once; or NULL */
-	bool early;       /* that job has not ended */
+	bool early;       /* the job has not ended */
 	bool digest;      /* the leader has stored these events, which are older than those of all other records */
 	/* The leader adds the commands, or the targets, that the queue has when it processes the record. */
 	bool queue_commands, queue_targets;
@@ -958,8 +958,8 @@ struct rec_hook {
 	const char *rejected; /* a command or target that was removed because it has no valid signature, or NULL */
 	const struct hook_event *messages; /* the events for targets; with STATE_DONE, they report a recovery */
 	int event_count;
-	const char *name;                       /* of the task of the first event, or NULL */
-	uint32_t cause;                         /* a hash of why that event has occurred */
+	const char *name;                       /* the task name in the first event, or NULL */
+	uint32_t cause;                         /* hash of the first event's error */
 	struct class_ref classes[HOOK_CLASSES]; /* the texts are static */
 };
 

@@ -13,7 +13,7 @@
 enum turn_wait {
 	TURN_NO_WAIT,
 	TURN_WAIT,          /* the run that it needs must have succeeded */
-	TURN_WAIT_IF_KNOWN, /* the same, unless that run is no longer remembered */
+	TURN_WAIT_IF_KNOWN, /* like TURN_WAIT, unless that run is no longer remembered */
 	TURN_WAITS
 };
 

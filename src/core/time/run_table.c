@@ -25,6 +25,7 @@ run_table_copy(struct arena *arena, const struct rec_cursor *table)
 
 	copy.times = arena_string(arena, copy.times);
 	copy.zone = arena_string(arena, copy.zone);
+	copy.rule = arena_string(arena, copy.rule);
 	copy.run_room = copy.run_count + 1;
 	copy.runs = copy_array(arena, copy.runs, copy.run_count, copy.run_room, sizeof *copy.runs);
 	copy.live = copy_array(arena, copy.live, copy.live_count, copy.live_count + 1, sizeof *copy.live);
@@ -67,6 +68,15 @@ run_table_find_live(const struct rec_cursor *table, int64_t at_ms)
 {
 	for (int i = table->live_count - 1; i >= 0; i--)
 		if (table->live[i].at_ms == at_ms)
+			return &table->live[i];
+	return NULL;
+}
+
+const struct rec_try *
+run_table_find_token(const struct rec_cursor *table, const char *token)
+{
+	for (int i = 0; i < table->live_count; i++)
+		if (strcmp(table->live[i].id.token, token) == 0)
 			return &table->live[i];
 	return NULL;
 }
@@ -115,9 +125,7 @@ put_row(struct arena *arena, struct rec_cursor *table, struct rec_run run)
 static struct rec_run
 describe_try(struct arena *arena, const struct rec_try *try)
 {
-	return (struct rec_run){ .at_ms = try->at_ms,
-		.id = arena_printf(arena, "%s.%u.%s", try->id.queue, (unsigned)try->id.seg, try->id.token),
-		.origin = try->origin };
+	return (struct rec_run){ .at_ms = try->at_ms, .id = task_id_format(arena, &try->id), .origin = try->origin };
 }
 
 static void
@@ -144,9 +152,11 @@ run_table_add_no_task(struct arena *arena, struct rec_cursor *table, int64_t at_
 }
 
 void
-run_table_add_cancelled(struct arena *arena, struct rec_cursor *table, int64_t at_ms)
+run_table_ensure_row(struct arena *arena, struct rec_cursor *table, int64_t at_ms, enum task_state state)
 {
-	put_row(arena, table, (struct rec_run){ .at_ms = at_ms, .state = STATE_CANCELLED });
+	if (!run_table_find(table, at_ms))
+		put_row(arena, table,
+		    (struct rec_run){ at_ms, .state = state, .origin = at_ms % 1000 ? RUN_MANUAL : RUN_REGULAR });
 }
 
 void
@@ -192,18 +202,16 @@ void
 run_table_end_try(struct arena *arena, struct rec_cursor *table, const char *token, enum task_state state,
     int64_t ended_ms)
 {
-	int index = 0;
+	const struct rec_try *live = run_table_find_token(table, token);
 
-	while (index < table->live_count && strcmp(table->live[index].id.token, token) != 0)
-		index++;
-	if (index == table->live_count)
+	if (!live)
 		return;
-	const struct rec_try try = table->live[index];
+	const struct rec_try try = *live;
 	const struct rec_run *old = run_table_find(table, try.at_ms);
 	const bool failed = task_state_is_failure(state);
 	struct rec_run run = describe_try(arena, &try);
 
-	remove_live(table, index);
+	remove_live(table, (int)(live - table->live));
 	if (state != STATE_DONE && !failed && old && old->open)
 		return;
 	run.state = state;

@@ -18,6 +18,8 @@ struct rec_cursor run_table_copy(struct arena *arena, const struct rec_cursor *t
 struct rec_run *run_table_find(const struct rec_cursor *table, int64_t at_ms);
 /* Returns the newest live try of a time, or NULL. */
 const struct rec_try *run_table_find_live(const struct rec_cursor *table, int64_t at_ms);
+/* Returns the live try with this token, or NULL. */
+const struct rec_try *run_table_find_token(const struct rec_cursor *table, const char *token);
 /* Returns the row of the latest time whose failure is open, or NULL. */
 const struct rec_run *run_table_open_failure(const struct rec_cursor *table);
 /* Returns whether the table may have had a row for this time, but has none now. */
@@ -28,8 +30,8 @@ bool run_table_excludes(const struct rec_cursor *table, int64_t at_ms);
 /* Records that a time gets no task, unless it has had one. why is borrowed, and may be NULL. */
 void run_table_add_no_task(struct arena *arena, struct rec_cursor *table, int64_t at_ms, enum no_task_reason reason,
     const char *why);
-/* Records that the only try of a time is cancelled before its admission. */
-void run_table_add_cancelled(struct arena *arena, struct rec_cursor *table, int64_t at_ms);
+/* Adds a row that has only this state, unless the time has a row. */
+void run_table_ensure_row(struct arena *arena, struct rec_cursor *table, int64_t at_ms, enum task_state state);
 /* Adds a try to the live ones. */
 void run_table_start_try(struct arena *arena, struct rec_cursor *table, const struct rec_try *try);
 /*
@@ -42,7 +44,7 @@ void run_table_dismiss(struct rec_cursor *table, struct rec_run *run);
 /* Drops the ids and rows that exceed the limits. Call it before the table is stored. */
 void run_table_trim(struct rec_cursor *table);
 
-/* What is known about the schedule that another one follows. Both members are NULL if it is missing or invalid. */
+/* The table and calendar of a followed schedule. Both are NULL if that schedule is missing or invalid. */
 struct followed {
 	const struct rec_cursor *table;
 	const struct calendar *calendar;

@@ -6,6 +6,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/model/plan.h"
 #include "core/model/start_rule.h"
@@ -57,12 +58,15 @@ schedule_restart_cursor(const struct rec_schedule *schedule, int64_t changed_ms,
 
 	if (same_zone && same_text(schedule->times, cursor->times))
 		return false;
-	if (!same_zone && cursor->since_ms && (cursor->run_count > 0 || has_waiting_tries))
+	/* Another name for the same rule, such as Etc/UTC for UTC, moves no time to another date. */
+	if (!same_zone && !same_text(schedule->rule, cursor->rule) && cursor->since_ms &&
+	    (cursor->run_count > 0 || has_waiting_tries))
 		cursor->zone_changed_ms = changed_ms;
 	cursor->at_ms = changed_ms;
 	cursor->since_ms = cursor->since_ms ? cursor->since_ms : changed_ms;
 	cursor->times = schedule->times;
 	cursor->zone = schedule->zone;
+	cursor->rule = schedule->rule;
 	cursor->late_ms = 0;
 	return true;
 }
@@ -73,7 +77,7 @@ is_blocked(const struct rec_cursor *cursor, int64_t since_ms)
 {
 	int count = 0;
 
-	for (int i = cursor ? cursor->run_count - 1 : -1; i >= 0 && count < SCHEDULE_BLOCKED_RUNS; i--) {
+	for (int i = cursor->run_count - 1; i >= 0 && count < SCHEDULE_BLOCKED_RUNS; i--) {
 		const struct rec_run *run = &cursor->runs[i];
 
 		if (run->origin == RUN_MANUAL)
@@ -89,12 +93,8 @@ int64_t
 schedule_overdue_ms(const struct cron_expr *times, const struct zone *zone, const struct rec_cursor *cursor,
     int64_t changed_ms)
 {
-	int64_t since_ms = changed_ms;
+	const int64_t since_ms = MAX(changed_ms, MAX(cursor->done_ms, cursor->paused_ms));
 
-	if (cursor && cursor->done_ms > since_ms)
-		since_ms = cursor->done_ms;
-	if (cursor && cursor->paused_ms > since_ms)
-		since_ms = cursor->paused_ms;
 	if (is_blocked(cursor, since_ms))
 		return cursor->at_ms;
 	const int64_t first_s = calendar_next(times, zone, since_ms / 1000);

@@ -38,7 +38,7 @@ bool schedule_restart_cursor(const struct rec_schedule *schedule, int64_t change
  * Returns the server time at which a schedule becomes overdue unless one of its tasks succeeds first, or NEVER if it
  * has no further runs. The first run after the last success must succeed before the following run, or within a day if
  * that is sooner, plus SCHEDULE_GRACE_MS. Runs before changed_ms (the mtime of the record) and runs during a pause are
- * not expected. See also SCHEDULE_BLOCKED_RUNS. cursor may be NULL.
+ * not expected. See also SCHEDULE_BLOCKED_RUNS.
  */
 int64_t schedule_overdue_ms(const struct cron_expr *times, const struct zone *zone, const struct rec_cursor *cursor,
     int64_t changed_ms);

@@ -61,12 +61,6 @@ count_late(const struct schedule_run_input *input, const int64_t *due, int count
 	}
 }
 
-static const char *
-overlap_message(struct arena *arena, const struct task_id *id)
-{
-	return arena_printf(arena, "%s.%u.%s had not ended", id->queue, (unsigned)id->seg, id->token);
-}
-
 /*
  * Returns whether the run at at_s is skipped because of a pause: the schedule was paused before that run, or while the
  * run was late and waited for earlier ones. A pause dated in the future is an old one from before the clock was set
@@ -162,7 +156,7 @@ add_no_tasks(struct arena *arena, struct schedule_run_decision *decision, const 
 	decision->changed |= count > 0;
 }
 
-/* One decision creates at most one task. */
+/* A decision creates at most one task. */
 static void
 create_run(struct arena *arena, const struct schedule_run_input *input, struct schedule_run_decision *decision,
     int64_t at_ms)
@@ -258,7 +252,8 @@ decide_due(struct arena *arena, const struct schedule_run_input *input, struct s
 		return at;
 	}
 	if (paused || is_prevented_by_overlap(input, due[at])) {
-		why = paused ? "the schedule was paused" : overlap_message(arena, input->live_task);
+		why = paused ? "the schedule was paused"
+			     : arena_printf(arena, "%s had not ended", task_id_format(arena, input->live_task));
 		cursor->skipped += count - at;
 		if (paused)
 			cursor->paused_ms = due[count - 1] * 1000;

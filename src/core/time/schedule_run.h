@@ -22,10 +22,10 @@ struct schedule_run_input {
 	int64_t created_ms, changed_ms;  /* when the schedule was created, and the mtime of its znode */
 	const struct rec_cursor *cursor; /* NULL = none has been written yet */
 	int64_t now_ms;
-	bool set_back;     /* the cursor has stayed far in the future, so the clock must have been set back */
-	int64_t paused_ms; /* when the schedule was paused, which affects later runs only; 0 = not paused */
-	const char *error; /* message why no task can be created now; NULL = a task can be created */
-	bool queue_full;   /* "error" is set because the queue is full, which is temporary */
+	bool set_back;          /* the cursor has stayed far in the future, so the clock must have been set back */
+	int64_t paused_ms;      /* when the schedule was paused, which affects later runs only; 0 = not paused */
+	const char *error;      /* message why no task can be created now; NULL = a task can be created */
+	bool queue_full;        /* "error" is set because the queue is full, which is temporary */
 	bool has_waiting_tries; /* tries of users wait for their turn */
 	const struct followed *followed; /* NULL unless the schedule follows another */
 	/* The newest task that the leader has created for the schedule and that has not ended, or NULL. */

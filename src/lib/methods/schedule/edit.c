@@ -669,7 +669,6 @@ remove_and_describe(struct edit *edit)
 {
 	struct zkq_call *call = edit->call;
 	const int error = remove_schedule(edit);
-	char id[ID_MAX + 1];
 
 	if (error != ZKQ_OK)
 		return error;
@@ -680,7 +679,8 @@ remove_and_describe(struct edit *edit)
 		"unfinished");
 
 	for (int i = 0; i < count; i++) {
-		id_write(&reply->record.cursor.live[i].id, id);
+		const char *id = task_id_format(&call->arena, &reply->record.cursor.live[i].id);
+
 		if (!contains_string(unfinished, id))
 			add_string(unfinished, id);
 	}

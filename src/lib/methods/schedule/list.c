@@ -224,25 +224,13 @@ describe_row(const struct schedule_znodes *schedule, const struct rec_run *run, 
 	return row;
 }
 
-/* Lists an unfinished try, and gives its time a row if there is none. */
-static void
-add_unfinished(struct reading *reading, json_t *ids, struct rec_cursor *table, const struct task_id *id, int64_t at_ms)
-{
-	char text[ID_MAX + 1];
-
-	id_write(id, text);
-	add_string(ids, text);
-	if (!run_table_find(table, at_ms))
-		run_table_add_no_task(&reading->arena, table, at_ms, NO_TASK_NONE, NULL);
-}
-
 /* Returns whether a scheduled time between two rows has none, which happens only before the schedule's creation. */
 static bool
 has_gap(const struct rec_cursor *table, const struct calendar *calendar, int64_t older_ms, int64_t newer_ms)
 {
 	if (!calendar || older_ms >= table->since_ms)
 		return false;
-	/* One time is allowed, because it takes the place of either row if the times have changed. */
+	/* After a change of the times, the first new time may correspond to either row. */
 	const int64_t next_s = calendar_next(&calendar->times, &calendar->zone, older_ms / 1000);
 
 	return calendar_next(&calendar->times, &calendar->zone, next_s) <= newer_ms / 1000;
@@ -258,14 +246,15 @@ describe_table(struct reading *reading, json_t *item, struct schedule_znodes *sc
 	int64_t skipped = table->skipped, newer_ms = 0;
 
 	for (int i = 0; i < table->live_count; i++)
-		add_unfinished(reading, unfinished, table, &table->live[i].id, table->live[i].at_ms);
+		add_string(unfinished, task_id_format(&reading->arena, &table->live[i].id));
 	for (int i = 0; i < schedule->waiting.count; i++) {
 		const struct waiting_try *try = &schedule->waiting.list[i];
 
 		if (strcmp(try->turn.schedule, schedule->node.schedule) == 0)
-			add_unfinished(reading, try->turn.backfill ? ensure_array(item, "backfill") : unfinished, table,
-			    &try->id, try->turn.at_ms);
+			add_string(try->turn.backfill ? ensure_array(item, "backfill") : unfinished,
+			    task_id_format(&reading->arena, &try->id));
 	}
+	table_add_unfinished(&reading->arena, table, &schedule->waiting, schedule->node.schedule);
 	for (int i = table->run_count - 1; i >= 0; i--) {
 		const struct rec_run *run = &table->runs[i];
 		const bool is_shown = json_array_size(rows) < (size_t)reading->query.history;

@@ -26,7 +26,7 @@ struct runs {
 	int64_t now_ms;
 	struct loaded_schedule schedule, followed;
 	struct waiting_tries waiting;
-	struct turn turn;                     /* what the tries have in common */
+	struct turn turn;                     /* the fields that all tries share */
 	int64_t times[RUN_TIMES_KEPT + 1];    /* ascending */
 	const char *keys[RUN_TIMES_KEPT + 1]; /* in a backfill, the idempotency key for each of these times */
 	int count;
@@ -62,7 +62,8 @@ is_only_time_of_day(const struct runs *runs, int64_t at_ms)
 {
 	const int64_t day = local_day(runs, at_ms), next_ms = next_time(runs, at_ms);
 
-	return (next_ms == NEVER || local_day(runs, next_ms) != day) && local_day(runs, previous_time(runs, at_ms)) != day;
+	return (next_ms == NEVER || local_day(runs, next_ms) != day) &&
+	    local_day(runs, previous_time(runs, at_ms)) != day;
 }
 
 /* Returns whether the day of at_ms has a row from before a change of the times. */
@@ -270,7 +271,7 @@ read_backfill_state(struct runs *runs)
 	if (error == ZKQ_OK)
 		error = load_schedules(runs);
 	if (error == ZKQ_OK)
-		waiting_tries_add_rows(&runs->call->arena, &runs->waiting, runs->name, &runs->schedule.table);
+		table_add_unfinished(&runs->call->arena, &runs->schedule.table, &runs->waiting, runs->name);
 	return error;
 }
 

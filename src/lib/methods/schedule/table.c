@@ -38,12 +38,6 @@ on_open_failure(void *context, const struct zk_reply *reply)
 		run_table_dismiss(table, &table->runs[(uint32_t)reply->arg]);
 }
 
-static struct node
-result_node(const struct task_id *id)
-{
-	return node_of_token(NODE_RESULT, id->queue, id->seg, id->token);
-}
-
 int
 tables_update(struct zkq_call *call, struct arena *arena, struct rec_cursor *const *tables, int count)
 {
@@ -52,7 +46,7 @@ tables_update(struct zkq_call *call, struct arena *arena, struct rec_cursor *con
 
 	for (int i = 0; i < count; i++)
 		for (int j = 0; j < tables[i]->live_count; j++)
-			plan_get(&call->plan, 0, (uint64_t)i << 32, result_node(&tables[i]->live[j].id), REC_RESULT,
+			plan_get(&call->plan, 0, (uint64_t)i << 32, node_result(&tables[i]->live[j].id), REC_RESULT,
 			    false);
 	const int error = call_read(call, on_live_result, &update);
 
@@ -66,7 +60,7 @@ tables_update(struct zkq_call *call, struct arena *arena, struct rec_cursor *con
 			if (!run->open || !run->id || !id_parse(run->id, &id))
 				continue;
 			plan_exists(&call->plan, 0, arg, node_label(&id, LABEL_DISMISSED), false);
-			plan_exists(&call->plan, 0, arg, result_node(&id), false);
+			plan_exists(&call->plan, 0, arg, node_result(&id), false);
 		}
 	return call_read(call, on_open_failure, &update);
 }
@@ -148,11 +142,13 @@ waiting_tries_find(const struct waiting_tries *tries, const char *name, int64_t 
 }
 
 void
-waiting_tries_add_rows(struct arena *arena, const struct waiting_tries *tries, const char *name, struct rec_cursor *table)
+table_add_unfinished(struct arena *arena, struct rec_cursor *table, const struct waiting_tries *tries, const char *name)
 {
-	for (const struct waiting_try *try = tries->list; try < tries->list + tries->count; try++)
-		if (strcmp(try->turn.schedule, name) == 0 && !run_table_find(table, try->turn.at_ms))
-			run_table_add_no_task(arena, table, try->turn.at_ms, NO_TASK_NONE, NULL);
+	for (int i = 0; i < table->live_count; i++)
+		run_table_ensure_row(arena, table, table->live[i].at_ms, STATE_WAITING);
+	for (int i = 0; i < tries->count; i++)
+		if (strcmp(tries->list[i].turn.schedule, name) == 0)
+			run_table_ensure_row(arena, table, tries->list[i].turn.at_ms, STATE_WAITING);
 }
 
 const char *

@@ -43,9 +43,9 @@ struct waiting_tries {
 int waiting_tries_read(struct zkq_call *call, const char *queue, struct waiting_tries *tries);
 /* Returns a waiting try of this run, or NULL. */
 const struct waiting_try *waiting_tries_find(const struct waiting_tries *tries, const char *name, int64_t at_ms);
-/* Adds an empty row to a table from run_table_copy() for each time of the named schedule that has only a waiting try. */
-void waiting_tries_add_rows(struct arena *arena, const struct waiting_tries *tries, const char *name,
-    struct rec_cursor *table);
+/* Gives each live or waiting try of the named schedule a row in a table from run_table_copy(). */
+void table_add_unfinished(struct arena *arena, struct rec_cursor *table, const struct waiting_tries *tries,
+    const char *name);
 /*
  * Returns a text such as "waits for the run of load for 2026-12-24 02:30", or NULL if the follower's run at at_ms does
  * not have to wait for the named schedule.

@@ -82,8 +82,7 @@ look_up_runs(struct zkq_call *call, json_t *runs)
 
 	EACH_ITEM (run, runs)
 		if (id_parse(get_string(run, "id"), &id))
-			plan_get(&call->plan, 0, run_index, node_of_token(NODE_RESULT, id.queue, id.seg, id.token),
-			    REC_RESULT, false);
+			plan_get(&call->plan, 0, run_index, node_result(&id), REC_RESULT, false);
 	return call_read(call, on_result, runs);
 }
 
