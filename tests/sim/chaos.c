@@ -175,7 +175,7 @@ run_and_look(struct chaos *chaos, int64_t until_us)
 {
 	struct cluster *cluster = chaos->cluster;
 
-	while (!chaos->library && cluster->agenda.now_us + LOOK_EVERY_US < until_us)
+	while (!chaos->library && !chaos->swarm.is_long && cluster->agenda.now_us + LOOK_EVERY_US < until_us)
 		if (!cluster_run(cluster, cluster->agenda.now_us + LOOK_EVERY_US) ||
 		    !truth_check(cluster, &chaos->looks))
 			return false;

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "alerts.h"
 #include "codec/hash.h"
 #include "codec/json.h"
 #include "codec/path.h"
@@ -165,6 +166,7 @@ cluster_free(struct cluster *cluster)
 	}
 	trace_free(cluster);
 	doubt_free(cluster);
+	alerts_free(cluster);
 	invariant_free(cluster->invariant);
 	invariant_free(cluster->backup.invariant);
 	ensemble_copy_free(cluster->backup.ensemble);

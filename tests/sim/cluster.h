@@ -100,7 +100,8 @@ struct cluster {
 	struct sim_inc *incs;
 	uint64_t faults;
 	struct reached reached;
-	struct doubt *doubts; /* submits without a reply */
+	struct alert_fact *alert_facts; /* see alerts.h */
+	struct doubt *doubts;           /* submits without a reply */
 	struct {
 		struct ensemble_copy *ensemble;
 		struct invariant *invariant;

@@ -72,7 +72,8 @@ struct mishap {
 struct txn {
 	int64_t zxid, time_ms; /* server's clock */
 	int64_t session;
-	struct client *client;             /* who asked; NULL when a session ended */
+	struct client *client;  /* who asked; NULL when a session ended */
+	const void *connection; /* identifies the connection that carried the request; NULL when a session ended */
 	const struct raw_request *request; /* NULL when a session ended */
 	enum rc rc;                        /* RC_OK = applied */
 	int failed_op;

@@ -351,6 +351,7 @@ order_multi(struct ensemble *ensemble, struct call *call)
 			.time_ms = time_ms,
 			.session = call->conn->session->id,
 			.client = call->conn->owner,
+			.connection = call->conn,
 			.request = request,
 			.rc = rc,
 			.failed_op = failed,

@@ -158,6 +158,30 @@ check_tries_stay(struct invariant *invariant, const struct tree *tree, const cha
 			invariant_break(invariant, "%s forgets an unfinished run", change->path);
 }
 
+/* The outcome of a try must be in the table before retention removes its result. */
+static void
+check_recorded(struct invariant *invariant, const struct tree *tree, const char *root, const struct change *change)
+{
+	const char *name = change->old ? strstr(change->old->data, "\"schedule\":\"") : NULL;
+	struct node node;
+
+	if (!name || !path_parse(root, change->path, &node) || node.kind != NODE_RESULT)
+		return;
+	name += strlen("\"schedule\":\"");
+	name = arena_copy(&arena, name, strcspn(name, "\""));
+	const char *queue = arena_printf(&arena, "%s/queues/%s", root, node.queue);
+	const struct znode *schedule = tree_find(tree, arena_printf(&arena, "%s/schedules/%s", queue, name));
+	const struct znode *znode = tree_find(tree, arena_printf(&arena, "%s/cursors/%s", queue, name));
+	/* A schedule that is created again inherits the tries, but not their results. */
+	const struct rec_cursor *cursor =
+	    schedule && znode && schedule->stat.czxid < change->czxid ? cursor_in(znode->blob) : NULL;
+
+	for (int i = 0; cursor && i < cursor->live_count; i++)
+		if (strcmp(cursor->live[i].id.token, node.task.token) == 0)
+			invariant_break(invariant, "%s is removed before its outcome is in the table of %s",
+			    change->path, name);
+}
+
 void
 instants_txn(struct invariant *invariant, const struct tree *tree, const char *root, const struct txn *txn, bool jumped)
 {
@@ -169,6 +193,8 @@ instants_txn(struct invariant *invariant, const struct tree *tree, const char *r
 
 		if (strstr(change->path, "/cursors/") && !is_queue_deleted(tree, root))
 			check_tries_stay(invariant, tree, root, change);
+		if (change->kind == CHANGE_DELETE && strstr(change->path, "/done/") && !is_queue_deleted(tree, root))
+			check_recorded(invariant, tree, root, change);
 		if (strstr(change->path, "/cursors/") && change->kind != CHANGE_DELETE &&
 		    path_parse(root, change->path, &node) && node.kind == NODE_CURSOR) {
 			look_at_cursor(invariant, tree, root, txn, change, jumped);

@@ -17,6 +17,7 @@ check_LIBRARIES += %D%/libensemble.a
 check_LIBRARIES += %D%/libsim.a
 %C%_libsim_a_SOURCES = $(libcore_a_SOURCES) \
 	%D%/actor.c \
+	%D%/alerts.c %D%/alerts.h \
 	%D%/chaos.c %D%/chaos.h \
 	%D%/chaos_parts.h \
 	%D%/choice.c %D%/choice.h \

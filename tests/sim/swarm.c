@@ -4,6 +4,11 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
+
+/* The runs for alerts are chosen by their seeds and not by a draw, so that other recorded seeds stay valid. */
+#define ALERTS_PERIOD 32
+#define ALERTS_SEED 29
 
 const char *
 fault_word(enum fault fault)
@@ -62,6 +67,8 @@ work_word(enum work work)
 		[WORK_MIGRATE] = "migrate",
 		[WORK_SCHEDULE] = "schedule",
 		[WORK_SUBMIT_AFTER] = "submit-after",
+		[WORK_DISMISS] = "dismiss",
+		[WORK_STORM] = "storm",
 	};
 
 	return words[work];
@@ -351,6 +358,40 @@ make_library(struct swarm *swarm)
 	swarm->weights[WORK_DELETE_QUEUE] = swarm->weights[WORK_CREATE_QUEUE] = 0;
 }
 
+/* Short tasks that fail for various causes, so that schedules keep failing and digests fill up. */
+static void
+make_alerts(struct swarm *swarm)
+{
+	struct cluster_conf *conf = &swarm->conf;
+
+	conf->fails_variously = true;
+	conf->fail_ppm = one_in(2) ? 1000000 : 900000;
+	conf->long_ppm = 0;
+	conf->task_min_us = MIN(conf->task_min_us, SECOND_US / 20);
+	conf->task_max_us = MIN(conf->task_max_us, SECOND_US / 2);
+	swarm->weights[WORK_SCHEDULE] = 16;
+	swarm->weights[WORK_DISMISS] = 16;
+	swarm->weights[WORK_STORM] = 2;
+}
+
+/* A new cause is reported at most once an hour, so the run must be longer than that. */
+static void
+make_long(struct swarm *swarm)
+{
+	const int retention = swarm->weights[WORK_RETENTION];
+
+	memset(swarm->weights, 0, sizeof swarm->weights);
+	swarm->weights[WORK_RETENTION] = retention;
+	swarm->weights[WORK_SUBMIT] = swarm->weights[WORK_RETRY] = 2;
+	swarm->is_long = true;
+	swarm->end_us = draw(80, 110) * MINUTE_US;
+	swarm->work_gap_us = swarm->end_us / draw(20, 80);
+	swarm->fault_gap_us = swarm->end_us / draw(5, 40);
+	swarm->strike_ppm /= 10;
+	swarm->conf.ensemble.lose_reply_ppm /= 10;
+	swarm->conf.ensemble.lose_request_ppm /= 10;
+}
+
 static int
 at_most(int drawn, int most)
 {
@@ -406,5 +447,9 @@ swarm_draw(uint64_t seed, enum swarm_mode mode, const struct narrow *narrow, str
 	swarm->jobs = !calm && one_in(3);
 	if (mode == SWARM_LIBRARY)
 		make_library(swarm);
+	if (mode == SWARM_ANY && seed % ALERTS_PERIOD == ALERTS_SEED)
+		make_long(swarm);
+	if (swarm->is_long || (mode == SWARM_DENSE && seed % (ALERTS_PERIOD / 4) == ALERTS_SEED % (ALERTS_PERIOD / 4)))
+		make_alerts(swarm);
 	narrow_down(swarm, narrow);
 }

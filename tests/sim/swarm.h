@@ -65,6 +65,8 @@ enum work {
 	WORK_MIGRATE,
 	WORK_SCHEDULE,
 	WORK_SUBMIT_AFTER,
+	WORK_DISMISS,
+	WORK_STORM,
 	WORK_KINDS
 };
 
@@ -117,6 +119,7 @@ struct swarm {
 	bool crashes;  /* most tasks are long and not worth many lost workers, of which there are many */
 	bool asks;     /* retries, time limits */
 	bool needs;    /* slots, resources, places, limits */
+	bool is_long;  /* hours with few actions and faults, for the rules of alerts */
 	bool jobs;     /* some submits are jobs */
 };
 

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "alerts.h"
 #include "codec/json.h"
 #include "codec/path.h"
 #include "hooks.h"
@@ -208,6 +209,7 @@ trace_txn(void *context, const struct txn *txn)
 		instants_txn(cluster->invariant, ensemble_tree(cluster->ensemble), SIM_ROOT, txn,
 		    invariant_has_jumped(cluster->invariant));
 	hooks_txn(cluster->invariant, ensemble_tree(cluster->ensemble), SIM_ROOT, txn);
+	alerts_txn(cluster, txn);
 	signatures_txn(cluster->invariant, ensemble_tree(cluster->ensemble), SIM_ROOT, txn);
 	if (txn->rc == RC_OK && cluster->on_txn)
 		cluster->on_txn(cluster->txn_context, txn);

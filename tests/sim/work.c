@@ -4,10 +4,13 @@
 #include <string.h>
 
 #include "chaos_parts.h"
+#include "codec/path.h"
 #include "codec/time.h"
+#include "instants.h"
 #include "needs.h"
 
-#define KEYS 40 /* idempotency keys that are used again and again */
+#define KEYS 40         /* idempotency keys that are used again and again */
+#define STORM_TASKS 100 /* more failures than a digest lists */
 
 /* What a task asks for when it fails, or takes too long. */
 static void
@@ -323,6 +326,28 @@ schedule(struct chaos *chaos, struct rng *rng)
 		person_delete(chaos->cluster, path);
 }
 
+/* Dismisses one of the open failures of a schedule. */
+static void
+dismiss(struct chaos *chaos, struct rng *rng)
+{
+	char name[8], path[PATH_BUFFER];
+	struct task_id id;
+	int count = 0;
+
+	snprintf(name, sizeof name, "s%d", (int)pick(rng, 0, 2));
+	const struct rec_cursor table = instants_cursor(ensemble_tree(chaos->cluster->ensemble), SIM_ROOT, name);
+
+	for (int i = 0; i < table.run_count; i++)
+		if (table.runs[i].open && table.runs[i].id && pick(rng, 1, ++count) == 1)
+			id_parse(table.runs[i].id, &id);
+	if (count == 0)
+		return;
+	const struct node label = node_label(&id, LABEL_DISMISSED);
+
+	path_write(SIM_ROOT, &label, false, path, sizeof path);
+	person_make(chaos->cluster, path, "");
+}
+
 static enum work
 draw(const struct chaos *chaos, struct rng *rng)
 {
@@ -359,6 +384,9 @@ by_person(struct chaos *chaos, struct rng *rng, enum work work)
 		break;
 	case WORK_SCHEDULE:
 		schedule(chaos, rng);
+		break;
+	case WORK_DISMISS:
+		dismiss(chaos, rng);
 		break;
 	case WORK_DELETE_QUEUE:
 		person_delete_queue(chaos->cluster, "default", odds(rng, 70));
@@ -407,6 +435,10 @@ by_user(struct chaos *chaos, struct rng *rng, enum work work, struct actor *acto
 	case WORK_SUBMIT_AFTER:
 		submit_after(chaos, rng, actor);
 		break;
+	case WORK_STORM:
+		user_submit_fields(actor, STORM_TASKS, true, "\"ends\":\"1\",\"notify\":[\"mailto:t\"]");
+		chaos->tasks += STORM_TASKS;
+		break;
 	default:
 		submit(chaos, rng, actor);
 		break;
@@ -431,6 +463,7 @@ work_do(struct chaos *chaos, struct rng *rng)
 	case WORK_SUBMIT_AFTER:
 	case WORK_RETRY:
 	case WORK_MIGRATE:
+	case WORK_STORM:
 		if (actor_up(actor))
 			by_user(chaos, rng, work, actor);
 		break;
