@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "codec/path.h"
+#include "instants.h"
 
 #define FAILS "\"ends\":\"2\""
 #define MINUTE_MS 60000
@@ -186,6 +187,46 @@ START_TEST(rejected_inbox_entries_are_bounded)
 }
 END_TEST
 
+static void
+lose_cursor_reads(void *context, struct actor *actor, const struct zk_request *request, struct mishap *mishap)
+{
+	(void)context;
+	if (actor_kind(actor) == ACTOR_DISPATCHER && request->kind == REQ_GET && request->node.kind == NODE_CURSOR)
+		mishap->kind = MISHAP_NOTSENT;
+}
+
+static struct rec_cursor
+table(void)
+{
+	return instants_cursor(ensemble_tree(cluster->ensemble), SIM_ROOT, "s");
+}
+
+/* The leader cannot write the table for longer than the result would be kept. */
+START_TEST(result_is_kept_until_the_table_has_its_outcome)
+{
+	story_conf(&conf);
+	conf.segment_size = 2;
+	conf.task_min_us = conf.task_max_us = 5 * SECOND_US;
+	begin();
+	person_schedule(cluster, "s", "{\"v\":1,\"times\":\"@every 60s\",\"task\":{\"argv\":[\"true\"]}}");
+	while (table().live_count == 0)
+		story_run_ms(story, 1000);
+	const struct task_id id = table().live[0].id;
+
+	cluster->on_request = lose_cursor_reads;
+	submit(4, NULL);
+	story_run_ms(story, 5 * MINUTE_MS);
+	ck_assert(exists(node_result(&id)));
+	cluster->on_request = NULL;
+	story_run_ms(story, 5 * MINUTE_MS);
+	ck_assert(!exists(node_result(&id)));
+	ck_assert_int_eq(table().runs[0].state, STATE_DONE);
+	person_end_schedules(cluster);
+	story_run_ms(story, 10000);
+	story_end(story);
+}
+END_TEST
+
 Suite *story_retention(void);
 
 Suite *
@@ -199,6 +240,7 @@ story_retention(void)
 	tcase_add_loop_test(tcase, oldest_failures_go_beyond_the_bounds, 0, 2);
 	tcase_add_test(tcase, members_follow_the_label_of_their_job);
 	tcase_add_test(tcase, rejected_inbox_entries_are_bounded);
+	tcase_add_test(tcase, result_is_kept_until_the_table_has_its_outcome);
 	suite_add_tcase(suite, tcase);
 	return suite;
 }
