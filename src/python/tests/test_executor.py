@@ -314,6 +314,7 @@ PID = os.getpid()
 DEBUG = False
 from overrides import *
 SEEN = []
+INDEX = {"all": {}}
 TOTAL = 0
 class Color(enum.Enum):
     RED = 1
@@ -331,11 +332,87 @@ class Model:
 def work(x, memo={}):
     global TOTAL
     TOTAL += 1
+    INDEX["all"][x] = 1
     memo[x] = SEEN.append(Model())
     return DEBUG
 """)
     source = "import lib, zkq; lib.work(1); print(zkq.Executor().submit(lib.work, 2).result())"
     assert script(source).communicate() == ("True\n", "")
+
+
+def test_container_that_the_script_changes_in_place(script, tmp_path):
+    (tmp_path / "config.py").write_text("OPTIONS = {'rates': [1]}\ndef get(): return OPTIONS['rates']")
+    source = """
+        import config, zkq
+        with zkq.Executor() as executor:
+            print(executor.submit(config.get).result())
+            config.OPTIONS["rates"].append(2)
+            print(executor.submit(config.get).exception())
+            config.OPTIONS["rates"].pop()
+            print(executor.submit(config.get).result())
+        """
+    before, changed, restored = script(source).communicate()[0].splitlines()
+    assert before == restored == "[1]" and "config.OPTIONS differs" in changed
+
+
+def test_definitions_of_the_script_behave_as_in_the_client(script):
+    source = """
+        import enum, functools, multiprocessing, pickle, sys, typing, zkq
+
+        class Point(typing.NamedTuple):
+            x: int
+            y: int = 2
+            def add(self):
+                return self.x + self.y
+
+        class Row(typing.TypedDict):
+            x: int
+
+        class Planet(enum.Enum):
+            EARTH = 6, 1
+            def __init__(self, mass, moons):
+                self.mass = mass
+
+        class Slotted:
+            __slots__ = ("x",)
+            def __init__(self):
+                self.x = 1
+            def __eq__(self, other):
+                return self.x == other.x
+
+        class Model:
+            class Part: ...
+            @functools.cached_property
+            def size(self):
+                return 4
+
+        @functools.lru_cache(maxsize=50)
+        def fibonacci(n):
+            return n if n < 2 else fibonacci(n - 1) + fibonacci(n - 2)
+
+        @functools.singledispatch
+        def describe(value):
+            return "other"
+        describe.register(int, lambda value: "int")
+
+        def depth(n):
+            return n and 1 + depth(n - 1)
+
+        def use_pool():
+            with multiprocessing.get_context("fork").Pool(1) as pool:
+                return pool.map(depth, [3])
+
+        def work():
+            return (Point(1), Point(1).add(), Row(x=1), Planet.EARTH.mass, Model().size, fibonacci(60), describe(1),
+                    describe(""), depth(2000), pickle.loads(pickle.dumps(Point(3))), use_pool(), Slotted(),
+                    Model.Part.__qualname__)
+
+        sys.setrecursionlimit(3000)
+        with zkq.Executor() as executor:
+            futures = executor.submit(work), executor.submit(fibonacci, 10)
+            assert [future.result() for future in futures] == [work(), 55]
+        """
+    assert script(source).communicate() == ("", "")
 
 
 def test_files_beside_a_script_that_the_worker_cannot_see(script, tmp_path):
@@ -461,7 +538,7 @@ def test_main_and_local_modules_on_a_worker_with_only_python(script, tmp_path):
         (tmp_path / path).write_text(text)
     (tmp_path / "python").chmod(0o755)
     source = """
-        import dataclasses, functools, os, sys, zkq
+        import dataclasses, os, sys, zkq
         sys.path.append("site-packages")
         import helper, installed, large
 
@@ -470,27 +547,21 @@ def test_main_and_local_modules_on_a_worker_with_only_python(script, tmp_path):
             box: helper.Box
             one: int
 
-        @functools.lru_cache
-        def cached():
-            pass
-
         def make(x):
             import lazy
             return Pair(helper.Box(x), lazy.ONE)
 
         with zkq.Executor(python=os.path.abspath("python")) as executor:
             pair, *failures = executor.submit(make, 3), executor.submit(installed.f), executor.submit(large.f)
-            failures.append(executor.submit(cached))
         print(type(pair.result()) is Pair, pair.result().box.area, pair.result().one)
         print(*(future.exception() for future in failures), sep="\\n")
         """
     output, errors = script(source).communicate()
     assert errors == ""
-    value, missing, large, cached = output.splitlines()
+    value, missing, large = output.splitlines()
     assert value == "True 9 1"
     assert "has no module 'installed'; install it there" in missing
     assert large == "None"
-    assert "from the main script into a module" in cached
 
 
 @pytest.mark.slow

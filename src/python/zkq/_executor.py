@@ -88,7 +88,7 @@ class Executor(concurrent.futures.Executor):
         exclude = fields.pop("exclude", [])
         self._file_options = FileOptions(send, fields.pop("files", {}), os.getcwd(), exclude, share)
         modules: set[str] = set()
-        setup = pickle_objects([functools.partial(initializer, *initargs)], modules, True) if initializer else None
+        setup = pickle_objects([functools.partial(initializer, *initargs)], modules) if initializer else None
         self._snapshot = Snapshot(modules, self._file_options)  # reports a missing file early
         pythons = [os.fspath(python)] if python else [sys.executable, "python%d.%d" % sys.version_info[:2], "python3"]
         self._settings = Settings(make_task(fields), pythons, max_workers, max_tasks_per_child, setup, exclude)
@@ -141,7 +141,7 @@ class Executor(concurrent.futures.Executor):
         self._check_open()
         deadline = math.inf if timeout is None else time.monotonic() + timeout
         modules: set[str] = set()
-        mapped = self._pickle([fn], modules)
+        mapped = pickle_objects([fn], modules)
         bundles = [self._pack_files(modules)]
         function = Function(*_identify(fn), self._get_context(), mapped, chunksize, time.monotonic())
         outcomes, items, step = Outcomes(), enumerate(zip(*iterables)), chunksize or 1
@@ -202,7 +202,8 @@ class Executor(concurrent.futures.Executor):
             warn_of_changes(variables)
         numbers = decimal.getcontext().copy()
         numbers.clear_flags()
-        context = pickle.dumps((sys.argv, numbers, variables if self._follows_environment else {}))
+        passed = variables if self._follows_environment else {}
+        context = pickle.dumps((sys.argv, sys.getrecursionlimit(), numbers, passed))
         previous = self._context
         self._context = context = previous if context == previous else context  # so that the calls share one object
         return context
@@ -210,13 +211,10 @@ class Executor(concurrent.futures.Executor):
     def _pack(self, objects: Sequence[Any], modules: set[str], bundles: list[Bundle]) -> tuple[Pickled, Bundle]:
         """Pickle a call. The calls of a map() share modules and bundles, so that they check the files only once."""
         count = len(modules)
-        pickled = self._pickle(objects, modules)
+        pickled = pickle_objects(objects, modules)
         if not bundles or len(modules) > count:
             bundles.append(self._pack_files(modules))
         return pickled, bundles[-1]
-
-    def _pickle(self, objects: Sequence[Any], modules: set[str]) -> Pickled:
-        return pickle_objects(objects, modules, self._settings.setup is not None)
 
     def _pack_files(self, modules: set[str]) -> Bundle:
         """Return the files for a call. They include the modules of earlier calls, so that all can share a batch."""

@@ -27,6 +27,10 @@ from typing import Any, Iterator
 
 from ._runner import compute_checksum, find_member, list_defaults, list_functions
 
+# The methods that change a dict, list or set.
+MUTATORS = {"add", "append", "clear", "difference_update", "discard", "extend", "insert", "intersection_update", "pop",
+            "popitem", "remove", "reverse", "setdefault", "sort", "symmetric_difference_update", "update"}
+
 parse = functools.lru_cache(maxsize=128)(ast.parse)
 
 _texts: dict[Path, bytes] = {}
@@ -75,6 +79,7 @@ class ImportedPackage:
         self.texts: dict[Path, bytes] = {}
         self.expected: list[tuple[str, str, int]] = []
         self._name, self._namespaces = name, list[Any]()
+        self._containers: list[tuple[object, int]] = []  # the constants that can change in place, and their checksums
         is_unchanged = name in _last_seen and _last_seen[name].is_current()
         for module_name, module in list(sys.modules.items()):
             is_member = module_name.partition(".")[0] == name and type(module) is types.ModuleType  # not a lazy one
@@ -87,7 +92,9 @@ class ImportedPackage:
             _last_seen[name] = self
 
     def is_current(self) -> bool:
-        """Return whether no variable or function of the modules has been replaced. This runs for each submission."""
+        """Return whether no variable or function of the modules has changed. This runs for each submission."""
+        if any(compute_checksum(value) != checksum for value, checksum in self._containers):
+            return False
         objects = self._list_objects()
         return len(objects) == len(self._objects) and all(map(operator.is_, objects, self._objects))
 
@@ -105,9 +112,10 @@ class ImportedPackage:
             return
         self.texts[path] = _texts[path] = text
         if type(module.__loader__) is importlib.machinery.SourceFileLoader:  # others, as in pytest, rewrite the code
-            variables = _find_variables(text)
+            containers = [find_member(name, member) for member in _find_containers(text)]
+            self._containers += [(value, compute_checksum(value)) for value in containers]
             for member in _find_differences(name, text):
-                if member.rpartition(".")[2] not in variables:
+                if member.rpartition(".")[2] not in _find_variables(text):
                     self.expected.append((name, member, compute_checksum(find_member(name, member))))
 
 
@@ -136,23 +144,46 @@ def _find_variables(text: bytes) -> set[str]:
             names.update(node.names)
         elif isinstance(node, ast.Name) and not isinstance(node.ctx, ast.Load):
             stores[node.id] += 1
-        elif isinstance(node, ast.Attribute) and not isinstance(node.ctx, ast.Load):
-            names.add(node.attr)
-        elif isinstance(node, (ast.Assign, ast.AnnAssign)) and isinstance(node.value, (ast.Dict, ast.List, ast.Set)):
-            names.add(_get_target(node))
+        elif isinstance(node, (ast.Attribute, ast.Subscript)) and not isinstance(node.ctx, ast.Load):
+            names.add(_get_name(node))
+        elif isinstance(node, ast.Attribute) and node.attr in MUTATORS:
+            names.add(_get_name(node.value))
     return names.union(name for name in stores if stores[name] > 1)
 
 
-def _get_target(node: ast.Assign | ast.AnnAssign) -> str:
-    return getattr(node.targets[0] if isinstance(node, ast.Assign) else node.target, "id", "")
+def _get_name(node: Any) -> str:
+    """Return the name of the variable or attribute that an expression is, or of which it is an element."""
+    if isinstance(node, ast.Subscript):
+        return _get_name(node.value)
+    return getattr(node, "id", getattr(node, "attr", ""))
 
 
-def _find_differences(module: str, text: bytes, scope: Any = None, prefix: str = "") -> Iterator[str]:
-    """Yield the functions, literal constants and imported names of a text that the module has with other values."""
-    for node in (scope or parse(text)).body:
+@functools.lru_cache(maxsize=1024)
+def _find_containers(text: bytes) -> list[str]:
+    """Return the names of the literal dicts, lists and sets that the module itself does not change."""
+    return [prefix + _get_target(node) for prefix, node in _list_statements(parse(text))
+            if _get_target(node) and isinstance(getattr(node, "value", None), (ast.Dict, ast.List, ast.Set))
+            and _get_target(node) not in _find_variables(text) and _literal_differs(node.value, None)]
+
+
+def _list_statements(scope: Any, prefix: str = "") -> Iterator[tuple[str, Any]]:
+    """Yield the statements of a module and its classes, each with a prefix such as "Class." for its names."""
+    for node in scope.body:
         if isinstance(node, ast.ClassDef):
-            yield from _find_differences(module, text, node, f"{prefix}{node.name}.")
-        elif isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)):
+            yield from _list_statements(node, f"{prefix}{node.name}.")
+        else:
+            yield prefix, node
+
+
+def _get_target(node: Any) -> str:
+    """Return the name that a statement assigns to, or else an empty string."""
+    return getattr(node.targets[0] if isinstance(node, ast.Assign) else getattr(node, "target", None), "id", "")
+
+
+def _find_differences(module: str, text: bytes) -> Iterator[str]:
+    """Yield the functions, literal constants and imported names of a text that the module has with other values."""
+    for prefix, node in _list_statements(parse(text)):
+        if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)):
             if _function_differs(node, find_member(module, prefix + node.name), text):
                 yield prefix + node.name
         elif isinstance(node, (ast.Assign, ast.AnnAssign)) and _get_target(node):

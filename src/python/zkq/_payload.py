@@ -2,10 +2,12 @@
 """Pickles the calls of an Executor so that large data, which many calls may share, is kept and sent only once."""
 from __future__ import annotations
 
+import enum
 import functools
 import hashlib
 import itertools
 import pickle
+import sys
 import types
 import weakref
 import zlib
@@ -13,6 +15,7 @@ from typing import Any, Iterable, NamedTuple, Sequence
 
 from . import _runner
 from ._modules import find_imports
+from ._runner import find_member
 
 BLOB_MIN = 32 << 10  # smaller data is not worth requests of its own to the file store
 SHARED_MIN = 512  # smaller data takes less memory than its blob would
@@ -59,10 +62,11 @@ def get_data(part: bytes | Blob) -> bytes:
     return part if isinstance(part, bytes) else part.data
 
 
-def pickle_objects(objects: Sequence[Any], modules: set[str], with_namespaces: bool) -> Pickled:
+def pickle_objects(objects: Sequence[Any], modules: set[str]) -> Pickled:
     """Copy the present state of the objects, and add the modules that they refer to.
 
-    with_namespaces adds an object with the global variables and the classes that were pickled by value.
+    A further object has the global variables and the classes that were pickled by value, and the attributes that the
+    runner must set: the definitions in __main__, where pickle looks for them, and the state of the members of enums.
     """
     chunks = _runner.Chunks()
     parts: list[bytes | Blob] = []
@@ -75,9 +79,8 @@ def pickle_objects(objects: Sequence[Any], modules: set[str], with_namespaces: b
         return False
 
     pickler = _get_pickler_class()(chunks, _runner.PROTOCOL, keep_in_band)
-    pickler.modules, pickler.classes = modules, []
-    if with_namespaces:
-        objects = [*objects, (pickler.globals_ref, pickler.classes)]
+    pickler.modules, pickler.classes, pickler.attributes = modules, [], []
+    objects = [*objects, (pickler.globals_ref, pickler.classes, pickler.attributes)]
     # Each object begins a new frame, so its bytes do not depend on the length of the arguments before it.
     for value in objects:
         pickler.dump(value)
@@ -102,7 +105,7 @@ def _get_pickler_class() -> Any:
     base: Any = _runner.get_pickler_class()
 
     class Pickler(base):  # type: ignore[misc]
-        def reducer_override(self, value: object) -> Any:
+        def reducer_override(self, value: Any) -> Any:
             if isinstance(value, types.ModuleType):
                 self.modules.add(value.__name__)
             elif isinstance(value, types.CodeType):
@@ -112,9 +115,15 @@ def _get_pickler_class() -> Any:
             if isinstance(value, types.FunctionType):  # for relative imports under "python -m"
                 self.modules.add(value.__globals__.get("__package__") or "")
             reduced = super().reducer_override(value)
-            if isinstance(value, type) and reduced is not NotImplemented:
+            if reduced is NotImplemented:
+                return reduced
+            if callable(value) and value.__module__ == "__main__" and find_member("__main__", value.__name__) is value:
+                self.attributes.append((sys.modules["__main__"], {value.__name__: value}))
+            if isinstance(value, type):
                 self.classes.append(value)
                 _sent_classes.add(value)
+            if isinstance(value, enum.EnumMeta):
+                self.attributes += [(member, vars(member)) for member in list[Any](value)]
             return reduced
 
     return Pickler

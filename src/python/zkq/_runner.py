@@ -35,6 +35,7 @@ import sys
 import threading
 import time
 import types
+import weakref
 import zlib
 from typing import Any, Callable, Iterable, Optional, Tuple
 
@@ -62,7 +63,7 @@ THREAD_VARIABLES += ["LOKY_MAX_CPU_COUNT", "POLARS_MAX_THREADS"]
 # The objects that these modules own are pickled by name. A copy of a marker of dataclasses is not recognized, and a
 # copy of a global generator would give each call the same numbers.
 SINGLETON_MODULES = {"dataclasses", "numpy.random.mtrand", "random"}
-SLOTTED_DATACLASS = {"__dataclass_fields__", "__slots__"}
+CACHED_FUNCTION: Any = type(functools.lru_cache(None)(abs))
 # These modules only look for code, or announce the pattern for which they list a directory.
 SEARCHING_MODULES = ("glob.", "importlib._bootstrap", "importlib.metadata.", "importlib_metadata.", "pathlib.",
                      "pkg_resources.", "pkgutil.")
@@ -91,15 +92,28 @@ def get_pickler_class() -> Any:
     import cloudpickle
 
     class Pickler(cloudpickle.CloudPickler):  # type: ignore[misc]
-        def reducer_override(self, value: object) -> Any:
+        def reducer_override(self, value: Any) -> Any:
+            # Cloudpickle cannot copy what these decorators create: lru_cache, cached_property and singledispatch.
+            if type(value) is CACHED_FUNCTION and value.__module__ == "__main__":
+                return functools.lru_cache(**value.cache_parameters()), (value.__wrapped__,)
+            if type(value) is functools.cached_property:
+                return type(value), (value.func,), {"attrname": value.attrname}
+            if type(value) is weakref.WeakKeyDictionary:
+                return type(value), (), None, None, value.items()
             module = type(value).__module__
             for name, member in vars(sys.modules[module]).items() if module in SINGLETON_MODULES else ():
                 if member is value:
                     return getattr, (sys.modules[module], name)
             reduced = super().reducer_override(value)
-            # Cloudpickle 3 leaves the slots out of the new class, whose instances the original class then cannot load.
-            if isinstance(value, type) and reduced is not NotImplemented and vars(value).keys() >= SLOTTED_DATACLASS:
-                reduced[1][3]["__slots__"] = vars(value)["__slots__"]
+            if reduced is not NotImplemented and reduced[0].__name__ == "_make_skeleton_class":
+                # Cloudpickle 3 leaves the slots out of the new class, whose instances the original class then cannot
+                # load. typing.NamedTuple refuses slots, and needs the module, which cloudpickle 2 leaves out.
+                namespace = reduced[1][3]
+                namespace.update(__module__=value.__module__, __qualname__=value.__qualname__)
+                if issubclass(value, tuple):
+                    namespace.pop("__slots__", None)
+                elif "__slots__" in vars(value):
+                    namespace["__slots__"] = value.__slots__
             return reduced
 
     return Pickler
@@ -141,7 +155,7 @@ def compute_checksum(value: Any) -> int:
     kind, parts = type(value), list_functions(value)
     if kind is types.CodeType:
         parts = [value.co_name, value.co_code, value.co_names, value.co_varnames, *value.co_consts]
-    elif kind is frozenset:
+    elif kind in (set, frozenset):
         parts = sorted(map(compute_checksum, value))
     elif issubclass(kind, type):
         parts = list(filter(list_functions, vars(value).values()))
@@ -178,10 +192,7 @@ def explain_load_error(error: BaseException) -> LoadError:
     if type(error) is ModuleNotFoundError and error.name:
         remedy = "install it there, or select another interpreter with Executor(python=...)"
         return LoadError((None, f"{sys.executable} has no module {error.name!r}; {remedy}", describe(error)[2]))
-    problem = "cannot load the function and its arguments"
-    if isinstance(error, AttributeError) and "__main__" in str(error):
-        problem += " (move functions with decorators such as lru_cache from the main script into a module)"
-    return LoadError(describe(error, problem))
+    return LoadError(describe(error, "cannot load the function and its arguments"))
 
 
 class LocalFinder:
@@ -296,13 +307,16 @@ class Input:
         offset = start - start % mmap.ALLOCATIONGRANULARITY
         return memoryview(mmap.mmap(self._fd, end - offset, access=mmap.ACCESS_COPY, offset=offset))[start - offset :]
 
-    def load(self, pickled: Any) -> list[Any]:
-        """Return the objects of a _payload.Pickled. Raise LoadError."""
+    def load(self, pickled: Any) -> tuple[list[Any], dict[int, dict[str, Any]], list[type]]:
+        """Return the objects of a _payload.Pickled, and their global variables and classes. Raise LoadError."""
         count, parts, buffers = pickled
         try:
             stream = b"".join(part if isinstance(part, bytes) else self._data[part[0] : part[1]] for part in parts)
             unpickler = pickle.Unpickler(io.BytesIO(stream), buffers=(self._copy_buffer(*span) for span in buffers))
-            return [unpickler.load() for _ in range(count)]
+            *objects, (namespaces, classes, attributes) = [unpickler.load() for _ in range(count)]
+            for owner, values in attributes:
+                vars(owner).update(values)
+            return objects, namespaces, classes
         except BaseException as error:
             raise explain_load_error(error) from None
 
@@ -385,20 +399,19 @@ class Caller:
         self.status = 0
 
     def _initialize(self) -> None:
-        initializer, (namespaces, classes) = self._source.load(self._setup)
+        (initializer,), namespaces, classes = self._source.load(self._setup)
         initializer()
         self._setup, self._globals, self._directory = None, namespaces, os.getcwd()
         self._attributes = [(kind, name, value) for kind in classes for name, value in vars(kind).items()]
 
     def _load(self, pickled: Any) -> list[Any]:
-        objects = self._source.load(pickled)
-        if self._source.plan["setup"]:
-            # What is pickled by value comes with the client's variables, which the initializer may have changed here.
-            for key, namespace in objects.pop()[0].items():
-                namespace.update(self._globals.get(key, {}))
-            for kind, name, value in self._attributes:
-                if vars(kind).get(name) is not value and not callable(vars(kind).get(name)):
-                    type.__setattr__(kind, name, value)
+        objects, namespaces, _ = self._source.load(pickled)
+        # What is pickled by value comes with the client's variables, which the initializer may have changed here.
+        for key, namespace in namespaces.items():
+            namespace.update(self._globals.get(key, {}))
+        for kind, name, value in self._attributes:
+            if vars(kind).get(name) is not value and not callable(vars(kind).get(name)):
+                type.__setattr__(kind, name, value)
         return objects
 
     def _load_mapped(self, mapped: Any) -> list[Any]:
@@ -548,7 +561,9 @@ def main(version: str) -> int:
         return refuse(journal, f"{message}; install that version, or select it with Executor(python=...)")
     source = Input()
     plan = source.plan
-    sys.argv[:], decimal_context, variables = pickle.loads(plan["context"])
+    sys.modules["__main__"] = types.ModuleType("__main__")  # receives the functions and classes of the client's script
+    sys.argv[:], recursion_limit, decimal_context, variables = pickle.loads(plan["context"])
+    sys.setrecursionlimit(recursion_limit)
     decimal.setcontext(decimal_context)
     os.environ.update(variables)
     for name in THREAD_VARIABLES:
