@@ -9,6 +9,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/exit_codes.h"
@@ -37,10 +38,11 @@ static struct {
 	int error, waits;     /* the error code that goes with 'failure'; the number of waits still running */
 	int incomplete;       /* members whose output or files could not be fetched */
 	int unwritten;        /* members that have returned files, but have not succeeded */
-	bool has_intermediate; /* a member has returned files only to later stages */
-	bool has_kept_results; /* a retry keeps the results of members that had another definition */
-	json_t *repeated;      /* in a retry, the set of the numbers of the members that run again */
-	bool has_bar;          /* a progress bar is shown */
+	bool has_intermediate;    /* a member has returned files only to later stages */
+	bool has_removed_results; /* retention has removed results of the job that a retry continues */
+	bool has_kept_results;    /* a retry keeps the results of members that had another definition */
+	json_t *repeated;         /* in a retry, the set of the numbers of the members that run again */
+	bool has_bar;             /* a progress bar is shown */
 } state;
 
 /* The member whose output is being shown. */
@@ -262,8 +264,12 @@ static int
 receive_earlier_member(const json_t *member)
 {
 	char number[NUMBER_SIZE];
-	const json_t *known = json_object_get(state.members, format_number(member, number));
+	json_t *known = json_object_get(state.members, format_number(member, number));
 
+	if (!json_object_get(member, "member")) {
+		state.has_removed_results = true;
+		return 0;
+	}
 	/* Without a store, a large job keeps only its last stages. */
 	if (!known && get_count(member, "files_bytes") > 0 && state.incomplete++ == 0)
 		cli_message(
@@ -272,6 +278,7 @@ receive_earlier_member(const json_t *member)
 		    state.id);
 	if (!json_object_get(known, "expected"))
 		return 0;
+	put_bool(known, "has_result", true);
 	if (get_bool(state.repeated, number)) {
 		if (has_string(member, "state", "done") && get_count(member, "files_bytes") > 0)
 			returned_supersede(member);
@@ -281,6 +288,45 @@ receive_earlier_member(const json_t *member)
 		receive_files(member, true);
 	}
 	return 0;
+}
+
+/* Only a pattern that names one file shows whether the output of this particular member is here. */
+static bool
+has_local_files(const json_t *expected)
+{
+	struct stat file;
+
+	EACH_ITEM (pattern, json_object_get(expected, "return"))
+		if (lstat(json_string_value(pattern), &file) != 0 || !S_ISREG(file.st_mode))
+			return false;
+	return true;
+}
+
+/* Reports the kept members whose files cannot be delivered, because retention has removed their results. */
+static void
+report_removed_results(void)
+{
+	int removed = 0, missing = 0;
+	const char *number;
+	json_t *known;
+
+	json_object_foreach (state.members, number, known) {
+		const json_t *expected = json_object_get(known, "expected");
+
+		if (!expected || get_bool(known, "has_result") || get_bool(state.repeated, number))
+			continue;
+		removed++;
+		missing += !has_local_files(expected);
+	}
+	state.incomplete += missing;
+	if (missing)
+		cli_message("retention has removed the results of %d member%s whose files may be missing here; "
+			    "unless an earlier 'zkq run' has received them, submit the job again; see MEMORY in zkq(7)",
+		    missing, plural(missing));
+	else if (removed)
+		cli_message("warning: retention has removed the results of %d member%s; the files are here, but "
+			    "could not be compared with them",
+		    removed, plural(removed));
 }
 
 static int
@@ -307,8 +353,11 @@ read_stored_job(const json_t *job)
 	int code = expand_stages(json_object_get(job, "stages"), on_repeated_member);
 	if (code || !old_id || !permit_is_needed(job) || (all && (code = expand_stages(all, follow_job_add_member))))
 		return code;
-	return selector_each("task.get", json_pack("{s[s+] sb}", "ids", old_id, "[*]", "earlier_members", true),
+	code = selector_each("task.get", json_pack("{s[s+] sb}", "ids", old_id, "[*]", "earlier_members", true),
 	    receive_earlier_member, &count);
+	if (code == 0 && state.has_removed_results)
+		report_removed_results();
+	return code;
 }
 
 /* ---- waiting ---- */
