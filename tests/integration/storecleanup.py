@@ -160,7 +160,7 @@ class Cleanup(unittest.TestCase):
             self.assertIn(expired, cluster.objects.names())
             self.clean(DAY_S)
             self.assertEqual([name for name in cluster.objects.names() if "/out/" in name], [kept])
-            self.zkq("queue", "remove", "--force", "-y", "default")
+            self.zkq("queue", "remove", "--force", "-y", "--timeout=2m", "default")
             self.clean()
             self.clean(DAY_S)
             self.assertEqual(cluster.objects.names(), [])
