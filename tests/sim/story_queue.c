@@ -327,10 +327,11 @@ START_TEST(new_classes_after_the_servers_clock_was_set_back)
 }
 END_TEST
 
-/* A task is submitted while the leader deletes unused classes, _i ms after they were closed. */
+/* A task is submitted while the leader deletes unused classes. Latencies decide the race, so the seed varies. */
 START_TEST(submitted_while_its_class_is_deleted)
 {
 	story_conf(&conf);
+	conf.seed += (uint64_t)_i;
 	conf.segment_size = 10;
 	struct story *story = story_begin(&conf);
 	struct actor *s1 = story_actor(story, "s1");
@@ -342,7 +343,7 @@ START_TEST(submitted_while_its_class_is_deleted)
 		     ->stat.version &
 	    1))
 		story_run_ms(story, 1);
-	story_run_ms(story, _i);
+	story_run_ms(story, _i % 10);
 	user_submit(s1, 1, false, PRIORITY_DEFAULT, CLASS_OVERLAP);
 	story_drain(story);
 	ck_assert_str_eq(user_knows(s1, 3), "done");
@@ -616,7 +617,7 @@ story_queue(void)
 	tcase_add_test(tcase, servers_clock_leaps_forward);
 	tcase_add_loop_test(tcase, written_while_the_servers_clock_was_behind, 0, 2);
 	tcase_add_test(tcase, new_classes_after_the_servers_clock_was_set_back);
-	tcase_add_loop_test(tcase, submitted_while_its_class_is_deleted, 0, 10);
+	tcase_add_loop_test(tcase, submitted_while_its_class_is_deleted, 0, 40);
 	tcase_add_test(tcase, deleted_queue_is_recreated_by_the_leader);
 	tcase_add_test(tcase, deleted_queue_is_recreated_by_an_operator);
 	tcase_add_test(tcase, tasks_deleted_by_hand);
