@@ -44,18 +44,18 @@ static struct timer *check_timer;
 /* ---- Host and Origin ---- */
 
 /* The port is ignored, because a tunnel or a proxy may use another one. */
-static bool
-is_allowed_host(const char *host)
+const char *
+access_find_root(const char *host)
 {
 	const size_t len = host[0] == '[' ? strcspn(host, "]") + 1 : strcspn(host, ":");
 
 	for (int i = 0; i < settings.allowed_hosts.count; i++) {
 		const char *allowed = settings.allowed_hosts.items[i];
 
-		if (strlen(allowed) == len && strncasecmp(allowed, host, len) == 0)
-			return true;
+		if (strcspn(allowed, "/") == len && strncasecmp(allowed, host, len) == 0)
+			return allowed + len;
 	}
-	return false;
+	return NULL;
 }
 
 /* The port counts here: any local user can serve a page on another port of the same host. */
@@ -73,7 +73,7 @@ access_check_site(struct exchange *exchange)
 	const char *host = http_request_header(exchange->http, "Host");
 	const char *origin = http_request_header(exchange->http, "Origin");
 
-	if (!host || !is_allowed_host(host))
+	if (!host || !access_find_root(host))
 		return exchange_fail(exchange, "Forbidden",
 		    "unknown host name '%.100s'; to allow it, start zkq web with --allow-host", host ? host : "");
 	if (origin && !is_own_origin(origin, host))

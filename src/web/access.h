@@ -12,6 +12,8 @@
 
 typedef void access_granted_fn(struct exchange *exchange);
 
+/* Returns the path that --allow-host gives for a Host header, such as "/zkq" or "", or NULL for an unknown host. */
+const char *access_find_root(const char *host);
 /* Checks the Host and Origin headers. Returns false after ending the exchange. */
 bool access_check_site(struct exchange *exchange);
 /* Sets the session of the exchange and calls on_granted, now or later, or else ends the exchange with an error. */

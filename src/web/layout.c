@@ -170,7 +170,7 @@ lay_out_workers(json_t *workers, const char *by, json_t *reply)
 	json_t *groups = put_value(reply, "groups", json_array());
 	json_t *unavailable = put_value(reply, "unavailable", json_array());
 	json_auto_t *members = json_object(), *intended = json_array();
-	int64_t claims = 0, slots = 0;
+	int64_t slots = 0;
 	double used = 0;
 
 	by = by ? by : best;
@@ -186,7 +186,6 @@ lay_out_workers(json_t *workers, const char *by, json_t *reply)
 		add_value(group, describe_tile(worker));
 		if (!has_string(worker, "state", "up"))
 			add_value(faulty ? unavailable : intended, describe_unavailable(worker));
-		claims += get_count(worker, "claims");
 		slots += get_count(worker, "slots");
 		used += get_real(worker, "slots_used");
 	}
@@ -194,7 +193,6 @@ lay_out_workers(json_t *workers, const char *by, json_t *reply)
 	put_string(reply, "by", by);
 	put_int(reply, "workers", (int64_t)json_array_size(workers));
 	put_int(reply, "available", (int64_t)(json_array_size(workers) - json_array_size(unavailable)));
-	put_int(reply, "claims", claims);
 	put_int(reply, "slots", slots);
 	put_real(reply, "slots_used", used);
 	put_value(reply, "items", json_array());

@@ -58,10 +58,12 @@ static enum log_format log_format;
 static const char *
 check_host(const char *text)
 {
-	const bool bracketed = text[0] == '[' && strchr(text, ']') == strchr(text, '\0') - 1;
+	const char *path = strchrnul(text, '/');
+	const bool bracketed = text[0] == '[' && strchr(text, ']') == path - 1;
 
-	return *text && (bracketed || !strpbrk(text, ":/ ,*")) ? NULL
-							       : "expected one host name or address, without a port";
+	if (path == text || strpbrk(bracketed ? path : text, ": ,*?#") || strchr(text, '\0')[-1] == '/')
+		return "expected NAME or NAME/PATH: one host name or address, without a port or a final slash";
+	return NULL;
 }
 
 static const struct option_row web_rows[] = {
@@ -84,7 +86,7 @@ static const struct option_row web_rows[] = {
 	    .into = &settings.allowed_hosts,
 	    .section = "web",
 	    .check = check_host,
-	    .help = "accept this host name in URLs; may be repeated" },
+	    .help = "accept this host name in URLs (NAME/PATH below a path of a proxy); may be repeated" },
 	{ .name = "tls-cert",
 	    .argument = "FILE",
 	    .kind = OPTION_TEXT,
@@ -281,6 +283,8 @@ complete_address(void)
 			  "--behind-proxy, or use an SSH tunnel to the default address";
 	else if ((wildcard || settings.behind_proxy) && settings.allowed_hosts.count == 0)
 		problem = "--allow-host must give the name that clients use for this server";
+	else if (settings.allowed_hosts.count && strchr(settings.allowed_hosts.items[0], '/') && !settings.behind_proxy)
+		problem = "--allow-host: a path requires --behind-proxy";
 	else if (settings.print_link && port && atoi(port) == 0)
 		problem = "--print-link needs the port of the running server in --http-address";
 	settings.address = xasprintf("%s:%s", host, port ? port : DEFAULT_PORT);

@@ -104,7 +104,10 @@ find_version(void)
 	return version;
 }
 
-/* Inserts the version into the addresses of the files, so that browsers can cache them and still notice a change. */
+/*
+ * Inserts the version into the addresses of the files, so that browsers can cache them and still notice a change. The
+ * addresses are relative, because a reverse proxy may serve the console below any path.
+ */
 void
 serve_index(struct exchange *exchange)
 {
@@ -116,8 +119,12 @@ serve_index(struct exchange *exchange)
 	if (!html)
 		return;
 	FILE *out = xcheck(open_memstream(&text, &len));
-	for (const char *found; (found = strstr(rest, CONSOLE)); rest = found + strlen(CONSOLE))
-		fprintf(out, "%.*s" CONSOLE "%" PRIx64 "/", (int)(found - rest), rest, version);
+	for (const char *found; (found = strstr(rest, CONSOLE)); rest = found + strlen(CONSOLE)) {
+		fprintf(out, "%.*s.", (int)(found - rest), rest);
+		for (const char *slash = exchange->route->path; (slash = strchr(slash + 1, '/'));)
+			fputs("/..", out);
+		fprintf(out, CONSOLE "%" PRIx64 "/", version);
+	}
 	fputs(rest, out);
 	if (fclose(out) != 0)
 		out_of_memory();
@@ -134,7 +141,7 @@ serve_overview(struct exchange *exchange)
 	const uint64_t version = find_version();
 
 	for (size_t i = 0; i < sizeof modules / sizeof *modules; i++) {
-		char *link = xasprintf("<" CONSOLE "%" PRIx64 "/%s>; rel=modulepreload", version, modules[i]);
+		char *link = xasprintf("<." CONSOLE "%" PRIx64 "/%s>; rel=modulepreload", version, modules[i]);
 
 		http_header(exchange->http, "Link", link);
 		free(link);

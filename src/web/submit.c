@@ -9,6 +9,7 @@
 
 #include "base/manifest_tar.h"
 #include "core/util/alloc.h"
+#include "web/access.h"
 #include "web/handlers.h"
 #include "web/request.h"
 #include "web/settings.h"
@@ -174,7 +175,8 @@ on_submitted(struct exchange *exchange, json_t *reply)
 		put_value(reply, "warnings", json_incref(exchange->warnings));
 	const char *id = get_string(reply, "id");
 	if (id) {
-		char *location = xasprintf("/v1/tasks/%s", id);
+		const char *root = access_find_root(http_request_header(exchange->http, "Host"));
+		char *location = xasprintf("%s/v1/tasks/%s", root, id);
 
 		http_header(exchange->http, "Location", location);
 		free(location);

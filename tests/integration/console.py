@@ -44,7 +44,7 @@ def office_views(office):
     ids = office.ids
     return {
         "/": ["import-orders", "media-transcode", "done in the last 24 hours"],
-        "/?table=activity": ["expected"],
+        "/?table=activity": ["show as chart"],
         "/?q=hb0": ["hb05", "found"],
         "/jobs": ["media-transcode", "send-invoices"],
         "/jobs?worker=app01": ["found"],
@@ -162,7 +162,7 @@ class Console(unittest.TestCase):
                 self.assertEqual(done.returncode, 0, done.stderr)
             # The import itself is still broken, so its retries fail again.
             page.wait(lambda: not re.search("cert-renew|gpu-train|hb07", page.text(".problems")), "three problems are gone")
-            page.click('.problems .verb:has(+ [title$="resume thumbs"])')
+            page.click('.problems .verb[title$="resume thumbs"]')
             page.wait_for_text("Resume queue thumbs", selector=".confirm .verb:enabled")
             page.click(".confirm .verb")
             page.wait_for_text("done.", selector=".outcomes")
@@ -174,7 +174,7 @@ class Console(unittest.TestCase):
     @staticmethod
     def problem_commands(page):
         return page.run("return [...document.querySelectorAll('.problems tbody tr')]"
-                        ".map(row => row.querySelector('.copy')?.title.replace('Copy: ', ''))")
+                        ".map(row => row.querySelector('[data-command]')?.dataset.command)")
 
     def check_figures(self, cluster, page):
         """The figures of the overview and of the workers' view equal those that the commands print."""
@@ -320,7 +320,6 @@ class Console(unittest.TestCase):
             with stories.report_duration("show the loss of zkq web", 10):
                 cluster.web.kill()
                 page.wait_for_text("The connection to zkq web is lost.", "after-zookeeper")
-            self.check_link_command(cluster, page.texts(COMMANDS)[0] + " --print-link")
             start_web(cluster, port=cluster.web.port)
             check_live("after-web")
             self.assertTrue(page.run("return window.notReloaded"))

@@ -56,7 +56,7 @@ class Access(unittest.TestCase):
     def test_preloading(self):
         """A request for the overview's page names its modules, and does not read the cluster."""
         with serve(workers=0) as (cluster, web):
-            modules = re.findall(r"<(\S+)>; rel=modulepreload", str(web("GET", "/", token=None).headers))
+            modules = re.findall(r"<\.(\S+)>; rel=modulepreload", str(web("GET", "/", token=None).headers))
             self.assertEqual(len(modules), 2)
             for path in modules:
                 self.assertIn("immutable", web("GET", path, token=None).headers["Cache-Control"])
@@ -88,7 +88,7 @@ class Access(unittest.TestCase):
                 web("GET", path, status=404)
 
             # Only the files of the current version may be cached.
-            script = re.search(r'src="(/console/[0-9a-f]+/app.js)"', web("GET", "/").body.decode())[1]
+            script = re.search(r'src="\.(/console/[0-9a-f]+/app.js)"', web("GET", "/").body.decode())[1]
             self.assertIn("immutable", web("GET", script).headers["Cache-Control"])
             for path in "/", "/console/app.js", "/console/1/app.js", "/v1/tasks":
                 self.assertEqual(web("GET", path, **console).headers["Cache-Control"], "no-store", path)

@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-"""zkq-web behind Debian's Caddy and HAProxy, which can turn an aborted response into a complete one.
+"""zkq-web behind Debian's Caddy and HAProxy, which can turn an aborted response into a complete one, and below
+a path of nginx.
 
 The proxies use TLS, so that curl selects HTTP/2, and close connections that are idle for IDLE_S.
 """
 import concurrent.futures
+import os
 import shutil
 import socket
 import subprocess
@@ -11,9 +13,10 @@ import unittest
 
 import samples
 import stories
+from browser import Browser
 from httpaccess import make_certificate
 from httpapi import gated, open_gate
-from httpclient import ci_recipes, serve
+from httpclient import Web, ci_recipes, serve
 from recipes import read, write
 
 IDLE_S = 25
@@ -38,6 +41,22 @@ HAPROXY = """listen zkq
     timeout server {idle}s
     bind 127.0.0.1:{port} ssl crt both.pem alpn h2,http/1.1
     server web 127.0.0.1:{upstream}
+"""
+NGINX = """daemon off;
+master_process off;
+pid nginx.pid;
+events {{}}
+http {{
+    access_log access.log;
+    server {{
+        listen 127.0.0.1:{port};
+        location /tools/zkq/ {{
+            proxy_pass http://127.0.0.1:{upstream}/;
+            proxy_http_version 1.1;
+            proxy_set_header Host $http_host;
+        }}
+    }}
+}}
 """
 PYTHON_CLIENT = """
 import os, sys, zkq
@@ -121,3 +140,40 @@ class Caddy(BehindProxy, unittest.TestCase):
 
 class HAProxy(BehindProxy, unittest.TestCase):
     COMMAND, CONFIG = ["/usr/sbin/haproxy", "-f", "haproxy.cfg"], HAPROXY
+
+
+class Nginx(unittest.TestCase):
+    @unittest.skipUnless(os.path.exists("/usr/sbin/nginx"), "needs the package nginx")
+    def test_console_below_a_path(self):
+        """Signing in, deep links, events and downloads work, and no request or link leaves the path."""
+        with serve() as (cluster, direct), Browser() as page:
+            direct.kill()
+            write(cluster.folder + "/web.log", "")
+            web = Web(cluster, "--behind-proxy", "--allow-host=127.0.0.1/tools/zkq")
+            self.assertEqual(web.url, "https://127.0.0.1/tools/zkq")
+            with socket.create_server(("127.0.0.1", 0)) as unused:
+                port = unused.getsockname()[1]
+            write(cluster.folder + "/nginx.conf", NGINX.format(port=port, upstream=web.port))
+            cluster.daemons.append(stories.Daemon("proxy", ["/usr/sbin/nginx", "-p.", "-cnginx.conf", "-estderr"],
+                                                  cluster.environment, cluster.folder))
+            cluster.wait(lambda: os.path.exists(cluster.folder + "/nginx.pid"), 60, "nginx listens")
+            task = web.submit("#!/bin/sh\necho $((6 * 7)) rows | tee report.csv", "?wait=2m&return=report.csv")
+            self.assertEqual(task.headers["Location"], "/tools/zkq/v1/tasks/" + task["id"])
+            job, = cluster.submit("--array=1-2", "--name=frames", "true")
+
+            page.origin = "http://127.0.0.1:%d/tools/zkq" % port
+            page.open("/task/%s#L1" % task["id"])
+            page.enter_key(web.token)
+            page.wait_for_text("42 rows", "Returned files")
+            page.devtools("Browser.setDownloadBehavior", behavior="allow", downloadPath=cluster.folder + "/saved")
+            page.click("a[href*='/files']")
+            page.wait(lambda: os.path.exists(cluster.folder + "/saved"), "the download")
+            page.click("nav a[href$='/jobs']")
+            page.wait_for_text("frames", selector=".jobs")
+            for path, text in ("", "No problems."), ("/task/" + job, "2 of 2"), ("/worker/w1", "Version"):
+                page.open(path, text)
+                links = page.run("return [...document.links].map(link => link.href)")
+                self.assertEqual([link for link in links if not link.startswith(page.origin + "/")], [])
+            self.assertNotRegex(read(cluster.folder + "/access.log"), '" 404 ')
+            page.open("/plain", "Slots in use")
+            page.open("/v1/tasks/%s/output" % task["id"], "42 rows")

@@ -3,10 +3,11 @@
 
 import { beginAction } from './confirm.js';
 import { h } from './dom.js';
+import { shellLine } from './format.js';
 import { amend, page } from './page.js';
 import { queueOf } from './preview.js';
 import { T } from './strings.js';
-import { command, copyButton, isLive, markOf } from './widgets.js';
+import { command, isLive, markOf } from './widgets.js';
 
 const S = T.actions;
 const TEAM_METHODS = /^(task\.|schedule\.|queue\.(pause|resume))/;
@@ -23,23 +24,26 @@ function isAllowed({ method, request }) {
 	return queues.every(queue => mayCall(method, queue));
 }
 
-/** A double click counts as one. */
-const verbButton = (action, subject) =>
+/** A double click counts as one. line is the equivalent command. */
+const verbButton = (action, subject, line) =>
 	h(
 		'button.verb',
-		{ onclick: event => event.detail < 2 && beginAction(action, subject) },
+		{
+			title: line,
+			'data-command': line,
+			onclick: event => event.detail < 2 && beginAction(action, subject),
+		},
 		S.verbs[action.method],
 	);
 
-/** The button of a step, and a second one that copies its command. A user who may not act gets only the command. */
+/** The button of a step. A user who may not act gets only the command. */
 export function control({ command: argv, action }, subject) {
 	if (!argv || (!action && REPEATS_PAGE.test(argv.join(' ')))) return null;
 	if (!action || !isAllowed(action)) return command({ command: argv });
 	return h(
 		'span.command',
 		{ key: action.method },
-		verbButton(action, subject),
-		copyButton(argv),
+		verbButton(action, subject, shellLine(argv)),
 		action.method === 'task.retry' && verbButton({ ...action, method: 'task.dismiss' }, subject),
 	);
 }

@@ -3,22 +3,19 @@
 
 import { asData } from './dom.js';
 import { SECOND, ms, now } from './format.js';
-import { page } from './page.js';
+import { ROOT, page } from './page.js';
 
 const FIRST_DELAY = SECOND;
 const MAX_DELAY = 30 * SECOND;
 const MAX_CONNECTIONS = 6; // that a browser opens to one host
 const MAX_SILENCE = 6 * SECOND; // the server sends its status every 2 s
+const TOKEN_KEY = 'session' + ROOT; // one host name can have the consoles of several clusters
 
 /** Each member is a time since when something is wrong, except unauthorized and asOf (when the data was current). */
 export const connection = { serverLost: null, zookeeperLost: null, unauthorized: false, asOf: null };
 
 /** The calls of the overview. Every view follows the first one, for the header. */
-export const OVERVIEW_WATCHES = {
-	overview: ['cluster.overview'],
-	history: ['cluster.history'],
-	schedules: ['schedule.list', { brief: true }],
-};
+export const OVERVIEW_WATCHES = { overview: ['cluster.overview'], history: ['cluster.history'] };
 
 let watches = []; // { name, key, method, request, onItem }
 let replies = new Map(); // by key, so that a reply survives a change of the view
@@ -31,19 +28,19 @@ let delay = FIRST_DELAY;
 
 /** The token is kept in localStorage, which unlike a cookie does not reach other ports of the host. */
 export const session = {
-	token: localStorage.getItem('session'),
+	token: localStorage.getItem(TOKEN_KEY),
 	store(token) {
 		session.token = token;
-		if (token) localStorage.setItem('session', token);
-		else localStorage.removeItem('session');
+		if (token) localStorage.setItem(TOKEN_KEY, token);
+		else localStorage.removeItem(TOKEN_KEY);
 	},
 	/** Follows another tab that has signed in or out. */
-	reloadIfChanged: () => session.token !== localStorage.getItem('session') && location.reload(),
+	reloadIfChanged: () => session.token !== localStorage.getItem(TOKEN_KEY) && location.reload(),
 };
 
 /** Like fetch(), with the session token. */
 export const fetchApi = (path, options) =>
-	fetch(path, { ...options, headers: { ...options?.headers, 'Zkq-Session': session.token ?? '' } });
+	fetch(ROOT + path, { ...options, headers: { ...options?.headers, 'Zkq-Session': session.token ?? '' } });
 
 /** Calls a method. Never throws: a failure is a reply with the member "error". */
 export async function call(method, request, signal) {

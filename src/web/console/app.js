@@ -9,10 +9,10 @@ import { confirmDialog } from './confirm.js';
 import { h, update } from './dom.js';
 import { SECOND, age, clock, duration, now, number, stopwatch, zoneName } from './format.js';
 import { forgetOutcomes, outcomeList } from './outcomes.js';
-import { address, go, page, param, setQuery, toggled } from './page.js';
+import { address, go, page, param, routeOf, setQuery, toggled } from './page.js';
 import { followDownload, isDownload, resumeDownload, signInForm, signInWithLink, signOutButton } from './signin.js';
 import { T } from './strings.js';
-import { facts, link, notice } from './widgets.js';
+import { copy, facts, link, notice } from './widgets.js';
 
 const VIEWS = ['overview', 'jobs', 'job', 'task', 'schedules', 'workers', 'worker', 'queue', 'failures'];
 const TABS = { overview: '/', jobs: '/jobs', schedules: '/schedules', workers: '/workers', failures: '/failures' };
@@ -29,7 +29,7 @@ let lastKey;
 let leaderLost;
 let showsKeys = false;
 
-const currentView = () => VIEWS.find(name => name === location.pathname.split('/')[1]) ?? 'overview';
+const currentView = () => VIEWS.find(name => name === routeOf(location).split('/')[1]) ?? 'overview';
 const openSearch = () => setQuery(' ');
 const views = {};
 
@@ -109,18 +109,8 @@ function header(viewName, summary) {
 function connectionNotice({ errors }) {
 	const { asOf, serverLost } = connection;
 	const error = Object.values(errors).find(each => each !== errors.output);
-	if (serverLost) {
-		return notice(T.state.serverLost(page.status.host ?? location.hostname, asOf && duration(age(asOf))), [
-			T.state.ifStopped,
-			[
-				'zkq',
-				'web',
-				'--http-address',
-				`127.0.0.1:${location.port || 8642}`,
-				...(page.status.allow_actions ? ['--allow-actions'] : []),
-			],
-		]);
-	}
+	if (serverLost)
+		return notice(T.state.serverLost(page.status.host ?? location.hostname, asOf && duration(age(asOf))));
 	if (isZookeeperLost())
 		return notice(T.state.zookeeperLost(asOf && clock(asOf, 8)), [T.state.check, ['zkq', 'doctor']]);
 	return error && notice(T.state.error(error));
@@ -211,7 +201,11 @@ const KEYS = {
 	ArrowDown: target => !target.closest('.output') && moveFocus(1),
 	ArrowUp: target => !target.closest('.output') && moveFocus(-1),
 	Enter: target => target.matches('tr') && target.querySelector('a, button')?.click(),
-	c: target => (target.closest('tr, .command') ?? $('main')).querySelector('.copy')?.click(),
+	c(target) {
+		const scope = target.closest('tr, .command') ?? $('main');
+		const line = scope.querySelector('[data-command]')?.dataset.command;
+		if (line) copy(line);
+	},
 	f: () => $('.output input')?.focus(),
 	x: target => target.closest('tr')?.querySelector('[type=checkbox]')?.click(),
 	u: () => go(toggled('utc'), true),
@@ -247,6 +241,8 @@ function saveScrollPosition() {
 	if (scrollY !== (history.state?.scrollY ?? 0)) history.replaceState({ scrollY }, '');
 }
 
+// The icon's relative address would otherwise change its meaning with every view.
+$('[rel=icon]').href = new URL('icon.svg', import.meta.url);
 await signInWithLink();
 await resumeDownload();
 page.redraw = redraw;

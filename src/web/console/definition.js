@@ -4,7 +4,7 @@
 import { call } from './api.js';
 import { h } from './dom.js';
 import { SECOND, bytes, shellLine, stopwatch } from './format.js';
-import { page, taskAddress } from './page.js';
+import { downloadAddress, page, taskAddress } from './page.js';
 import { T } from './strings.js';
 import { link } from './widgets.js';
 
@@ -156,7 +156,7 @@ export const definitionRows = (definition, queue) => [
 export const filesLink = (task, text) =>
 	h(
 		'a.link',
-		{ href: `/v1/tasks/${encodeURIComponent(task.id)}/files`, download: task.id + '.tar' },
+		{ href: downloadAddress(task.id, 'files'), download: task.id + '.tar' },
 		text ?? S.download(bytes(task.files_bytes), task.files_incomplete),
 	);
 

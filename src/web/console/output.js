@@ -6,7 +6,7 @@ import { styled } from './ansi.js';
 import { call } from './api.js';
 import { h } from './dom.js';
 import { clock, ms, stopwatch } from './format.js';
-import { amend, go, page, param, toggled } from './page.js';
+import { amend, downloadAddress, go, page, param, toggled } from './page.js';
 import { T } from './strings.js';
 import { isLive, link } from './widgets.js';
 
@@ -204,8 +204,7 @@ function findField() {
 }
 
 function rawLink(text, attributes = { target: '_blank' }) {
-	const stream = param('stderr') ? '&stream=stderr' : '';
-	const href = `/v1/tasks/${encodeURIComponent(log.id)}/output?attempt=${log.attempt}${stream}`;
+	const href = downloadAddress(log.id, 'output', { attempt: log.attempt, stream: param('stderr') && 'stderr' });
 	return h('a', { href, ...attributes }, text);
 }
 

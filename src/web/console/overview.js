@@ -3,16 +3,15 @@
 
 import { control } from './actions.js';
 import { OVERVIEW_WATCHES } from './api.js';
-import { box, drawing, fit, horizontal, pointable, textWidth, timeAxis, vertical } from './charts.js';
+import { box, drawing, horizontal, pointable, timeAxis, vertical } from './charts.js';
 import { h } from './dom.js';
-import { DAY, HOUR, MINUTE, SECOND, UNKNOWN, age, duration, ms, now, number, when } from './format.js';
+import { DAY, HOUR, MINUTE, age, duration, ms, now, number, when } from './format.js';
 import { address, jobAddress, page, param, queueAddress, taskAddress, toggled } from './page.js';
 import { problemTable } from './problems.js';
 import { T } from './strings.js';
 import { chart, command, doneOf, headline, link, nameLink, notice, progress, table } from './widgets.js';
 
 const MAX_PROBLEMS = 6;
-const MAX_LABELS = 6;
 const STEP = 10 * MINUTE; // of cluster.history
 const S = T.overview;
 const C = T.column;
@@ -64,133 +63,57 @@ function attention({ summary, problems }, history) {
 	];
 }
 
-/** The tasks that ended and that the schedules will bring, in steps of the given length. */
-function activity(history, schedules, step) {
-	const steps = new Map();
-	const add = (time, name, count) => {
-		const start = Math.floor(time / step) * step;
-		if (!steps.has(start)) steps.set(start, { start });
-		steps.get(start)[name] = (steps.get(start)[name] ?? 0) + count;
-	};
-	for (const { start, done, failed } of history.steps) {
-		add(ms(start), 'done', done);
-		add(ms(start), 'failed', failed);
+/** The tasks that ended, in steps of the given length. */
+function activity(history, step) {
+	const rows = new Map();
+	for (const { start: time, done, failed } of history.steps) {
+		const start = Math.floor(ms(time) / step) * step;
+		const row = rows.get(start) ?? { done: 0, failed: 0 };
+		rows.set(start, { start, done: row.done + done, failed: row.failed + failed });
 	}
-	for (const { upcoming_series = [], size = 1, usual_seconds = 0 } of schedules) {
-		const parts = Math.min(Math.ceil((usual_seconds * SECOND) / step), DAY / step) || 1;
-		for (const [first, every, count] of upcoming_series) {
-			// Frequent runs are added in batches.
-			const batch = Math.min(count, Math.ceil(step / SECOND / every / 2));
-			for (let run = 0; run < count; run += batch)
-				for (let part = 0; part < parts; part++)
-					add(
-						(first + run * every) * SECOND + part * step,
-						'expected',
-						(batch * size) / parts,
-					);
-		}
-	}
-	return [...steps.values()].sort((a, b) => a.start - b.start);
+	return [...rows.values()];
 }
 
-/** Labels missed runs, schedules that always fail, and the next runs of infrequent schedules, where there is room. */
-function annotate(picture, axis, problems, schedules, base) {
-	const taken = [];
-	const flag = (name, time, kind) => {
-		const x = Math.round(axis.x(time)) + 0.5;
-		const text = fit(name, 170);
-		const width = 0.9 * textWidth(text) + 16;
-		const collides = y =>
-			taken.some(
-				other =>
-					(other.y <= y &&
-						x < other.x + other.width &&
-						other.x < x + width &&
-						(other.y === y || other.x > x)) ||
-					(other.y > y && x >= other.x && x < other.x + other.width),
-			);
-		const y = [22, 42, 62].find(level => !collides(level));
-		if (
-			!y ||
-			taken.length >= MAX_LABELS ||
-			time <= axis.start ||
-			time >= axis.end ||
-			(!kind && (page.narrow || x + width > page.width))
-		)
-			return;
-		taken.push({ x, y, width });
-		picture.add(kind ? 'late' : 'edge', vertical(x, y - 3, base));
-		if (kind) picture.shape('missed', x - 5, y - 5, 10);
-		if (!page.narrow) picture.label(text, x + (kind ? 10 : 6), y + 4, kind ?? 'strong');
-	};
-	problems.filter(row => row.code === 'ScheduleMissed').forEach(row => flag(row.subject, ms(row.since), 'amber'));
-	schedules
-		.filter(({ upcoming_series: all }) => all?.length && all.length <= 3 && all.every(([, , n]) => n <= 3))
-		.sort((a, b) => a.upcoming_series[0][0] - b.upcoming_series[0][0])
-		.forEach(row => flag(row.name, row.upcoming_series[0][0] * SECOND));
-	const failing = problems.find(row => row.code === 'AlwaysFails' && axis.x(ms(row.since)) > 180);
-	if (failing && !page.narrow)
-		picture.label(fit(failing.subject, 170), axis.x(ms(failing.since)) - 8, base + 13, 'red', 'end');
-}
-
-function dayStrip(history, schedules, problems, span) {
-	const BASE = 118;
+function dayStrip(history, span) {
 	const HEIGHT = 84;
+	const BASE = HEIGHT + 10;
 	const { width, narrow } = page;
 	const step = narrow && span === DAY ? 3 * STEP : STEP;
-	const axis = timeAxis(now() - span, now() + span, 0, width, narrow ? 34 : 60, narrow);
-	const middle = width / 2;
-	const steps = activity(history, schedules, step);
-	const picture = drawing('grid', 'forecast', 'done', 'edge', 'late');
-	const top = Math.max(10, ...steps.flatMap(row => [row.done ?? 0, row.expected ?? 0]));
-	const worst = Math.max(3, ...steps.map(row => row.failed ?? 0));
-	for (const { start, done, failed, expected } of steps) {
-		const left = axis.x(start);
-		const right = axis.x(start + step) - 1;
-		const bar = (kind, from, to, y, height) =>
-			to > from && picture.add(kind, box(from, y, to - from, height));
-		const height = count => -Math.max(2, Math.round((HEIGHT * count) / top));
-		const pastLeft = Math.min(left, middle - 4);
-		if (done) bar('done', pastLeft, Math.min(right, middle), BASE, height(done));
-		if (failed) bar('bad', pastLeft, Math.min(right, middle), BASE + 2, 3 + (10 * failed) / worst);
-		if (expected) bar('forecast', Math.max(left, middle), right, BASE, height(expected));
+	const end = Math.ceil(now() / step) * step;
+	const axis = timeAxis(end - span, end, 0, width, narrow ? 34 : 60, narrow);
+	const steps = activity(history, step).filter(row => row.start >= axis.start);
+	const picture = drawing('grid', 'done', 'edge');
+	const top = Math.max(10, ...steps.map(row => row.done));
+	const worst = Math.max(3, ...steps.map(row => row.failed));
+	for (const { start, done, failed } of steps) {
+		const bar = (y, height) => box(axis.x(start), y, (width * step) / span - 1, height);
+		if (done) picture.add('done', bar(BASE, -Math.max(2, Math.round((HEIGHT * done) / top))));
+		if (failed) picture.add('bad', bar(BASE + 2, 3 + (10 * failed) / worst));
 	}
-	axis.ticks.forEach(tick => picture.add('grid', vertical(tick.x, tick.midnight ? 20 : BASE + 16, BASE + 21)));
+	axis.ticks.forEach(tick => picture.add('grid', vertical(tick.x, tick.midnight ? 10 : BASE + 16, BASE + 21)));
 	axis.drawLabels(picture, BASE + 36);
-	annotate(picture, axis, problems, schedules, BASE);
 	picture.add('edge', horizontal(0, width, BASE + 0.5));
-	picture.add('now', vertical(middle, 14, BASE + 21));
 	if (!history.done && !history.failed && !narrow)
-		picture.label(S.noneEnded, middle / 2, BASE - 12, null, 'middle');
-	picture.label(T.now, middle, 10, 'blue', 'middle');
+		picture.label(S.noneEnded, width / 2, BASE - 12, null, 'middle');
 	return pointable(picture.svg(width, BASE + 38, S.activity(span / HOUR)), x => {
 		const row = steps.findLast(({ start }) => axis.x(start) <= x && x < axis.x(start + step));
 		return row && { title: S.step(when(row.start), row) };
 	});
 }
 
-function activityChart(history, schedules, { problems, summary }) {
-	// A new cluster without schedules would show a day of nothing on both sides.
-	const span = summary.schedules || age(history.steps[0]?.start) > 2 * HOUR ? DAY : 2 * HOUR;
+function activityChart(history) {
+	// A new cluster would show a day of nothing.
+	const span = age(history.steps[0]?.start) > 2 * HOUR - STEP ? DAY : 2 * HOUR;
+	const columns = [
+		[C.time, 0, '', row => when(row.start)],
+		[C.done, 0, 'right', row => number(row.done)],
+		[C.failed, 0, 'right', row => number(row.failed)],
+	];
 	return chart(
 		'activity',
 		S.activity(span / HOUR),
-		() => dayStrip(history, schedules, problems, span),
-		() =>
-			table(
-				'activity',
-				[
-					[C.time, 0, '', row => when(row.start)],
-					...['done', 'failed', 'expected'].map(name => [
-						C[name],
-						0,
-						'right',
-						row => number(row[name]),
-					]),
-				],
-				activity(history, schedules, STEP),
-				row => row.start,
-			),
+		() => dayStrip(history, span),
+		() => table('activity', columns, history.steps, row => row.start),
 	);
 }
 
@@ -252,7 +175,7 @@ const waitingTable = ({ waiting }) =>
 		!waiting.length && S.noneWaiting,
 	);
 
-const queueTable = ({ queues, queues_more }, history) =>
+const queueTable = ({ queues, queues_more }) =>
 	table(
 		'queues',
 		[
@@ -260,12 +183,6 @@ const queueTable = ({ queues, queues_more }, history) =>
 			[C.waiting, 62, 'right', row => number(row.unreadable ? null : row.waiting)],
 			[C.runningCount, 62, 'right', row => number(row.unreadable ? null : row.running)],
 			[C.oldest, 62, 'right second', row => duration(age(row.oldest)).replace(/ h .*/, ' h')],
-			[
-				C.rate,
-				72,
-				'right wide',
-				row => (history ? number(history.queues?.[row.name]?.done_per_minute ?? 0) : UNKNOWN),
-			],
 		],
 		queues,
 		row => row.name,
@@ -287,11 +204,11 @@ const manualTable = ({ manual, manual_more }) =>
 		manual_more && T.more(manual_more),
 	);
 
-export const render = ({ overview, history, schedules }) =>
+export const render = ({ overview, history }) =>
 	overview && [
 		attention(overview, history),
-		history && activityChart(history, schedules?.items ?? [], overview),
-		h('div.columns', runningTable(overview), waitingTable(overview), queueTable(overview, history)),
+		history && activityChart(history),
+		h('div.columns', runningTable(overview), waitingTable(overview), queueTable(overview)),
 		overview.manual.length > 0 && manualTable(overview),
 		overview.advice?.length > 0 &&
 			h(

@@ -10,10 +10,16 @@ export const page = {
 	redraw() {}, // set by app.js
 };
 
+/** The path below which a reverse proxy serves the console, such as /zkq, or ''. Modules are in console/VERSION. */
+export const ROOT = new URL('../..', import.meta.url).pathname.slice(0, -1);
+
+/** The path of a URL or of the location as zkq web sees it. */
+export const routeOf = ({ pathname }) => pathname.slice(ROOT.length);
+
 export const param = name => new URLSearchParams(location.search).get(name) || undefined;
 
 /** The ID or name in a path such as /job/ID. Unlike decodeURIComponent(), this accepts invalid escapes. */
-export const pathId = () => new URLSearchParams('id=' + location.pathname.split('/')[2]).get('id');
+export const pathId = () => new URLSearchParams('id=' + routeOf(location).split('/')[2]).get('id');
 
 function queryString(params) {
 	const query = String(new URLSearchParams(Object.entries(params).filter(([, value]) => value)));
@@ -21,11 +27,14 @@ function queryString(params) {
 }
 
 /** The address of a view, with the settings that apply to all views. */
-export const address = (path, params) => path + queryString({ utc: param('utc'), keys: param('keys'), ...params });
+export const address = (path, params) =>
+	ROOT + path + queryString({ utc: param('utc'), keys: param('keys'), ...params });
 export const taskAddress = id => address('/task/' + encodeURIComponent(id));
 export const jobAddress = id => address('/job/' + encodeURIComponent(id));
 export const workerAddress = name => address('/worker/' + encodeURIComponent(name));
 export const queueAddress = name => address('/queue/' + encodeURIComponent(name));
+export const downloadAddress = (id, resource, params = {}) =>
+	`${ROOT}/v1/tasks/${encodeURIComponent(id)}/${resource}${queryString(params)}`;
 
 /** The current address with some parameters changed. A false value removes its parameter. */
 export const amend = params =>

@@ -7,7 +7,7 @@ import { h } from './dom.js';
 import { when } from './format.js';
 import { address } from './page.js';
 import { T } from './strings.js';
-import { command, factSection, link, objectHeading, queueLink, scheduleAddress } from './widgets.js';
+import { factSection, link, objectHeading, queueLink, scheduleAddress } from './widgets.js';
 
 const MAX_STAGES = 30;
 const S = T.schedulePage;
@@ -78,10 +78,6 @@ export function scheduleDefinition(schedule, queue) {
 					'stages',
 					'shared',
 				]),
-			],
-			[
-				S.yaml,
-				command({ command: ['zkq', 'cron', 'export', '-Q', schedule.queue, 'schedules.yaml'] }),
 			],
 			[S.lastDone, when(schedule.last_done)],
 			[T.definition.changed, T.changed(schedule.set, schedule.by)],

@@ -167,7 +167,7 @@ function results(overview, text, filters) {
 function choose([, , , target]) {
 	if (typeof target === 'string') return go(target);
 	document.querySelector('dialog').close();
-	copy(target);
+	copy(shellLine(target));
 }
 
 export function searchDialog(overview) {

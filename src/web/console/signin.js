@@ -5,7 +5,7 @@
 import { call, connect, connection, fetchApi, session } from './api.js';
 import { h } from './dom.js';
 import { SECOND } from './format.js';
-import { page } from './page.js';
+import { page, routeOf } from './page.js';
 import { T } from './strings.js';
 import { notice } from './widgets.js';
 
@@ -79,13 +79,13 @@ export const signOutButton = () =>
 	h('button.signout.cut', { onclick: signOut }, T.signIn.signOut(!page.narrow && page.status.key));
 
 /** Whether a link or the location names a response that the browser shows or saves by itself. */
-export const isDownload = ({ origin, pathname }) =>
-	origin === location.origin && /^\/(plain|v1\/tasks\/[^/]+\/(output|files))$/.test(pathname);
+export const isDownload = url =>
+	url.origin === location.origin && /^\/(plain|v1\/tasks\/[^/]+\/(output|files))$/.test(routeOf(url));
 
 /** Returns the address with a ticket in place of the header that a link cannot send, or nothing after a failure. */
 async function addTicket(href) {
 	const url = new URL(href);
-	const { ticket, error } = await call('session/ticket', { path: decodeURIComponent(url.pathname) });
+	const { ticket, error } = await call('session/ticket', { path: decodeURIComponent(routeOf(url)) });
 	if (error) {
 		page.toast = error.message;
 		page.redraw();

@@ -23,7 +23,6 @@ const pad = text => text.padStart(2, '0');
 
 export const T = {
 	loading: 'Loading…',
-	now: 'now',
 	schedule: 'schedule',
 	details: 'details',
 	previous: 'Previous',
@@ -221,7 +220,6 @@ export const T = {
 		queueAlerts: 'Queue alerts',
 		lastDone: 'Last success',
 		history: 'History',
-		yaml: 'Export all',
 		allRuns: 'List all stored runs',
 		members: 'Members',
 		numbers: numbers => (/\D/.test(numbers) ? 'numbers ' : 'number ') + numbers,
@@ -300,7 +298,7 @@ export const T = {
 	},
 
 	column: {
-		...words('done failed expected now ends why waiting oldest by since time state'),
+		...words('done failed now ends why waiting oldest by since time state'),
 		...words('after started'),
 		...words('worker attempt due runs group slots usage tasks error where last problem detail command'),
 		running: 'Running',
@@ -311,7 +309,6 @@ export const T = {
 		stage: 'Stage',
 		runningCount: 'running',
 		queueName: 'queue',
-		rate: 'done/min',
 		size: 'members',
 		peak: 'most at once',
 		notable: 'Notable members',
@@ -370,7 +367,6 @@ export const T = {
 		readLog: 'Read its log',
 		check: 'Check each server',
 		checkKey: 'Check the access key',
-		ifStopped: 'If it was stopped',
 	},
 
 	// Why a task waits, by the codes of zkq-status(1).
@@ -436,15 +432,8 @@ export const T = {
 				failed_unexamined && `${number(failed_unexamined)} not yet checked for failures`,
 			]) + '.',
 		fewer: hidden => list(['Show fewer', hidden && `${number(hidden)} more are not listed`], '; '),
-		activity: hours =>
-			`Tasks that ended in the last ${hours} hours, and scheduled tasks in the next ${hours}`,
-		step: (time, { done, failed, expected }) =>
-			`${time}: ` +
-			list([
-				done && `${number(done)} done`,
-				failed && `${number(failed)} failed`,
-				expected && `${number(expected)} expected`,
-			]),
+		activity: hours => `Tasks that ended in the last ${hours} hours`,
+		step: (time, { done, failed }) => `${time}: ${number(done)} done, ${number(failed)} failed`,
 		advice: n => `${count(n, 'recommendation')} for the setup of this cluster`,
 		noneEnded: 'No ended tasks are recorded for this time.',
 		noneRunning: 'No tasks are running. ',
@@ -694,7 +683,7 @@ export const T = {
 			(available < workers ? `${number(available)} of ` : '') +
 			`${count(workers, 'worker accepts', 'workers accept')} tasks.`,
 		summary: (reply, many) =>
-			`${T.workers.slots(reply.slots_used, reply.slots)}, ${T.workers.claims(reply.claims)}.` +
+			`${T.workers.slots(reply.slots_used, reply.slots)}.` +
 			(many ? ' Each square is a worker, filled by its slots in use.' : ''),
 		none: ['No workers yet.', 'Tasks wait until a worker is running.'],
 		legend: { slot: 'slot in use', waiting: 'free' },
@@ -714,7 +703,7 @@ export const T = {
 		drainedBy: user => user && `drained by ${user}`,
 		usage: (resource, percent) => resource && `${resource} ${percent}%`,
 		slots: (used, slots) => `${number(used)} of ${count(slots, 'slot')} in use`,
-		claims: n => `${count(n, 'claim')} (assigned tasks)`,
+		claims: n => count(n, 'assigned task'),
 		rolling: job =>
 			` runs on ${count(job.size, 'worker')}, ${job.max_running ?? 'all'} at a time: ` +
 			`${number(job.done)} done`,

@@ -7,7 +7,7 @@ import { alerts, inputRows, resultRows } from './definition.js';
 import { h } from './dom.js';
 import { SECOND, bytes, duration, ms, stopwatch, when } from './format.js';
 import { outputPane, outputWatch } from './output.js';
-import { address, go, jobAddress, page, param, pathId, queueAddress, taskAddress } from './page.js';
+import { address, go, jobAddress, page, param, pathId, queueAddress, routeOf, taskAddress } from './page.js';
 import { memberName, predecessors, scheduleWatch } from './stages.js';
 import { T } from './strings.js';
 import { workerRefusals } from './tasks.js';
@@ -172,12 +172,13 @@ export function render({ explanation, job, schedule, output, errors }) {
 	if (task.error) return notice(T.state.error({ ...task.error, message: `${task.id}: ${task.error.message}` }));
 	if (task.job)
 		return void queueMicrotask(
-			() => location.pathname.startsWith('/task/') && go(jobAddress(task.id), true),
+			() => routeOf(location).startsWith('/task/') && go(jobAddress(task.id), true),
 		);
 	const stage = job?.stages.find(({ first, last }) => first <= task.member && task.member <= last);
 	const usual = (stage ? stage.median_seconds : schedule?.items[0]?.usual_seconds) * SECOND;
 	const limit = (task.time_limit_seconds ?? task.task?.time_limit ?? NaN) * SECOND;
 	const attempts = attemptsOf(task);
+	const isRefused = task.workers && markOf(task.state) === 'waiting';
 	const parent = job
 		? link(jobAddress(job.id), job.task.name ?? job.id)
 		: link(address('/jobs', { queue: task.queue }), task.queue);
@@ -204,7 +205,7 @@ export function render({ explanation, job, schedule, output, errors }) {
 				timeBar(runTime(task), usual, limit),
 			attempts.length > 0 && [h('h2', h('b', S.attempts)), attemptRows(attempts)],
 		),
-		task.workers && attempts.length === 0
+		isRefused && attempts.length === 0
 			? h('div.explanation', workerRefusals(task))
 			: outputPane(
 					task,
@@ -216,7 +217,7 @@ export function render({ explanation, job, schedule, output, errors }) {
 			'section',
 			h('h2', h('b', S.task)),
 			details(task, job, stage),
-			task.workers && attempts.length > 0 && workerRefusals(task),
+			isRefused && attempts.length > 0 && workerRefusals(task),
 		),
 	);
 }

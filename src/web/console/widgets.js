@@ -102,8 +102,7 @@ function toast(text) {
 	toastTimer = setTimeout(() => text && toast(''), TOAST_TIME);
 }
 
-export async function copy(argv) {
-	const line = shellLine(argv);
+export async function copy(line) {
 	try {
 		await navigator.clipboard.writeText(line);
 		toast(T.copied(line));
@@ -114,17 +113,20 @@ export async function copy(argv) {
 
 const COPY_ICON = 'M1 3.5h7.5V11H1zM3.5 1H11v7.5';
 
-export const copyButton = (argv, label) =>
-	h(
-		'button.copy',
-		{ title: T.copy(shellLine(argv)), onclick: () => copy(argv) },
-		label,
-		h('svg', { width: 12, height: 12, 'aria-hidden': true }, h('path', { d: COPY_ICON })),
-	);
-
 /** The box for a command line. A click copies it. */
-export const command = ({ command: argv }) =>
-	argv && h('span.command', copyButton(argv, h('code.cut', shellLine(argv))));
+export function command({ command: argv }) {
+	if (!argv) return null;
+	const line = shellLine(argv);
+	return h(
+		'span.command',
+		h(
+			'button.copy',
+			{ title: T.copy(line), 'data-command': line, onclick: () => copy(line) },
+			h('code.cut', line),
+			h('svg', { width: 12, height: 12, 'aria-hidden': true }, h('path', { d: COPY_ICON })),
+		),
+	);
+}
 
 const textOf = content =>
 	[content]

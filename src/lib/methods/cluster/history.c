@@ -18,13 +18,10 @@ struct history_reader {
 	int64_t open_ms;   /* the start of the unfinished step; 0 = unknown */
 	json_t *steps;     /* an element for each step (time interval) from since_ms on; null = not recorded */
 	json_t *queues;    /* the sums of each queue */
-	json_t *previous;  /* the sums of each queue for the step before the unfinished one */
 	/*
 	 * by queue, the counts of the unfinished step: the totals in the workers' reports, less those stored at open_ms
 	 */
 	json_t *open;
-	int64_t created_ms;    /* when the tree was created; a rate does not cover the time before that */
-	int64_t rate_since_ms; /* the start of the time that previous covers */
 	bool denied;
 };
 
@@ -46,7 +43,6 @@ static void
 take_step(struct history_reader *reader, const struct rec_step *step)
 {
 	const int64_t position = (step->start_ms - reader->since_ms) / HISTORY_STEP_MS;
-	const bool previous = step->start_ms == reader->open_ms - HISTORY_STEP_MS;
 	bool listed = false, merged = false;
 
 	/*
@@ -66,11 +62,7 @@ take_step(struct history_reader *reader, const struct rec_step *step)
 		add_activity(object, each);
 		add_int(object, "waiting", each->waiting);
 		add_activity(ensure_object(reader->queues, each->queue), each);
-		if (previous)
-			add_activity(ensure_object(reader->previous, each->queue), each);
 	}
-	if (previous)
-		reader->rate_since_ms -= HISTORY_STEP_MS;
 	put_time(object, "start", step->start_ms);
 	put_int(object, "slots", step->slots);
 	put_real(object, "slots_used", step->slots_used);
@@ -93,8 +85,7 @@ take_totals(struct history_reader *reader, const struct zk_reply *reply)
 	const struct rec_step totals =
 	    history_totals(reply->bad ? NULL : &reply->record.history, reply->stat.version, reply->stat.ctime_ms);
 
-	reader->open_ms = reader->rate_since_ms = totals.start_ms;
-	reader->created_ms = reply->stat.ctime_ms;
+	reader->open_ms = totals.start_ms;
 	for (int i = 0; i < totals.queue_count; i++)
 		add_open(reader, totals.queues[i].queue, -totals.queues[i].done, -totals.queues[i].failed);
 }
@@ -149,13 +140,8 @@ read_history(struct zkq_call *call, struct history_reader *reader)
 
 /* Returns the unfinished step, and adds it to the sums of the queues. */
 static json_t *
-describe_open_step(struct history_reader *reader, int64_t now_ms)
+describe_open_step(struct history_reader *reader)
 {
-	const int64_t since_ms = MAX(reader->rate_since_ms, reader->created_ms);
-	/*
-	 * The period for the rate is rounded up to whole minutes, so that the reply does not change with every reading.
-	 */
-	const int64_t minutes = MAX(now_ms - since_ms, 0) / MINUTE_MS + 1;
 	json_t *step = json_pack("{sb si si}", "open", true, "done", 0, "failed", 0), *sums;
 	const char *queue;
 
@@ -171,17 +157,13 @@ describe_open_step(struct history_reader *reader, int64_t now_ms)
 			continue;
 		add_activity(step, &activity);
 		add_activity(ensure_object(reader->queues, queue), &activity);
-		add_activity(ensure_object(reader->previous, queue), &activity);
 	}
 	json_object_del(step, "submitted");
-	json_object_foreach (reader->queues, queue, sums)
-		put_real(sums, "done_per_minute",
-		    (double)get_count(json_object_get(reader->previous, queue), "done") / (double)minutes);
 	return step;
 }
 
 static void
-describe_steps(struct history_reader *reader, int64_t now_ms, json_t *reply)
+describe_steps(struct history_reader *reader, json_t *reply)
 {
 	json_t *steps = put_value(reply, "steps", json_array());
 	int64_t expected_ms = 0;
@@ -190,7 +172,7 @@ describe_steps(struct history_reader *reader, int64_t now_ms, json_t *reply)
 		if (json_is_object(step))
 			add_value(steps, json_incref(step));
 	if (reader->open_ms >= reader->since_ms)
-		add_value(steps, describe_open_step(reader, now_ms));
+		add_value(steps, describe_open_step(reader));
 	add_activity(reply, &(struct rec_activity){ 0 });
 	EACH_ITEM (step, steps) {
 		add_int(reply, "submitted", get_count(step, "submitted"));
@@ -214,16 +196,14 @@ describe_history(struct zkq_call *call, const char *queue, int64_t period_ms, js
 		.since_ms = since_ms - since_ms % HISTORY_STEP_MS,
 		.steps = json_array(),
 		.queues = put_value(reply, "queues", json_object()),
-		.previous = json_object(),
 		.open = json_object() };
 
 	/* The servers' clock may be ahead of this one. */
 	for (int64_t start_ms = reader.since_ms; start_ms < now_ms + HOUR_MS; start_ms += HISTORY_STEP_MS)
 		add_value(reader.steps, json_null());
 	const int error = read_history(call, &reader);
-	describe_steps(&reader, now_ms, reply);
+	describe_steps(&reader, reply);
 	json_decref(reader.steps);
-	json_decref(reader.previous);
 	json_decref(reader.open);
 	return error;
 }
