@@ -273,7 +273,7 @@ class Actions(unittest.TestCase):
         self.assertEqual(drained(), [False, False])
         page.visit("/workers?table=workers", "2 workers accept")
         page.click(".selection input")
-        act(page, "Drain", "1 claim")
+        act(page, "Drain", "1 assigned task")
         self.assertEqual(drained(), [True, True])
 
     def check_outage(self, cluster, page):
