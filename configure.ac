@@ -122,7 +122,7 @@ AC_SUBST([sysusersdir], ['${prefix}/lib/sysusers.d'])
 AC_SUBST([tmpfilesdir], ['${prefix}/lib/tmpfiles.d'])
 
 # Link each program only with the libraries that it uses.
-LIBS="-Wl,--as-needed $EVENT_LIBS $ZOOKEEPER_LIBS $JANSSON_LIBS $INIH_LIBS $ZLIB_LIBS $NETTLE_LIBS $LIBS"
+LIBS="-Wl,--as-needed $EVENT_LIBS $ZOOKEEPER_LIBS $JANSSON_LIBS $INIH_LIBS $YAML_LIBS $ZLIB_LIBS $NETTLE_LIBS $LIBS"
 
 AC_PATH_PROG([MANDOC], [mandoc], [no])
 

@@ -29,7 +29,6 @@ libcli_a_SOURCES = \
 	%D%/common/selector.c %D%/common/selector.h \
 	%D%/common/spill.c %D%/common/spill.h \
 	%D%/common/task_detail.c %D%/common/task_detail.h \
-	%D%/common/task_text.c %D%/common/task_text.h \
 	%D%/common/task_view.c %D%/common/task_view.h \
 	%D%/cron/apply.c %D%/cron/apply.h \
 	%D%/cron/cron.c %D%/cron/cron.h \
@@ -90,16 +89,15 @@ libcli_a_SOURCES = \
 	%D%/task/status.c \
 	%D%/task/update.c \
 	%D%/task/wait.c %D%/task/wait.h \
-	%D%/yaml/describe.c %D%/yaml/describe.h \
 	%D%/yaml/document.c %D%/yaml/document.h \
 	%D%/yaml/mapping.c %D%/yaml/mapping.h \
 	%D%/yaml/pipeline.c %D%/yaml/pipeline.h
 # Most functions here are callbacks that use only some of their parameters.
-libcli_a_CFLAGS = $(AM_CFLAGS) $(YAML_CFLAGS) -Wno-unused-parameter
+libcli_a_CFLAGS = $(AM_CFLAGS) -Wno-unused-parameter
 
 bin_PROGRAMS += zkq
 zkq_SOURCES =
-zkq_LDADD = libcli.a libzkq.la libbase.a $(YAML_LIBS)
+zkq_LDADD = libcli.a libzkq.la libbase.a
 zkq_LINK = $(LIBTOOL_LINK)
 
 # zkq-submit is a symbolic link to zkq. In the build tree, libtool's wrapper would hide the name of the link, so a

@@ -146,6 +146,6 @@ libzkq_la_DEPENDENCIES = $(CLIENT_LIBS) $(srcdir)/%D%/libzkq.sym
 # The archives are passed inside -Wl because libtool warns about static archives in a shared library.
 libzkq_la_LDFLAGS = $(AM_LDFLAGS) -version-info 0:0:0 -Wl,-z,nodelete -export-symbols $(srcdir)/%D%/libzkq.sym \
 	-Wl,--whole-archive,libclient.a,--no-whole-archive,libzk.a,libbase.a,libcodec.a,libcore.a \
-	-Wl,$(ZOOKEEPER_LINKER_ARGS),-linih,-ljansson,-lnettle,-lz
+	-Wl,$(ZOOKEEPER_LINKER_ARGS),-linih,-ljansson,-lnettle,-lyaml,-lz
 
 EXTRA_DIST += %D%/README %D%/libzkq.sym

@@ -1250,13 +1250,15 @@ def schedules():
     expect("cron show", run(["cron", "show", "--count=1", "nightly"], tree=tree), 0, err="", out=
            "Schedule  nightly\nQueue     default\nTimes     0 0 1 1 *  in Europe/Berlin, like all times shown\n"
            "Policy    overlap skip, catch up last, start within 10m\nState     active\n"
-           "Next      " + days[0] + datetime.date(year - 1, 12, 31).strftime("  (here: %a %F 23:00)") + "\nCommand   ./backup.sh --all\nRetries   2\n"
+           "Next      " + days[0] + datetime.date(year - 1, 12, 31).strftime("  (here: %a %F 23:00)") + "\n"
            "Set       " + created_in("Europe/Berlin") + " by anna@desk\nTasks     31 created, 1 skipped, 0 missed"
            " (scheduled runs only)\n"
            "Last      Fri 2026-11-20 08:11:07  default.1.aaaaaaaaaaaa  DONE\n"
            "          Fri 2026-11-20 08:11  no task: the task before has not ended\n"
            "Missing   1 time: zkq cron run nightly -Q default --date 2026-11-20T08:11..2026-11-20T08:11\n"
-           "See also  'zkq status -Q default --schedule nightly', which lists every try\n")
+           "See also  'zkq status -Q default --schedule nightly', which lists every try\n\n"
+           "queue: default\nschedules:\n  nightly:\n    at: 0 0 1 1 *\n    tz: Europe/Berlin\n    start-within: 10m\n"
+           "    argv: [./backup.sh, --all]\n    retries: 2\n")
     # The cursor does not know yet that the last task is done.
     expect("cron show: overdue", cron(["cron", "show", "nightly"], "overdue=1"), 0,
            out_has="State     overdue: last succeeded ")

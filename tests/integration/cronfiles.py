@@ -65,6 +65,7 @@ class Files(unittest.TestCase):
         reason = 'deletes $HOME: "live"'
         self.cron("set purge --at 03:00 -- true")
         self.cron("pause purge --reason " + shlex.quote(reason))
+        self.assertEqual(self.cron("show purge").stdout.partition("\n\n")[2], self.cron("export").stdout)
         self.check_export()
         self.assertIn(reason, self.cron("remove -q purge").stderr)
         self.cron("apply out/schedules.yaml")

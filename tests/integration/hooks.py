@@ -55,7 +55,7 @@ class Hooks(unittest.TestCase):
                 self.assertEqual(event["description"], texts[0])
                 for text in texts:
                     self.assertIn(text, cluster.zkq("show", event["id"]).stdout)
-            self.assertIn("About     Loads the orders", cluster.zkq("cron", "show", "job").stdout)
+            self.assertIn("description: Loads the orders", cluster.zkq("cron", "show", "job").stdout)
 
     @stories.short
     def test_hook_commands_run(self):

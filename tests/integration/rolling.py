@@ -300,7 +300,7 @@ class ScheduledJobs(unittest.TestCase):
             done = cluster.zkq("cron", "set", "nightly", "--at=@yearly", "--tz=UTC", "--file=-", text=text)
             self.assertEqual(done.returncode, 0, done.stderr)
             self.assertIn("unchanged", cluster.zkq("cron", "set", "nightly", "--at=@yearly", "--tz=UTC", "--file=-", text=text).stderr)
-            self.assertIn("4 tasks", cluster.zkq("cron", "show", "nightly").stdout)
+            self.assertIn("array: 1-3", cluster.zkq("cron", "show", "nightly").stdout)
             self.assertEqual(cluster.zkq("cron", "run", "--wait", "nightly").returncode, 0)
             self.assertEqual(cluster.zkq("logs", "nightly").stdout.count("==> "), 4)
             self.assertEqual(cluster.zkq("cron", "set", "nightly", "--every=1s").returncode, 0)

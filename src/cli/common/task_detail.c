@@ -12,9 +12,9 @@
 #include "base/conf.h"
 #include "base/duration.h"
 #include "base/exit_codes.h"
+#include "base/task_text.h"
 #include "base/words.h"
 #include "cli/common/selector.h"
-#include "cli/common/task_text.h"
 #include "cli/submit/files.h"
 #include "core/util/alloc.h"
 

@@ -11,13 +11,14 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/describe.h"
 #include "base/exit_codes.h"
 #include "base/words.h"
+#include "base/yaml_text.h"
 #include "cli/common/local_files.h"
 #include "cli/returned/permit.h"
 #include "cli/submit/files.h"
 #include "cli/submit/task_options.h"
-#include "cli/yaml/describe.h"
 #include "cli/yaml/mapping.h"
 #include "core/util/alloc.h"
 
@@ -47,7 +48,7 @@ static const struct option_row options[] = {
 static char *
 format_value(json_t *value)
 {
-	char *text = json_is_string(value) ? xstrdup(json_string_value(value)) : document_format(value);
+	char *text = json_is_string(value) ? xstrdup(json_string_value(value)) : format_yaml(value);
 
 	if (!json_is_string(value))
 		text[strcspn(text, "\n")] = '\0';

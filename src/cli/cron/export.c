@@ -11,14 +11,14 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/describe.h"
 #include "base/directive.h"
 #include "base/exit_codes.h"
 #include "base/words.h"
+#include "base/yaml_text.h"
 #include "cli/common/local_files.h"
 #include "cli/cron/apply.h"
 #include "cli/submit/files.h"
-#include "cli/yaml/describe.h"
-#include "cli/yaml/document.h"
 #include "core/util/alloc.h"
 
 static bool force;
@@ -59,7 +59,7 @@ check_directory(json_t *mapping, const char *stage, const json_t *files, void *s
 static int
 write_stdin(json_t *mapping, const json_t *input, int directory_fd)
 {
-	static const char name[] = "standard-input";
+	static const char name[] = STDIN_FILE;
 
 	unlinkat(directory_fd, name, 0); /* the old file may be a link */
 	const int fd = openat(directory_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666);
@@ -69,24 +69,6 @@ write_stdin(json_t *mapping, const json_t *input, int directory_fd)
 	const int code = files_download_input(cron_queue, input, out);
 	put_string(mapping, "stdin", name);
 	return fclose(out) != 0 && code == 0 ? cli_fail_file(EXIT_IO, "write", name) : code;
-}
-
-/* Lists the top-level files in "send", unless there is only the script. */
-static void
-put_sent(json_t *mapping, const json_t *names)
-{
-	const char *program = json_string_value(get_element(mapping, "command", 0));
-
-	EACH_ITEM (item, names) {
-		const char *name = json_string_value(item);
-		char *top = xstrndup(name, strcspn(name, "/"));
-		const bool is_script = program && has_prefix(program, "./") && strcmp(program + 2, name) == 0;
-
-		if (!(is_script && json_array_size(names) == 1) &&
-		    !contains_string(json_object_get(mapping, "send"), top))
-			add_string(ensure_array(mapping, "send"), top);
-		free(top);
-	}
 }
 
 /* Each schedule has its own directory, because two of them may store different versions of one script. */
@@ -104,7 +86,7 @@ write_files(json_t *mapping, const char *stage, const json_t *files, void *sched
 		code = 0;
 	}
 	put_string(mapping, "local-dir", basename(target));
-	put_sent(mapping, names);
+	describe_sent(mapping, names);
 	EACH_ITEM (input, json_object_get(files, "inputs"))
 		if (code == 0 && has_string(input, "as", "stdin"))
 			code = write_stdin(mapping, input, fd);
@@ -208,11 +190,7 @@ export_schedules(json_t *existing)
 			return cli_fail(EXIT_DATA, "Invalid", NULL, true,
 			    "%s: invalid schedule (%s); replace or remove it first", name,
 			    get_string(value, "invalid_reason"));
-		json_auto_t *probe = json_deep_copy(put_value(schedules, name,
-		    describe_schedule(name, json_object_get(value, "schedule"))));
-		if (get_bool(value, "paused"))
-			json_object_update_new(json_object_get(schedules, name),
-			    json_pack("{sb ss*}", "paused", true, "pause-reason", get_string(value, "paused_reason")));
+		json_auto_t *probe = json_deep_copy(put_value(schedules, name, describe_listed_schedule(value)));
 		if ((code = describe_each_files(probe, check_directory, (char *)name)))
 			return code;
 	}
@@ -225,7 +203,7 @@ export_schedules(json_t *existing)
 	json_object_foreach (schedules, name, value)
 		if (code == 0 && path && (code = describe_each_files(value, write_files, (char *)name)) == 0)
 			put_directives(value, directory);
-	char *text = code ? NULL : document_format(root);
+	char *text = code ? NULL : format_yaml(root);
 	if (text && path && (code = write_document(text)) == 0)
 		code = verify_export();
 	if (code == 0 && (!path || settings.json))

@@ -11,15 +11,15 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/describe.h"
 #include "base/exit_codes.h"
+#include "base/yaml_text.h"
 #include "cli/common/line_reader.h"
 #include "cli/cron/cron.h"
 #include "cli/cron/crontab.h"
 #include "cli/cron/shell_line.h"
 #include "cli/submit/script.h"
 #include "cli/submit/task_options.h"
-#include "cli/yaml/describe.h"
-#include "cli/yaml/document.h"
 #include "core/util/alloc.h"
 #include "core/util/keywords.h"
 
@@ -261,7 +261,7 @@ print_schedules(void)
 				snprintf(name, sizeof name, "%.52s-%d", line->entry.name, n);
 			json_object_set(schedules, name, line->mapping);
 		}
-	char *text = document_format(root);
+	char *text = format_yaml(root);
 	cron_print_yaml(text);
 	free(text);
 }

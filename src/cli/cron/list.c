@@ -226,30 +226,12 @@ print_missing(const json_t *schedule)
 	}
 }
 
+/* printf() escapes line feeds, so each line is printed by itself. */
 static void
-print_job(const json_t *job, int64_t size)
+print_yaml(const char *text)
 {
-	if (!job)
-		return;
-	printf("Job       %lld task%s", (long long)size, plural(size));
-	if (get_count(job, "max_running"))
-		printf(", at most %lld at once", get_count(job, "max_running"));
-	if (json_object_get(job, "max_fails")) {
-		fputs(", max fails ", stdout);
-		print_value(json_object_get(job, "max_fails"));
-	}
-	putchar('\n');
-	task_print_definition(job);
-	EACH_ITEM (stage, json_object_get(job, "stages")) {
-		const json_t *task = json_object_get(stage, "task");
-
-		print_optional("Members   ", get_string(stage, "numbers"));
-		print_optional(" ", get_string(task, "label"));
-		print_optional(", after ", get_string(task, "needs"));
-		print_optional(", after any of ", get_string(task, "needs_any"));
-		puts(get_bool(task, "final") ? ", final" : "");
-		task_print_definition(task);
-	}
+	for (const char *end; (end = strchr(text, '\n')); text = end + 1)
+		printf("%.*s\n", (int)(end - text), text);
 }
 
 static void
@@ -265,8 +247,6 @@ print_schedule(const json_t *schedule)
 		print_optional(", since ", cron_clock(get_string(schedule, "paused_at"), time));
 	putchar('\n');
 	print_upcoming(json_object_get(schedule, "upcoming"));
-	task_print_definition(json_object_get(json_object_get(schedule, "schedule"), "task"));
-	print_job(json_object_get(json_object_get(schedule, "schedule"), "job"), get_count(schedule, "size"));
 	printf("Set       %s", cron_clock(get_string(schedule, "set"), time) ? time : "-");
 	print_optional(" by ", get_string(schedule, "by"));
 	printf("\nTasks     %lld created, %lld skipped, %lld missed (scheduled runs only)\n",
@@ -279,6 +259,10 @@ print_schedule(const json_t *schedule)
 	print_missing(schedule);
 	printf("See also  'zkq status -Q %s --schedule %s', which lists every try\n", get_string(schedule, "queue"),
 	    get_string(schedule, "name"));
+	if (get_string(schedule, "yaml")) {
+		putchar('\n');
+		print_yaml(get_string(schedule, "yaml"));
+	}
 }
 
 static int
@@ -288,6 +272,7 @@ cmd_cron_show(int argc, char **argv)
 
 	put_int(request, "upcoming", upcoming);
 	put_int(request, "history", ALL_ROWS);
+	put_bool(request, "yaml", true);
 	return cli_show("schedule.list", request, print_schedule);
 }
 

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/common/task_text.h"
+#include "base/task_text.h"
 #include "cli/submit/files.h"
 #include "cli/submit/job_options.h"
 #include "cli/submit/task_options.h"

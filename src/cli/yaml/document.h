@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * document.h: reads and writes YAML. A document is a JSON value in which every scalar is a string, because only the
+ * document.h: reads YAML. A document is a JSON value in which every scalar is a string, because only the
  * field can decide what "no" or "02:30" means. An omitted value and an unquoted null are null. A string with the tag
  * !!binary has any bytes.
  */
@@ -19,5 +19,3 @@ int document_load(const char *path, json_t **root);
 const char *document_locate(const json_t *mapping, const char *key);
 /* Prints an error about the field key, which may be NULL, at such a location. Returns the exit code. */
 int document_fail(const char *location, const char *key, const char *format, ...) __attribute__((format(printf, 3, 4)));
-/* Formats objects, arrays, strings and true as YAML. The caller frees the text. */
-char *document_format(json_t *root);

@@ -12,9 +12,9 @@
 #include <sys/stat.h>
 
 #include "base/conf.h"
+#include "base/task_text.h"
 #include "base/words.h"
 #include "cli/common/local_files.h"
-#include "cli/common/task_text.h"
 #include "cli/submit/job_options.h"
 #include "cli/submit/script.h"
 #include "cli/submit/task_options.h"

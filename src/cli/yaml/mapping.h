@@ -9,9 +9,6 @@
 #include "cli/submit/layer.h"
 #include "cli/yaml/document.h"
 
-/* In these fields, a dollar sign has no meaning for zkq. */
-#define LITERAL_FIELDS "shell on-fail on-done on-end description stdin-text json ignore-directives colsep pause-reason"
-
 /* The fields that a kind of mapping has in addition to the options of a task and of a job. */
 struct mapping_kind {
 	const struct option_row *starts; /* the options that decide when it runs */

@@ -13,12 +13,12 @@
 
 #include "base/conf.h"
 #include "base/confine.h"
+#include "base/describe.h"
 #include "base/manifest.h"
 #include "cli/submit/assembly.h"
 #include "cli/submit/files.h"
 #include "cli/submit/job_options.h"
 #include "cli/submit/task_options.h"
-#include "cli/yaml/describe.h"
 #include "cli/yaml/mapping.h"
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"

@@ -12,6 +12,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/describe.h"
 #include "core/time/schedule.h"
 #include "core/tree/claim.h"
 #include "core/tree/job.h"
@@ -396,8 +397,14 @@ run_list(struct zkq_call *call, const json_t *request)
 		error = fail_no_schedule(call, query.name);
 	if (error == ZKQ_OK && brief)
 		error = emit_brief(call, items);
-	for (size_t i = 0; !brief && i < json_array_size(items); i++)
-		call_emit(call, json_incref(json_array_get(items, i)));
+	EACH_ITEM (item, brief ? NULL : items) {
+		char *yaml =
+		    get_bool(request, "yaml") && !get_string(item, "invalid_reason") ? describe_as_yaml(item) : NULL;
+
+		put_string(item, "yaml", yaml);
+		free(yaml);
+		call_emit(call, json_incref(item));
+	}
 	json_decref(items);
 	return error;
 }
@@ -413,6 +420,7 @@ const struct method method_schedule_list = {
 		{ "offset", PARAM_INTEGER, .max = INT32_MAX, .console = true },
 		{ "queue", PARAM_STRING, .check = check_queue_name },
 		{ "upcoming", PARAM_INTEGER, .max = UPCOMING_MAX },
+		{ "yaml", .type = PARAM_BOOLEAN },
 		{ 0 },
 	    },
 	.run = run_list,

@@ -4,17 +4,19 @@
  */
 #include "config.h"
 
-#include "cli/yaml/describe.h"
+#include "base/describe.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/conf.h"
 #include "base/duration.h"
+#include "base/manifest_tar.h"
+#include "base/options.h"
+#include "base/task_text.h"
 #include "base/words.h"
-#include "cli/common/task_text.h"
-#include "cli/submit/task_options.h"
-#include "cli/yaml/mapping.h"
+#include "base/yaml_text.h"
+#include "codec/field_rules.h"
 #include "core/util/alloc.h"
 
 /* The members that zkq derives from others, or that describe_task() handles before the rest. */
@@ -22,6 +24,31 @@
 	"v by at sig lineage schedule job_files job_size argv argv_base64 script script_returns " \
 	"intermediate shell shell_base64 shell_args expand_variables " \
 	"stdin stdin_base64 warn_before send_each share excluded " FILE_MEMBERS
+
+/* clang-format off */
+#define CUSTOM_FIELD(key, rules, type, convert, codec, ...) \
+	{ { .name = #key, RULES_OF rules }, #type, { __VA_ARGS__ } },
+#define TYPED_FIELD(key, rules, type, member, low, high, codec, ...) CUSTOM_FIELD(key, rules, type, , , __VA_ARGS__)
+
+/* The fields of a task that have an option, whose name is their key in YAML. */
+static const struct yaml_field {
+	struct field_rules rules;
+	const char *type;
+	struct option_row option;
+} fields[] = {
+	TASK_FIELDS(TYPED_FIELD, TYPED_FIELD, CUSTOM_FIELD, TASK_SKIP)
+	TASK_START_FIELDS(CUSTOM_FIELD, TASK_SKIP)
+};
+/* clang-format on */
+
+static const struct yaml_field *
+find_field(const char *key)
+{
+	for (size_t i = 0; i < sizeof fields / sizeof *fields; i++)
+		if (strcmp(fields[i].rules.name, key) == 0)
+			return &fields[i];
+	return NULL;
+}
 
 /* Returns a copy in which numbers are strings, and an array of one element is that element. */
 static json_t *
@@ -91,7 +118,7 @@ describe_command(const json_t *task, json_t *mapping)
 static bool
 describe_member(const json_t *task, const char *key, json_t *value, json_t *mapping)
 {
-	const struct option_row *row = task_options_find_field(key);
+	const struct yaml_field *field = find_field(key);
 	char time[DURATION_SIZE];
 
 	if (strcmp(key, "mode") == 0 && has_any(task, key, "non-exclusive at-most-once")) {
@@ -99,10 +126,12 @@ describe_member(const json_t *task, const char *key, json_t *value, json_t *mapp
 		return true;
 	}
 	/* The options would resolve these against the clock or the current directory. */
-	if (!row || has_word("start_at start_by", key) ||
+	if (!field || has_word("start_at start_by", key) ||
 	    (has_word("stdout stderr", key) && get_string_or(task, key, "")[0] != '/' && !get_string(task, "cwd")))
 		return false;
-	if (row->kind == OPTION_TIME)
+	const struct option_row *row = &field->option;
+
+	if (strcmp(field->type, "DURATION") == 0)
 		put_string(mapping, row->name, duration_exact(get_ms(task, key, 0), time));
 	else if (strcmp(key, "warn_signal") == 0 && json_object_get(task, "warn_before"))
 		put_format(mapping, row->name, "%s@%s", json_string_value(value),
@@ -111,7 +140,7 @@ describe_member(const json_t *task, const char *key, json_t *value, json_t *mapp
 		put_value(mapping, row->name, format_value(value));
 	if (!has_word(LITERAL_FIELDS, row->name))
 		put_value(mapping, row->name,
-		    task_value_to_yaml(task_options_expands(row) ? task : NULL, json_object_get(mapping, row->name)));
+		    task_value_to_yaml(field->rules.expands ? task : NULL, json_object_get(mapping, row->name)));
 	if (strcmp(key, "resources") == 0 && json_object_del(json_object_get(mapping, row->name), "mem") == 0)
 		put_value(mapping, "mem", format_size(json_object_get(value, "mem")));
 	if (json_is_object(value) && json_object_size(json_object_get(mapping, row->name)) == 0)
@@ -214,7 +243,7 @@ describe_stage(const json_t *stage, const json_t *stages)
 	restore_labels(task, stages);
 	delete_members(task, "label final needs needs_any receive_stages");
 	describe_task(task, mapping);
-	omit_default(mapping, "priority", task_options_find_field("priority")->preset);
+	omit_default(mapping, "priority", find_field("priority")->option.preset);
 	if (json_object_get(stage, "items"))
 		copy_members(mapping, stage, "items");
 	else if (get_bool(stage, "expand"))
@@ -271,9 +300,22 @@ describe_schedule(const char *name, const json_t *record)
 	omit_default(mapping, "name", name);
 	omit_default(mapping, "overlap", "skip");
 	omit_default(mapping, "catch-up", "last");
-	omit_default(mapping, "priority", task_options_find_field("priority")->preset);
+	omit_default(mapping, "priority", find_field("priority")->option.preset);
 	return mapping;
 }
+
+json_t *
+describe_listed_schedule(const json_t *item)
+{
+	json_t *mapping = describe_schedule(get_string(item, "name"), json_object_get(item, "schedule"));
+
+	if (get_bool(item, "paused"))
+		put_bool(mapping, "paused", true);
+	put_string(mapping, "pause-reason", get_string(item, "paused_reason"));
+	return mapping;
+}
+
+/* ---- files ---- */
 
 static int
 visit_files(json_t *mapping, const char *stage, describe_files_fn *visit, void *context)
@@ -300,4 +342,55 @@ describe_each_files(json_t *mapping, describe_files_fn *visit, void *context)
 		code = code ? code : visit_files(item, number, visit, context);
 	}
 	return code;
+}
+
+void
+describe_sent(json_t *mapping, const json_t *names)
+{
+	const char *program = json_string_value(get_element(mapping, "command", 0));
+
+	EACH_ITEM (item, names) {
+		const char *name = json_string_value(item);
+		char *top = xstrndup(name, strcspn(name, "/"));
+		const bool is_script = program && has_prefix(program, "./") && strcmp(program + 2, name) == 0;
+
+		if (!(is_script && json_array_size(names) == 1) &&
+		    !contains_string(json_object_get(mapping, "send"), top))
+			add_string(ensure_array(mapping, "send"), top);
+		free(top);
+	}
+}
+
+static int
+name_files(json_t *mapping, const char *stage, const json_t *files, void *context)
+{
+	struct manifest_report report = { 0 };
+	struct manifest manifest = { 0 };
+	json_auto_t *names = json_array();
+
+	(void)stage;
+	(void)context;
+	EACH_ITEM (input, json_object_get(files, "inputs"))
+		if (has_string(input, "as", "stdin"))
+			put_string(mapping, "stdin", STDIN_FILE);
+		else
+			add_string(ensure_array(mapping, "send"), get_string_or(input, "name", ""));
+	manifest_load_sent(&manifest, files, NULL, NULL, &report);
+	EACH_ENTRY (entry, &manifest)
+		if (entry->type != ENTRY_DIRECTORY)
+			add_string(names, entry->path);
+	manifest_free(&manifest);
+	describe_sent(mapping, names);
+	return 0;
+}
+
+char *
+describe_as_yaml(const json_t *item)
+{
+	json_auto_t *root = copy_members(json_object(), item, "queue");
+	json_t *mapping = describe_listed_schedule(item);
+
+	put_value(ensure_object(root, "schedules"), get_string(item, "name"), mapping);
+	describe_each_files(mapping, name_files, NULL);
+	return format_yaml(root);
 }

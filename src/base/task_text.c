@@ -4,7 +4,7 @@
  */
 #include "config.h"
 
-#include "cli/common/task_text.h"
+#include "base/task_text.h"
 
 #include <ctype.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * describe.h: converts tasks and schedules to the mappings of zkq-yaml(5); the inverse of mapping.h. Sent files have
- * no path yet, so the FILE_MEMBERS of a task or job become the object "files" in its mapping.
+ * describe.h: converts tasks and schedules to the mappings of zkq-yaml(5); the inverse of cli/yaml/mapping.h. Sent
+ * files have no path yet, so the FILE_MEMBERS of a task or job become the object "files" in its mapping.
  */
 #pragma once
 
@@ -9,9 +9,20 @@
 
 /* The members of a task that carry its files. */
 #define FILE_MEMBERS "files_base64 files_digest inputs"
+/* The name of an exported file that holds a large standard input. */
+#define STDIN_FILE "standard-input"
 
 /* Returns the new mapping of a valid schedule record. Records with the same meaning give equal mappings. */
 json_t *describe_schedule(const char *name, const json_t *record);
+/* The same for a valid item of schedule.list, including its pause. */
+json_t *describe_listed_schedule(const json_t *item);
+/*
+ * Returns such an item as the text of "zkq cron export", which the caller frees. Sent files are only named, those in
+ * the file store by the name of their input.
+ */
+char *describe_as_yaml(const json_t *item);
+/* Lists the top-level files of an array of paths in "send", unless there is only the script. */
+void describe_sent(json_t *mapping, const json_t *names);
 
 /* stage is NULL for the schedule itself, and otherwise the position of a stage. Returns 0 to continue. */
 typedef int describe_files_fn(json_t *mapping, const char *stage, const json_t *files, void *context);

@@ -7,6 +7,9 @@
 
 #include "base/members.h"
 
+/* In these fields, a dollar sign has no meaning for zkq. */
+#define LITERAL_FIELDS "shell on-fail on-done on-end description stdin-text json ignore-directives colsep pause-reason"
+
 /*
  * Converts text from YAML for a field of task: $NAME and ${NAME} become references, which the worker expands, and $$
  * becomes a dollar sign. Sets the task's field "expand_variables" if the result needs it. Returns a string that the

@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * yaml_text.h: writes YAML in the form that cli/yaml/document.h reads.
+ */
+#pragma once
+
+#include "base/members.h"
+
+#define BINARY_TAG "tag:yaml.org,2002:binary" /* marks a string in Base64 */
+#define NULL_WORDS "null Null NULL ~"
+
+/* Formats objects, arrays, strings and true as YAML. The caller frees the text. */
+char *format_yaml(json_t *root);
