@@ -121,6 +121,7 @@ libclient_a_SOURCES = \
 	%D%/reader/list.c %D%/reader/list.h \
 	%D%/reader/list_live.c \
 	%D%/reader/locate.c %D%/reader/locate.h \
+	%D%/reader/member_names.c %D%/reader/member_names.h \
 	%D%/reader/members.c %D%/reader/members.h \
 	%D%/reader/position.c %D%/reader/position.h \
 	%D%/reader/refusal_text.c %D%/reader/refusal_text.h \

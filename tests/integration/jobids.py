@@ -279,8 +279,8 @@ class JobIds(unittest.TestCase):
 
     def test_member_dependencies_cannot_be_removed(self):
         job = self.client.zkq("submit", "--hold", "--file=-",
-                              text='{"label":"a","noop":true}\n{"after":["a"],"noop":true}\n').stdout.strip()
-        self.assertIn("cannot be removed", self.client.zkq("update", "--no-deps", job + "[2]", code=1).stderr)
+                              text='{"label":"a","noop":true}\n{"label":"b","after":["a"],"noop":true}\n').stdout.strip()
+        self.assertIn("cannot be removed", self.client.zkq("update", "--no-deps", job + "/b", code=1).stderr)
         self.client.zkq("cancel", job)
 
 

@@ -146,9 +146,9 @@ class Packages(unittest.TestCase):
                 self.start_two_machines(head, node)
                 head.run("cat > etl.yaml <<'END'\n%sEND" % PIPELINE)
                 job = head.run("zkq submit --file etl.yaml").strip()
-                head.run("zkq wait '%s[1-21]'" % job)
+                head.run("zkq wait %s/parts" % job)
                 node.run("ip link set lan down")
-            head.run("systemctl start zkq-worker; zkq wait {0}; zkq get '{0}[22]'; seq 3000000 | tr 0 x | cmp - merged".format(job))
+            head.run("systemctl start zkq-worker; zkq wait {0}; zkq get {0}/merge; seq 3000000 | tr 0 x | cmp - merged".format(job))
 
     def test_upgrade_and_downgrade_under_load(self):
         """The packages in the subdirectory "older" are upgraded and downgraded under load, while one dispatcher, one

@@ -37,13 +37,13 @@ class LostWorkers(unittest.TestCase):
                                receive=["extract"], not_on=["w1"]) +
                          stage("merge", "cat $(ls -v part*) | sha256sum", receive=["parts"], not_on=["w1", "w2"]))
             job = client.submit("--file", "pipeline")
-            for members, name in ("[1]", "w2"), ("[2-21]", "w3"):
+            for members, name in ("/extract", "w2"), ("/parts", "w3"):
                 client.zkq("wait", job + members)
                 destroy(worker)
                 worker = cluster.worker(name, 4)
             client.zkq("wait", job)
             rows = "".join("%d\n" % row for row in range(1, 300001)).replace("0", "x")
-            self.assertIn(hashlib.sha256(rows.encode()).hexdigest(), client.zkq("logs", job + "[22]").stdout)
+            self.assertIn(hashlib.sha256(rows.encode()).hexdigest(), client.zkq("logs", job + "/merge").stdout)
 
     def test_store_is_down_or_damaged(self):
         with Cluster() as cluster:
@@ -191,7 +191,7 @@ class Receive(unittest.TestCase):
         client.zkq("cron", "set", "nightly", "--at", "@yearly", "--file", "pipeline")
         job = client.zkq("cron", "run", "nightly").stdout.strip()
         client.zkq("wait", job, code=1)
-        self.assertEqual(client.zkq("logs", job + "[4]").stdout, "p1 p2 p3\n")
+        self.assertEqual(client.zkq("logs", job + "/report").stdout, "p1 p2 p3\n")
 
     def test_retries(self):
         client = self.client
@@ -204,7 +204,7 @@ class Receive(unittest.TestCase):
         for run, options, merged in ("b", [], "aa ab aa"), ("c", ["--from", "parts"], "ac ac ac"), ("d", [], "ac ac ac"):
             job = client.zkq("retry", "--keep-results", "-e", "RUN=" + run, *options, job).stdout.strip()
             client.zkq("wait", job, code=int(run != "d"))
-            self.assertEqual(client.zkq("logs", job + "[8]").stdout.split(), merged.split())
+            self.assertEqual(client.zkq("logs", job + "/merge").stdout.split(), merged.split())
         self.assertEqual(client.zkq("run", "--receive", job, "cat", "rows", "p2").stdout, "a\nac\n")
 
     def test_retry_of_separate_submissions(self):
@@ -232,7 +232,7 @@ class Receive(unittest.TestCase):
                      stage("merge", "echo p*", receive=["parts"], after_any=["parts"]))
         self.assertEqual(client.zkq("run", "--file", "pipeline", code=1).stdout, "p1 p3\n")
         job = client.zkq("retry", "--wait", "--keep-results", "-e", "RUN=b", "last").stdout.strip()
-        self.assertEqual(client.zkq("logs", job + "[4]").stdout, "p1 p2 p3\n")
+        self.assertEqual(client.zkq("logs", job + "/merge").stdout, "p1 p2 p3\n")
 
     def test_other_directory(self):
         source = self.client.submit("--return", "a", "touch", "a")

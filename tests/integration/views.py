@@ -59,7 +59,7 @@ class Views(unittest.TestCase):
                 status = json.loads(democlusters.zkq(cluster, "status", "--json"))
                 return all(status[key] == summary[key] for key in summary.keys() - {"slots", "slots_used", "failed", "failed_unexamined", "problems"})
             cluster.wait(figures_agree, 60, "the overview has the figures of zkq status")
-            stages = call("job.get", id=office.ids["nightly-report"] + "[20]")["stages"]
+            stages = call("job.get", id=office.ids["nightly-report"] + "/aggregate[2]")["stages"]
             self.assertEqual([(stage["name"], stage["after"]) for stage in stages],
                              [("extract", []), ("clean", [0]), ("aggregate", [1]), ("charts", [2]), ("tables", [2]),
                               ("publish", [3, 4])])

@@ -329,7 +329,7 @@ class WriteBack(unittest.TestCase):
         other.zkq("get", "last")
         wanted = {"total": "1\n2\n", "out/side": "side\n"}
         self.assertEqual((read_files(client.directory), read_files(other.directory)), (wanted, wanted))
-        self.assertEqual(other.zkq("get", "last[1-2]").stdout, "part1\npart2\n")
+        self.assertEqual(other.zkq("get", "last/part").stdout, "part1\npart2\n")
 
     def test_time_passes_through_stages(self):
         client = self.new_client("stamp")

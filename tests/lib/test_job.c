@@ -287,8 +287,8 @@ START_TEST(changes_go_to_the_job_or_to_its_members)
 END_TEST
 
 #define GRAPH \
-	"'stages':[{'task':{'argv':['a','{}']},'numbers':'1-4','expand':true,'items':['w','x','y','z']}," \
-	"{'task':{'argv':['merge'],'needs':'1-4'},'numbers':'5'}," \
+	"'stages':[{'task':{'name':'a','argv':['a','{}']},'numbers':'1-4','expand':true,'items':['w','x','y','z']}," \
+	"{'task':{'label':'merge','argv':['merge'],'needs':'1-4'},'numbers':'5'}," \
 	"{'task':{'argv':['cleanup'],'final':true},'numbers':'6'}]"
 
 static void
@@ -348,11 +348,11 @@ START_TEST(retry_repeats_what_is_not_done)
 		ck_assert_str_eq(retry("", "existed error.message final"), "false:-:cleanup");
 		strcpy(retried_as, get_string(item_at(0), "retried_as"));
 		ck_assert_str_eq(retry("", "existed"), "true");
-		ck_assert_str_eq(get("[4]", "", "state"), "failed");
-		ck_assert_str_eq(retry("[4]", "existed"), "true");
+		ck_assert_str_eq(get("/a[4]", "", "state"), "failed");
+		ck_assert_str_eq(retry("/a[4]", "existed"), "true");
 		ck_assert_str_eq(retry_with("", ",'again':true", "error.code"), "NotEnded");
 		adopt(retried_as);
-		ck_assert_str_eq(get("[*]", "", "member command needs"), "2:a x:- 4:a z:- 5:merge:1-4 6:cleanup:-");
+		ck_assert_str_eq(get("[*]", "", "member command needs"), "2:a x:- 4:a z:- 5:merge:a 6:cleanup:-");
 		ck_assert_str_eq(get("", "", "name job.max_running"), "a:2");
 	}
 }
@@ -383,7 +383,7 @@ START_TEST(retry_from_the_results_of_members)
 
 	submit_large_job(",'after_any':['a']");
 	end_all("fddd");
-	check_contains(retry("", "error.message"), "member 2 has to run again");
+	check_contains(retry("", "error.message"), "member big[1] has to run again");
 }
 END_TEST
 
@@ -498,19 +498,82 @@ START_TEST(retry_of_some_members_carries_the_others)
 	submit_job(PIPELINE);
 	strcpy(first, job);
 	end_member(2, STATE_FAILED);
-	ck_assert_str_eq(retry("[2]", "error.code"), "NotEnded");
+	ck_assert_str_eq(retry("/b[1]", "error.code"), "NotEnded");
 	end_all("d-fds");
-	check_contains(retry("[1,5]", "error.message"), "have succeeded, do not exist, or need members");
-	continue_job("[2]", "");
-	ck_assert_str_eq(items_as("left_out stages.b stages.c stages.d"), "3:1:1:-");
-	check_contains(get("[3]", "", "after"), first);
-	invoke("task.retry", "{'ids':['%s[3]']}", first);
+	check_contains(retry("/a", "error.message"), "have succeeded, do not exist, or need members");
+	check_contains(retry("/d", "error.message"), "have succeeded, do not exist, or need members");
+	continue_job("/b[1]", "");
+	ck_assert_str_eq(items_as("left_out stages.b stages.c stages.d"), "b[2]:1:1:-");
+	check_contains(get("/b[2]", "", "after"), first);
+	invoke("task.retry", "{'ids':['%s/b[2]']}", first);
 	ck_assert_str_eq(items_as("error.code"), "NotEnded");
 	end_all("-dsds");
 	strcpy(job, first);
-	ck_assert_str_eq(retry("[2]", "existed"), "true");
-	continue_job("[3]", "");
+	ck_assert_str_eq(retry("/b[1]", "existed"), "true");
+	continue_job("/b[2]", "");
 	ck_assert_str_eq(get("[*]", "", "member after"), "3:- 4:- 5:-");
+}
+END_TEST
+
+/* Checks that the name of each member of the job leads back to that member, and that no number does. */
+static void
+check_names(const char *expected)
+{
+	ck_assert_str_eq(get("[*]", ",'earlier_members':true", "member_name"), expected);
+	json_auto_t *members = json_incref(json_object_get(reply, "items"));
+
+	EACH_ITEM (member, members) {
+		const char *name = get_string(member, "member_name"), *member_id = get_string(member, "id");
+
+		ck_assert_str_eq(get(arena_printf(&arena, "/%s", name), "", "id"), member_id);
+		check_contains(get(arena_printf(&arena, "[%lld]", get_count(member, "member")), "", "error.message"),
+		    "JOB/STAGE");
+		invoke("task.get", "{'ids':['%s']}", member_id);
+		ck_assert_str_eq(items_as("member_name"), name);
+	}
+}
+
+START_TEST(names_last_through_retries_and_success)
+{
+	static const char *const outcomes[] = { "ddfds", "--ddf", "----d" };
+
+	submit_job(PIPELINE);
+	for (size_t i = 0; i < sizeof outcomes / sizeof *outcomes; i++) {
+		if (i > 0)
+			continue_job("", "");
+		check_names("a b[1] b[2] c d");
+		end_all(outcomes[i]);
+		check_names("a b[1] b[2] c d");
+		check_contains(retry("/a", "error.message"), "--from=STAGE");
+	}
+	submit_large_job("");
+	end_all("dddd");
+	check_names("a big[1] big[2] sum");
+}
+END_TEST
+
+START_TEST(indexes_stay_within_their_stage)
+{
+	static const char *const rows[][2] = { { "/b", "b[0] b[2] b[4]" }, { "/b[*]", "b[0] b[2] b[4]" },
+		{ "/b[1-99]", "b[2] b[4]" }, { "/b[0-8:4]", "b[0] b[4]" }, { "/1[0-6]", "1[5] 1[6]" } };
+	static const char *const invalid[] = { "/", "/x", "/b[1]", "/b[5]", "/b[", "/b[]", "/b[0]x", "/c[1]", "/1[4]",
+		"/b/c", "[0]/b" };
+
+	submit_job("'tasks':[{'label':'1','noop':true,'array':'5-6'},{'label':'b','noop':true,'array':'0-4:2'},"
+		   "{'label':'c','noop':true,'after':['1','b']}]");
+	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
+		ck_assert_str_eq(get(rows[i][0], "", "member_name"), rows[i][1]);
+	for (size_t i = 0; i < sizeof invalid / sizeof *invalid; i++)
+		ck_assert_str_eq(get(invalid[i], "", "error.code"), "NotFound");
+	ck_assert_str_eq(get("/c", "", "needs"), "1, b");
+	ck_assert_int_eq(invoke("task.output", "{'id':'%s/b'}", job), ZKQ_EINVAL);
+	ck_assert_int_eq(invoke("job.submit",
+			     "{'job':{'tasks':[{'argv':['x'],'array':'5-7,9,11-12','receive_each':['%s']}]}}", job),
+	    ZKQ_EINVAL);
+	check_contains(get_string(json_object_get(reply, "error"), "message"), "pipeline");
+	submit_json(arena_printf(&arena, "'after':['%s/b']", job));
+	invoke("task.get", "{'ids':['%s']}", id);
+	ck_assert_uint_eq(json_array_size(json_object_get(json_object_get(item_at(0), "task"), "after")), 3);
 }
 END_TEST
 
@@ -537,8 +600,8 @@ START_TEST(forged_member_is_not_retried)
 	submit_large_job("");
 	end_all("dfdd");
 	kept_as_is = false;
-	check_contains(retry("", "error.message"), "member 2: its stored definition has no valid signature");
-	check_contains(retry("[2]", "error.message"), "no valid signature");
+	check_contains(retry("", "error.message"), "big[1]: its stored definition has no valid signature");
+	check_contains(retry("/big[1]", "error.message"), "no valid signature");
 }
 END_TEST
 
@@ -586,7 +649,7 @@ START_TEST(import_keeps_jobs_and_their_failures)
 		    number == 1);
 	ck_assert_int_eq(invoke("task.list", "{'members':true}"), ZKQ_OK);
 	ck_assert_str_eq(items_as("member"), "4 5 6");
-	ck_assert_str_eq(get("[5]", "", "command"), "merge");
+	ck_assert_str_eq(get("/merge", "", "command"), "merge");
 	ck_assert_int_eq(invoke("admin.fsck", "{}"), ZKQ_OK);
 	ck_assert_int_eq(get_int(reply, "errors", -1), 0);
 }
@@ -731,7 +794,8 @@ main(void)
 	    changes_go_to_the_job_or_to_its_members, retry_repeats_what_is_not_done, retry_from_the_results_of_members,
 	    retry_leaves_out_removed_workers, retry_of_some_members_carries_the_others,
 	    corrections_last_and_earlier_stages_stay_available, kept_members_are_compared_at_any_size,
-	    forged_job_is_not_retried, forged_member_is_not_retried, import_keeps_jobs_and_their_failures,
-	    stages_have_a_character_for_each_member, stages_of_a_large_definition,
-	    a_square_of_a_large_job_has_the_worst_state, timeline_has_the_mean_of_the_running_members);
+	    names_last_through_retries_and_success, indexes_stay_within_their_stage, forged_job_is_not_retried,
+	    forged_member_is_not_retried, import_keeps_jobs_and_their_failures, stages_have_a_character_for_each_member,
+	    stages_of_a_large_definition, a_square_of_a_large_job_has_the_worst_state,
+	    timeline_has_the_mean_of_the_running_members);
 }

@@ -16,7 +16,7 @@
 
 #define GROUPS_SHOWN 10 /* the number of error groups listed without --verbose */
 #define NUMBERS_SHOWN 8 /* the member numbers listed for each group */
-#define LINE_SIZE 256   /* has room for that many numbers, and cuts a list of long names */
+#define LINE_SIZE 640   /* has room for that many members, and cuts a list of long names */
 
 /* Returns a new string with the line of output that explains the failure. The outcome gives any other cause. */
 static char *
@@ -108,15 +108,45 @@ get_input_item(const json_t *member)
 	return get_bytes(json_object_get(member, "task"), "item", &len);
 }
 
-/* Prints a line such as "[98] on node07 $ TEXT". */
+static const char *
+get_member_name(const json_t *member)
+{
+	return get_string_or(member, "member_name", get_string(member, "id"));
+}
+
+/* Writes a list such as "lint, test[2,5]". */
+static void
+list_members(const json_t *members, bool has_more, char list[LINE_SIZE])
+{
+	const char *previous = "";
+
+	EACH_ITEM (member, members) {
+		const char *name = get_member_name(member);
+		const size_t len = strcspn(name, "[");
+
+		if (name[len] && strncmp(name, previous, len + 1) == 0) {
+			list[strlen(list) - 1] = '\0';
+			append_format(list, LINE_SIZE, ",", "%s", name + len + 1);
+		} else {
+			append_format(list, LINE_SIZE, ", ", "%s", name);
+		}
+		previous = name;
+	}
+	if (has_more && *list == '[')
+		list[strlen(list) - 1] = '\0';
+	if (has_more)
+		append_format(list, LINE_SIZE, ",", "%s", *list == '[' ? "...]" : " ...");
+}
+
+/* Prints a line such as "test[2] on node07 $ TEXT". */
 static void
 print_member(const struct causes *causes, const json_t *member, const char *separator, const char *text)
 {
 	const char *worker = get_string(member, "worker");
 
 	if (text)
-		causes->print("    [%lld]%s%s%s%s", get_count(member, "member"), worker ? " on " : "",
-		    worker ? worker : "", separator, text);
+		causes->print("    %s%s%s%s%s", get_member_name(member), worker ? " on " : "", worker ? worker : "",
+		    separator, text);
 }
 
 /* Prints the items of the members, or else the command of the first. Returns whether items were left out. */
@@ -129,12 +159,11 @@ print_group(const struct causes *causes, const json_t *group)
 	char *line = find_output_line(first);
 	bool has_items = false;
 
-	EACH_ITEM (member, members)
-		append_format(list, sizeof list, ",", "%lld", get_count(member, "member"));
+	list_members(members, count > NUMBERS_SHOWN, list);
 	if (!get_bool(group, "mixed"))
 		task_outcome(first, outcome);
-	causes->print("  %s %s%s%s%s: [%s%s]", number_grouped(count, grouped), task_state_title(first, title),
-	    *outcome ? " (" : "", outcome, *outcome ? ")" : "", list, count > NUMBERS_SHOWN ? ",..." : "");
+	causes->print("  %s %s%s%s%s: %s", number_grouped(count, grouped), task_state_title(first, title),
+	    *outcome ? " (" : "", outcome, *outcome ? ")" : "", list);
 	EACH_ITEM (member, members) {
 		char *item = get_input_item(member);
 
@@ -145,7 +174,7 @@ print_group(const struct causes *causes, const json_t *group)
 	if (!has_items)
 		print_member(causes, first, " $ ", get_string(first, "command"));
 	if (*line && has_items)
-		causes->print("    output of [%lld]: %.200s", get_count(first, "member"), line);
+		causes->print("    output of %s: %.200s", get_member_name(first), line);
 	else if (*line)
 		causes->print("    %.200s", line);
 	free(line);
@@ -207,8 +236,7 @@ causes_print(const struct causes *causes, const char *id)
 	if (more_items)
 		causes->print("to list all failed items: zkq results %s -s failed,timeout,lost,expired -o item", id);
 	if (count && id)
-		causes->print("to see the output of a member: zkq logs '%s[%lld]'", id,
-		    get_count(first_member(sorted[0]), "member"));
+		causes->print("to see the output of a member: zkq logs '%s'", TASK_ID(first_member(sorted[0])));
 	free(sorted);
 }
 

@@ -71,6 +71,15 @@ ids_name_pattern(const char *name)
 	return pattern;
 }
 
+json_t *
+ids_read_stages(const char *id)
+{
+	json_t *reply;
+
+	cli_try("task.get", json_pack("{s[s]}", "ids", id), NULL, NULL, &reply);
+	return json_incref(json_object_get(json_object_get(get_element(reply, "items", 0), "job"), "stages"));
+}
+
 /* ---- names ---- */
 
 const char *ids_run_states, *ids_latest_states;
@@ -302,8 +311,29 @@ resolve_prefix(const char *word, json_t *known)
 	return EXIT_OK;
 }
 
+/* Returns whether WORD/MEMBERS is the name of a task, such as "backup/db", rather than a stage of the task found. */
+static bool
+is_name_with_slash(const struct lookup *lookup, const char *members)
+{
+	char *name = xasprintf("%s%.*s", lookup->word, (int)strcspn(members, "["), members);
+	json_auto_t *selector = copy_members(json_object(), lookup->selector, "queue submitter");
+	json_auto_t *stages = ids_read_stages(get_string(lookup->task, "id"));
+	struct lookup whole = { .word = name, .selector = selector };
+	bool is_stage = false;
+
+	EACH_ITEM (stage, stages)
+		is_stage |= has_string(stage, "name", strrchr(name, '/') + 1);
+	if (!is_stage && may_be_name(name))
+		find_by_name(&whole);
+	json_auto_t *task = whole.task;
+
+	free(name);
+	return task != NULL;
+}
+
+/* members is what follows the word: a stage, brackets, or nothing. */
 static int
-resolve_name(const char *word, bool has_members, const char *states, const json_t *request, json_t *known)
+resolve_name(const char *word, const char *members, const char *states, const json_t *request, json_t *known)
 {
 	json_auto_t *selector = copy_members(json_object(), request, "queue submitter");
 	struct lookup lookup = { .word = word, .states = states, .selector = selector };
@@ -311,9 +341,14 @@ resolve_name(const char *word, bool has_members, const char *states, const json_
 	find_by_name(&lookup);
 	if (!lookup.task)
 		return lookup.code;
-	if (!json_object_get(lookup.task, "job") && has_members)
+	if (!json_object_get(lookup.task, "job") && *members)
 		prefer_job(&lookup);
-	if (ids_run_states && !has_members)
+	if (*members == '/' && is_name_with_slash(&lookup, members)) {
+		json_decref(lookup.task);
+		json_object_del(known, word);
+		return lookup.code;
+	}
+	if (ids_run_states && *members != '[')
 		prefer_run(&lookup, json_object_get(request, "states") != NULL);
 	if (get_string(known, word))
 		lookup.doubt = "it is also the beginning of an id";
@@ -326,6 +361,14 @@ resolve_name(const char *word, bool has_members, const char *states, const json_
 	put_string(known, word, get_string(lookup.task, "id"));
 	json_decref(lookup.task);
 	return lookup.code;
+}
+
+static bool
+is_complete_id(const char *word)
+{
+	const char *token = find_token(word);
+
+	return token && token != word && strlen(token) >= TOKEN_LENGTH;
 }
 
 static int
@@ -343,12 +386,11 @@ resolve_last(json_t *known)
 
 /* Sets the member of known for the word to its id, or to null if a search finds none. Returns the exit code. */
 static int
-resolve_word(const char *word, bool has_members, const char *states, const json_t *request, json_t *known)
+resolve_word(const char *word, const char *members, const char *states, const json_t *request, json_t *known)
 {
 	const char *token = find_token(word);
 
-	if (json_object_get(known, word) || !may_be_name(word) || is_inbox_name(word) ||
-	    (token && token != word && strlen(token) >= TOKEN_LENGTH))
+	if (json_object_get(known, word) || !may_be_name(word) || is_inbox_name(word) || is_complete_id(word))
 		return EXIT_OK;
 	if (strcmp(word, "last") == 0)
 		return resolve_last(known);
@@ -357,7 +399,7 @@ resolve_word(const char *word, bool has_members, const char *states, const json_
 
 	if (code != EXIT_OK || (get_string(known, word) && strlen(word) >= PREFIX_CERTAIN))
 		return code;
-	return resolve_name(word, has_members, states, request, known);
+	return resolve_name(word, members, states, request, known);
 }
 
 /* Returns whether a word that matches no task is a mistyped id rather than an unknown name. */
@@ -379,30 +421,51 @@ reject_id(const char *word)
 	    "invalid task id: '%s' (ids look like default.4.k3v9q7xa2m4t), and no task has this name", word);
 }
 
-int
-ids_resolve(json_t *words, const char *states, bool inbox, json_t *request)
+/*
+ * Appends the id for an operand to ids. A name may contain slashes and brackets, so each place where it can end is
+ * tried. The object cache saves lookups for further operands. Returns the exit code.
+ */
+static int
+resolve_operand(const char *word, const char *states, const json_t *request, json_t *cache, json_t *ids)
 {
-	json_auto_t *known_tasks = json_object(), *known_jobs = json_object();
-	json_t *ids = put_value(request, "ids", json_array());
-	bool all_malformed = true;
+	const char *const ends[] = { strrchr(word, '/'), strchr(word, '['), strchr(word, '\0') };
+	const size_t before = json_array_size(ids);
 	int code = EXIT_OK;
 
-	for (size_t i = 0; code == EXIT_OK && i < json_array_size(words); i++) {
-		const char *word = json_string_value(json_array_get(words, i));
-		char *stem = xasprintf("%.*s", (int)strcspn(word, "["), word);
-		const bool has_members = word[strlen(stem)] != '\0';
-		json_t *known = has_members ? known_jobs : known_tasks;
+	for (size_t i = 0; code == EXIT_OK && json_array_size(ids) == before; i++) {
+		if (!ends[i])
+			continue;
+		char *stem = xstrndup(word, (size_t)(ends[i] - word));
+		json_t *known = ensure_object(cache, *ends[i] ? "jobs" : "tasks");
 
-		code = resolve_word(stem, has_members, states, request, known);
-		/* The brackets may be part of a name. */
-		if (code == EXIT_OK && json_is_null(json_object_get(known, stem)))
-			code = resolve_word(word, false, states, request, known);
-		char *id = xasprintf("%s%s", get_string_or(known, stem, stem), word + strlen(stem));
+		code = resolve_word(stem, ends[i], states, request, known);
+		char *id = xasprintf("%s%s", get_string_or(known, stem, stem), ends[i]);
 
-		add_string(ids, get_string_or(known, word, id));
-		all_malformed &= is_malformed(get_string_or(known, word, get_string_or(known, stem, stem)), inbox);
+		if (get_string(known, stem) || is_complete_id(stem) || !*ends[i])
+			add_string(ids, id);
 		free(id);
 		free(stem);
 	}
-	return code == EXIT_OK && all_malformed ? reject_id(json_string_value(json_array_get(words, 0))) : code;
+	return code;
+}
+
+int
+ids_resolve(json_t *words, const char *states, bool inbox, json_t *request)
+{
+	json_auto_t *cache = json_object();
+	json_t *ids = put_value(request, "ids", json_array());
+	bool all_malformed = true;
+
+	EACH_ITEM (word, words) {
+		const int code = resolve_operand(json_string_value(word), states, request, cache, ids);
+
+		if (code != EXIT_OK)
+			return code;
+		const char *id = json_string_value(json_array_get(ids, word_index));
+		char *stem = xstrndup(id, strcspn(id, "/["));
+
+		all_malformed &= is_malformed(stem, inbox);
+		free(stem);
+	}
+	return all_malformed ? reject_id(json_string_value(json_array_get(words, 0))) : EXIT_OK;
 }

@@ -7,8 +7,8 @@
 #include "cli/common/call.h"
 
 /*
- * Sets "ids" in request from words, an array of ids, prefixes, names and "last", each optionally with members in
- * brackets. The request's "queue" and "submitter" narrow the search for a name. A word that matches nothing is passed
+ * Sets "ids" in request from words, an array of ids, prefixes, names and "last", each optionally with "/STAGE"
+ * or brackets. The request's "queue" and "submitter" narrow the search for a name. A word that matches nothing is passed
  * on, so that the method reports it along with the other tasks.
  *
  * states lists, with commas, the states of the tasks that the caller acts on; an ambiguous name then needs the user's
@@ -17,6 +17,8 @@
  * May call methods. Returns 0, or the exit code after printing an error.
  */
 int ids_resolve(json_t *words, const char *states, bool inbox, json_t *request);
+/* Returns the new array "stages" of task.get, or NULL if the job is no pipeline or cannot be read. Calls a method. */
+json_t *ids_read_stages(const char *id);
 /* Returns the pattern that matches only this name. The caller frees it. */
 char *ids_name_pattern(const char *name);
 /* If not NULL, the name of a schedule stands for its latest run in these comma-separated states, if it has one. */

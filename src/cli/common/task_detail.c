@@ -283,8 +283,8 @@ task_print_conditions(const json_t *task)
 		puts(running ? ", when that worker has enough free capacity" : " and nowhere else");
 	}
 	print_start_times(task);
-	print_dependencies(get_string(task, "needs"), "these members are done");
-	print_dependencies(get_string(task, "needs_any"), "these members have ended");
+	print_dependencies(get_string(task, "needs"), "these stages are done");
+	print_dependencies(get_string(task, "needs_any"), "these stages have ended");
 	print_dependencies(get_string(task, "after"), "these are done");
 	print_dependencies(get_string(task, "after_any"), "these have ended");
 	print_dependencies(get_string(task, "after_fail"), "all of these have ended and one has failed");

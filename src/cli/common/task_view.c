@@ -62,9 +62,11 @@ is_in_state(const json_t *task, const char *states)
 const char *
 task_label_id(const json_t *task, char buffer[TASK_ID_SIZE])
 {
-	if (!get_string(task, "job_id"))
+	const char *job = get_string(task, "job_id"), *name = get_string(task, "member_name");
+
+	if (!job || !name)
 		return get_string(task, "id");
-	snprintf(buffer, TASK_ID_SIZE, "%s[%lld]", get_string(task, "job_id"), get_count(task, "member"));
+	snprintf(buffer, TASK_ID_SIZE, "%s%s%s", job, *name == '[' ? "" : "/", name);
 	return buffer;
 }
 

@@ -142,8 +142,7 @@ report_incomplete(const json_t *member, const json_t *problem)
 {
 	job_progress_erase();
 	if (++state.incomplete <= WARNINGS_SHOWN)
-		cli_message("%s[%lld]: the output is incomplete: %s", state.id, get_count(member, "member"),
-		    get_string(problem, "message"));
+		cli_message("%s: the output is incomplete: %s", TASK_ID(member), get_string(problem, "message"));
 }
 
 static void
@@ -421,9 +420,8 @@ report_job(void)
 	if (files && !settings.quiet)
 		cli_message("received %zu file%s", files, plural(files));
 	else if (state.has_intermediate && !settings.quiet)
-		cli_message(
-		    "files that a later stage receives are not downloaded; to fetch them, name their members, as "
-		    "in: zkq get '%s[1]'",
+		cli_message("files that a later stage receives are not downloaded; to fetch them, name their stage, as "
+			    "in: zkq get %s/STAGE",
 		    state.id);
 	returned_finish();
 	const int code = job_report_end(state.job,

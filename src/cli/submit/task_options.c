@@ -603,7 +603,7 @@ add_dependency(const struct setting *setting, const char *text)
 	const char *id = json_string_value(get_element(request, "ids", 0));
 	const char *dot = code == 0 ? strrchr(id, '.') : NULL;
 
-	if (dot && strlen(dot + 1) >= TOKEN_LENGTH && !strchr(id, '['))
+	if (dot && strlen(dot + 1) >= TOKEN_LENGTH && !strpbrk(id, "/["))
 		add_string(ids, id);
 	else if (code == 0)
 		code = add_selected(ids, request);

@@ -22,7 +22,8 @@ static bool result;
 static struct {
 	int64_t selected;
 	bool many;        /* the operand is a job, or any number of its members */
-	bool is_whole;    /* it is a job without brackets */
+	bool is_whole;    /* it is a job without a stage or brackets */
+	bool is_stage;    /* it names a stage */
 	bool is_separate; /* the directory had MEMBER_SUFFIX */
 	/* The number of members in each group: */
 	int64_t fetched, live, unsuccessful, intermediate;
@@ -112,8 +113,11 @@ static int
 fetch_files(const json_t *task)
 {
 	const bool is_separate = state.is_separate && json_object_get(task, "member");
-	char *prefix = is_separate ? xasprintf("%lld/", get_count(task, "member")) : xstrdup("");
-	char *member = xstrndup(prefix, strcspn(prefix, "/"));
+	const char *own = get_string_or(task, "member_name", "[");
+	/* "." and ".." are valid labels. */
+	const bool is_named = *own != '[' && *own != '.' && !strchr(own, '/');
+	char *member = is_named ? xstrdup(own) : xasprintf("%lld", get_count(task, "member"));
+	char *prefix = is_separate ? xasprintf("%s/", member) : xstrdup("");
 	json_auto_t *names = json_array();
 
 	download.subdirectory = is_separate ? member : NULL;
@@ -190,7 +194,7 @@ merge_selected(const json_t *task)
 static int
 get_from_selected(const json_t *task)
 {
-	state.many &= get_string(task, "job_id") || state.selected > 1;
+	state.many &= (get_string(task, "job_id") && !state.is_stage) || state.selected > 1;
 	if (!state.many || json_object_get(task, "error"))
 		return get_from(task);
 	const bool is_wanted = result ? json_object_get(task, "result") || json_object_get(task, "result_base64") ||
@@ -216,11 +220,12 @@ report_members(const char *id)
 	if (state.unsuccessful)
 		return cli_fail(EXIT_NO, "NotFound", NULL, true, "%s: %lld of %lld members did not succeed%s", id,
 		    (long long)state.unsuccessful, (long long)state.selected,
-		    result || !state.is_whole ? " and have returned nothing"
-					      : "; to fetch what such a member has returned, name it, as in JOB[2]");
+		    result || !state.is_whole
+			? " and have returned nothing"
+			: "; to fetch what such a member has returned, name it, as in JOB[2] or JOB/STAGE");
 	if (!state.fetched && state.intermediate && !result)
 		return cli_fail(EXIT_NO, "NotFound", NULL, true,
-		    "%s: all of its files were received by later stages; name a member, as in JOB[1]", id);
+		    "%s: all of its files were received by later stages; name a stage, as in JOB/STAGE", id);
 	if (!state.fetched)
 		return cli_fail(EXIT_NO, "NotFound", NULL, true, "%s: no member has %s", id,
 		    result ? "written to $ZKQ_RESULT_FILE" : "returned files; --return names the files to keep");
@@ -261,10 +266,11 @@ cmd_get(int argc, char **argv)
 	if (code == EXIT_OK && json_array_size(ids) != 1)
 		code = cli_usage("%s names %zu tasks; name exactly one", argv[0], json_array_size(ids));
 	if (code == EXIT_OK) {
-		const char *brackets = strchr(json_string_value(json_array_get(ids, 0)), '[');
+		const char *id = json_string_value(json_array_get(ids, 0)), *brackets = strchr(id, '[');
 
 		state.many = !brackets || strpbrk(brackets, "*,-");
-		state.is_whole = !brackets;
+		state.is_stage = strchr(id, '/') != NULL;
+		state.is_whole = !brackets && !state.is_stage;
 		code = get_selected(request);
 	}
 	return code == EXIT_OK && state.many ? report_members(argv[0]) : code;
@@ -279,7 +285,7 @@ const struct command command_get = {
 		    "zkq get --directory=results last",
 	.notes =
 	    "Prints the names of the files. The task must have been submitted with --return. Of a pipeline, the files "
-	    "that no later stage receives are fetched; JOB[N] selects other members. Nothing is deleted.",
+	    "that no later stage receives are fetched; JOB/STAGE selects others. Nothing is deleted.",
 	.options = options,
 	.hints = hints,
 	.reads = true,

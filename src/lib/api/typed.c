@@ -11,20 +11,35 @@
 #include "lib/api/api.h"
 #include "lib/reader/describe.h"
 
+/* Returns ZKQ_EINVAL if the id names several members. Only the job shows whether a stage has several. */
+static int
+check_single(struct zkq *handle, const char *id, int timeout_ms)
+{
+	const char *brackets = strchr(id, '[');
+	json_auto_t *reply = NULL;
+	int error = ZKQ_OK;
+
+	if (!brackets && strchr(id, '/'))
+		error = call_sync(handle, "task.select", json_pack("{s[s] sb}", "ids", id, "literal_ids", true),
+		    timeout_ms, &reply);
+	if (get_element(reply, "items", 1) || (brackets && strpbrk(brackets, "*,-")))
+		return error_remember(ZKQ_EINVAL, "%s: names several members; use zkq_call()", id);
+	return error;
+}
+
 /* Runs a method about one task. Returns the error of the call or of its item. *item is a new reference, or NULL. */
 static int
 call_for_item(struct zkq *handle, const char *method, json_t *request, int timeout_ms, json_t **item)
 {
 	const char *id = json_string_value(get_element(request, "ids", 0));
-	const char *members = id ? strchr(id, '[') : NULL;
 	json_t *reply;
-
 	/* Reject an id that names several members of a job, because only one outcome can be returned. */
-	if (members && strpbrk(members, "*,-")) {
-		error_remember(ZKQ_EINVAL, "%s: names several members; use zkq_call() with %s", id, method);
+	const int refusal = id ? check_single(handle, id, timeout_ms) : ZKQ_OK;
+
+	if (refusal != ZKQ_OK) {
 		json_decref(request);
 		*item = NULL;
-		return ZKQ_EINVAL;
+		return refusal;
 	}
 	const int error = call_sync(handle, method, request, timeout_ms, &reply);
 

@@ -533,6 +533,7 @@ finish(struct zkq_call *call)
 	json_decref(call->reply);
 	json_decref(call->error);
 	json_decref(call->items);
+	json_decref(call->jobs);
 	set_pooled(call, 0);
 	free(call);
 }

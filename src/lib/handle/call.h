@@ -27,6 +27,7 @@ struct zkq_call {
 	json_t *request;     /* validated against the parameters of the method */
 	json_t *reply;       /* the method adds its members */
 	json_t *error;       /* members of the error object, if the method fails: "message", "hint", "id" ... */
+	json_t *jobs;        /* the cache of reader/member_names.c, or NULL */
 	struct arena arena;  /* freed when the call ends */
 	uint64_t json_bytes; /* memory outside the arena that grows with the request; see call_check_memory() */
 	struct plan plan;    /* the requests that call_read() sends next */

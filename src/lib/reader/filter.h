@@ -47,6 +47,7 @@ struct filter {
 	int64_t max_members;    /* if not 0, an id stands for at most this many members */
 	bool not_retried;       /* leave out tasks that were retried */
 	bool not_dismissed;     /* leave out dismissed tasks and jobs; only lists without ids apply it */
+	bool own_members;       /* the members of a retry never include those that it has kept */
 	bool given;             /* the request has a condition */
 };
 

@@ -792,6 +792,9 @@ get_task(struct zkq_call *call, const char *id, json_t **task)
 int
 fail_no_task(struct zkq_call *call, const char *id)
 {
+	/* resolve_prefix() has explained what is wrong with the name of a member. */
+	if (strpbrk(id, MEMBER_SEPARATORS) && get_string(call->error, "message"))
+		return ZKQ_ENOENT;
 	return call_fail(call, ZKQ_ENOENT, "%s: %s", id, describe_absence(call, id, NO_TASK_MESSAGE, NULL));
 }
 

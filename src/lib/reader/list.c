@@ -12,14 +12,8 @@
 #include "core/tree/queue.h"
 #include "core/util/alloc.h"
 #include "lib/handle/connect.h"
-#include "lib/reader/members.h"
+#include "lib/reader/member_names.h"
 #include "lib/reader/results.h"
-
-/*
- * The most jobs whose ids are looked up, because an ended job costs a request for each later segment. Members of
- * further jobs are listed without "job_id".
- */
-#define JOBS_NAMED_MAX 100
 
 static bool
 needs_live_tasks(const struct task_list *list)
@@ -68,31 +62,23 @@ find_queues(const struct task_list *list, const struct queue **queues)
 	return only && count == 0 ? ZKQ_ENOQUEUE : ZKQ_OK;
 }
 
-/* Wraps the caller's callback, in order to add "job_id" to the members of jobs. */
+/* Wraps the caller's callback, in order to add "job_id" and "member_name" to the members of jobs. */
 struct job_namer {
 	struct zkq_call *call;
 	listed_fn *each;
 	void *context;
-	json_t *job_ids; /* by job_lookup_key(); null if the job was not found */
 };
 
 static void
 add_job_id(void *context, json_t *task)
 {
 	const struct job_namer *namer = context;
-	char key[ID_MAX + 1] = "";
-	struct job_info job = { 0 };
 	struct task_id id;
 
-	if (json_object_get(task, "member") && id_parse(get_string(task, "id"), &id) &&
-	    !json_object_get(namer->job_ids, job_lookup_key(&id, key)) &&
-	    json_object_size(namer->job_ids) < JOBS_NAMED_MAX) {
-		const bool found = job_read_of_member(namer->call, &id, &job) == ZKQ_OK;
-
-		put_value(namer->job_ids, key, found ? json_string(job.name) : json_null());
-		job_info_free(&job);
+	if (json_object_get(task, "member") && id_parse(get_string(task, "id"), &id)) {
+		put_string(task, "job_id", names_load_for_member(namer->call, &id));
+		names_describe(names_find(namer->call, &id), task);
 	}
-	put_string(task, "job_id", get_string(namer->job_ids, key));
 	namer->each(namer->context, task);
 }
 
@@ -154,7 +140,7 @@ list_tasks(struct task_list *list)
 	    xcalloc(HASH_COUNT(tree_snapshot_tree(&list->snapshot)->queues) + 1, sizeof *queues);
 	/* A task that ends during the listing must not appear twice. */
 	list->live_ids = filter_allows_ended(&list->filter) ? json_object() : NULL;
-	struct job_namer namer = { list->call, list->each, list->context, json_object() };
+	struct job_namer namer = { list->call, list->each, list->context };
 
 	list->each = add_job_id;
 	list->context = &namer;
@@ -166,7 +152,6 @@ list_tasks(struct task_list *list)
 	json_decref(list->live_ids);
 	list->each = namer.each;
 	list->context = namer.context;
-	json_decref(namer.job_ids);
 	free(queues);
 	return error;
 }

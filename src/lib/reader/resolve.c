@@ -166,7 +166,7 @@ complete_id(struct zkq_call *call, const char *text, json_t *ids)
 	return error;
 }
 
-/* Appends an element to ids for each string of given: its part before any bracket, completed. */
+/* Appends an element to ids for each string of given: its part before any stage or bracket, completed. */
 static int
 complete_ids(struct zkq_call *call, const json_t *given, json_t *ids)
 {
@@ -177,7 +177,7 @@ complete_ids(struct zkq_call *call, const json_t *given, json_t *ids)
 
 	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(given); i++) {
 		const char *text = json_string_value(json_array_get(given, i));
-		const size_t len = strcspn(text, "[");
+		const size_t len = strcspn(text, MEMBER_SEPARATORS);
 		char *stem = xasprintf("%.*s", (int)len, text);
 
 		/* A list of members repeats their job, which is searched only once. */
@@ -198,9 +198,9 @@ struct resolver {
 	const struct filter *filter;
 	selected_fn *each;
 	void *context;
-	json_t *job_ids;     /* the set of the ids without brackets that stand for members */
+	json_t *job_ids;     /* the set of the ids that stand for members by themselves */
 	struct job_info job; /* the one that was read last */
-	bool implied;        /* the job's id was given without brackets */
+	bool implied;        /* the job's id was given alone */
 	int64_t members;     /* the number of members found for the current id */
 };
 
@@ -227,7 +227,7 @@ find_jobs(struct resolver *resolver, const json_t *given, const json_t *ids)
 		const char *text = json_string_value(item);
 
 		if (!id_parse(text, &id) || strlen(id.token) != TOKEN_LEN ||
-		    strchr(json_string_value(json_array_get(given, item_index)), '['))
+		    strpbrk(json_string_value(json_array_get(given, item_index)), MEMBER_SEPARATORS))
 			continue;
 		if (plan->count == 0)
 			plan_sync(plan, 0, 0, node_plain(NODE_ROOT));
@@ -278,9 +278,10 @@ struct chain {
 
 /* Only successful members are missing from a retry. */
 static bool
-wants_earlier_members(const struct resolver *resolver)
+wants_earlier_members(const struct resolver *resolver, const char *numbers)
 {
-	return resolver->job.data.retry_of && get_bool(resolver->call->request, "earlier_members") &&
+	return resolver->job.data.retry_of && !resolver->filter->own_members &&
+	    (numbers || get_bool(resolver->call->request, "earlier_members")) &&
 	    filter_allows_state(resolver->filter, "done");
 }
 
@@ -312,6 +313,8 @@ read_chain(const struct resolver *resolver, const char *numbers, struct chain *c
 		};
 		int error = job_read(resolver->call, &id, job);
 
+		if (error == ZKQ_OK)
+			error = names_load(resolver->call, job, &(const json_t *){ NULL });
 		if (error == ZKQ_OK)
 			error = job_members(resolver->call, &search);
 		if (error != ZKQ_OK || (numbers && chain->found == numbers_count(numbers)))
@@ -362,8 +365,8 @@ pass_members(struct resolver *resolver, const char *text, const char *numbers)
 	if (resolver->implied)
 		filter.states = filter.member_states;
 	resolver->members = 0;
-	const int error =
-	    wants_earlier_members(resolver) ? pass_chain(resolver, &search) : job_members(resolver->call, &search);
+	const int error = wants_earlier_members(resolver, numbers) ? pass_chain(resolver, &search)
+								   : job_members(resolver->call, &search);
 
 	if (error != ZKQ_OK)
 		return error == MEMBERS_STOP ? ZKQ_OK : error;
@@ -372,51 +375,42 @@ pass_members(struct resolver *resolver, const char *text, const char *numbers)
 	/* If the request has conditions, it is no error that nothing meets them. */
 	if (resolver->members || filter.given)
 		return ZKQ_OK;
+	if (numbers && resolver->job.data.retry_of && filter.own_members)
+		return pass_problem(resolver, text,
+		    "these members have succeeded before, or do not exist; to repeat a stage, use --from=STAGE");
 	return pass_problem(resolver, text,
 	    numbers ? "the job has no such members" : "the job has no members in a state that allows this operation");
-}
-
-/* Reads the number of "[17]". Returns false for any other text. */
-static bool
-parse_single(const char *brackets, uint32_t *number)
-{
-	const size_t digits = strspn(brackets + 1, "0123456789");
-
-	*number = (uint32_t)strtoul(brackets + 1, NULL, 10);
-	return digits > 0 && digits < 10 && strcmp(brackets + 1 + digits, "]") == 0;
 }
 
 /* text is the id as the request has it, and job_id the complete id of its job. */
 static int
 resolve_members(struct resolver *resolver, const char *text, const char *job_id)
 {
-	const char *brackets = strchr(text, '[');
+	const char *members = text + strcspn(text, MEMBER_SEPARATORS), *numbers;
 	struct job_info *job = &resolver->job;
+	struct arena arena = { 0 };
+	const json_t *stages;
 	struct task_id id;
-	uint32_t number;
+	int error = ZKQ_OK;
 
-	if (strcmp(job->name, job_id) != 0) {
-		const int error = id_parse(job_id, &id) ? job_read(resolver->call, &id, job) : ZKQ_ENOENT;
+	if (!*job_id || strcmp(job->name, job_id) != 0)
+		error = id_parse(job_id, &id) ? job_read(resolver->call, &id, job) : ZKQ_ENOENT;
+	if (error == ZKQ_ENOENT)
+		return pass_problem(resolver, text, describe_absence(resolver->call, job_id, NO_JOB_MESSAGE, NULL));
+	if (error != ZKQ_OK || (error = names_load(resolver->call, job, &stages)) != ZKQ_OK)
+		return error;
+	const char *problem = names_parse(&arena, stages, members, &numbers);
 
-		if (error != ZKQ_OK)
-			return error == ZKQ_ENOENT ? pass_problem(resolver, text,
-							 describe_absence(resolver->call, job_id, NO_JOB_MESSAGE, NULL))
-						   : error;
-	}
-	resolver->implied = !brackets;
+	resolver->implied = !*members;
 	resolver->members = 0;
-	if (!brackets || strcmp(brackets, "[*]") == 0)
-		return pass_members(resolver, text, NULL);
-	if (parse_single(brackets, &number) && !wants_earlier_members(resolver))
-		return job_member_id(job, number, &id) ? pass_member(resolver, &id)
-						       : pass_problem(resolver, text, "the job has no such member");
-	const size_t len = strlen(brackets) - 1;
-	char *numbers = xasprintf("%.*s", len ? (int)len - 1 : 0, brackets + 1);
-	const int error = brackets[len] == ']' && numbers_count(numbers) > 0
-	    ? pass_members(resolver, text, numbers)
-	    : pass_problem(resolver, text, "invalid members; expected [17], ascending ranges such as [1-3,7], or [*]");
-
-	free(numbers);
+	if (problem)
+		error = pass_problem(resolver, text, problem);
+	else if (numbers && numbers_count(numbers) == 1 && !job->data.retry_of &&
+	    job_member_id(job, (uint32_t)atoi(numbers), &id))
+		error = pass_member(resolver, &id);
+	else
+		error = pass_members(resolver, text, numbers);
+	arena_free(&arena);
 	return error;
 }
 
@@ -435,7 +429,7 @@ resolve_ids(struct zkq_call *call, const struct filter *filter, selected_fn *eac
 		struct selected task = { .text = json_string_value(json_array_get(ids, i)) };
 
 		task.valid = id_parse(task.text, &task.id);
-		if (strchr(text, '[') || json_object_get(resolver.job_ids, task.text))
+		if (strpbrk(text, MEMBER_SEPARATORS) || json_object_get(resolver.job_ids, task.text))
 			error = resolve_members(&resolver, text, task.text);
 		else
 			error = each(context, &task);
@@ -447,34 +441,50 @@ resolve_ids(struct zkq_call *call, const struct filter *filter, selected_fn *eac
 	return error;
 }
 
-int
-resolve_one(struct zkq_call *call, const char *text, struct task_id *id)
+struct id_list {
+	struct zkq_call *call;
+	json_t *ids;
+	size_t max;
+};
+
+static int
+add_member_id(void *context, const struct selected *task)
 {
-	const char *brackets = strchr(text, '[');
-	struct job_info job = { 0 };
-	uint32_t number;
+	const struct id_list *list = context;
 
-	if (!id_parse(arena_copy(&call->arena, text, strcspn(text, "[")), id))
-		return ZKQ_ENOENT;
-	if (!brackets)
-		return ZKQ_OK;
-	int error = parse_single(brackets, &number) ? job_read(call, id, &job) : ZKQ_ENOENT;
+	if (!task->valid)
+		return call_fail(list->call, ZKQ_ENOENT, "%.200s: %s", task->text, task->problem);
+	add_string(list->ids, task->text);
+	return json_array_size(list->ids) > list->max ? MEMBERS_STOP : ZKQ_OK;
+}
 
-	if (error == ZKQ_OK && !job_member_id(&job, number, id))
-		error = ZKQ_ENOENT;
-	job_info_free(&job);
+int
+resolve_member_ids(struct zkq_call *call, const char *text, size_t max, json_t *ids)
+{
+	const struct filter filter = filter_parse(NULL, SELECT_ALL);
+	struct resolver resolver = { call, &filter, add_member_id, .context = &(struct id_list){ call, ids, max } };
+	const int error =
+	    resolve_members(&resolver, text, arena_copy(&call->arena, text, strcspn(text, MEMBER_SEPARATORS)));
+
+	job_info_free(&resolver.job);
 	return error;
 }
 
 int
 resolve_prefix(struct zkq_call *call, const char *text, struct task_id *id)
 {
-	const size_t len = strcspn(text, "[");
+	const size_t len = strcspn(text, MEMBER_SEPARATORS);
 	json_auto_t *ids = json_array();
 	int error = complete_id(call, arena_copy(&call->arena, text, len), ids);
 
-	if (error == ZKQ_OK)
-		error = resolve_one(call,
-		    arena_printf(&call->arena, "%s%s", json_string_value(json_array_get(ids, 0)), text + len), id);
-	return error;
+	if (error == ZKQ_OK && text[len]) {
+		text = arena_printf(&call->arena, "%s%s", json_string_value(json_array_get(ids, 0)), text + len);
+		json_array_clear(ids);
+		error = resolve_member_ids(call, text, 1, ids);
+	}
+	if (error != ZKQ_OK)
+		return error;
+	if (json_array_size(ids) > 1)
+		return call_fail(call, ZKQ_EINVAL, "%.200s: names several members; give one index in brackets", text);
+	return id_parse(json_string_value(json_array_get(ids, 0)), id) ? ZKQ_OK : ZKQ_ENOENT;
 }

@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "lib/reader/members.h"
+#include "lib/reader/member_names.h"
 
 /* A task that a selector names. */
 struct selected {
@@ -13,7 +13,7 @@ struct selected {
 	bool valid;          /* text is a well-formed id; the task may still be unknown */
 	const char *problem; /* unless valid: why text names no task; NULL = the usual reason */
 	const char *job_id;  /* for a member that was named through its job, the job's id; otherwise NULL */
-	bool implied;        /* the member was named by the id of the job alone, without brackets */
+	bool implied;        /* the member was named by the id of the job alone */
 };
 
 /* The task and its strings are borrowed. The function may block. An error that it returns ends the search. */
@@ -21,14 +21,22 @@ typedef int selected_fn(void *context, const struct selected *task);
 
 /*
  * Passes on the tasks that the "ids" of call->request name, in their order. A unique prefix of an id or of its token is
- * completed, unless the request has "literal_ids". "JOB[17]", "JOB[1-3,7]" and "JOB[*]" give members of a job, and so
- * does "JOB" if filter->members is set. Members that certainly do not match the filter may be left out. Returns
- * ZKQ_EAMBIGUOUS, before any task is passed on, if several ids have a prefix.
+ * completed, unless the request has "literal_ids". "JOB/STAGE", "JOB/STAGE[2]", "JOB[1-3,7]" and "JOB[*]" give members
+ * of a job, and so does "JOB" if filter->members is set. Their names are loaded; see member_names.h. Members that
+ * certainly do not match the filter may be left out. Returns ZKQ_EAMBIGUOUS, before any task is passed on, if several
+ * ids have a prefix.
  *
- * If the request has "earlier_members", a retry also stands for the members that it did not have to repeat.
+ * A stage or an index also finds the members that a retry did not have to repeat. "JOB" and "JOB[*]" do so only if the
+ * request has "earlier_members".
  */
 int resolve_ids(struct zkq_call *call, const struct filter *filter, selected_fn *each, void *context);
-/* Parses a complete id, or "JOB[17]" with the complete id of a job. Returns ZKQ_ENOENT if text is neither. */
-int resolve_one(struct zkq_call *call, const char *text, struct task_id *id);
-/* Like resolve_one(), but first completes a unique prefix. Returns ZKQ_EAMBIGUOUS if several ids have it. */
+/*
+ * Appends the ids of the members that text names to the array ids, but stops after more than max. text begins with the
+ * complete id of a job. Fails the call with ZKQ_ENOENT if it names none.
+ */
+int resolve_member_ids(struct zkq_call *call, const char *text, size_t max, json_t *ids);
+/*
+ * Sets *id to the one task that text names, after completing a unique prefix. Returns ZKQ_EAMBIGUOUS if several ids have
+ * the prefix, ZKQ_EINVAL for several members, or ZKQ_ENOENT.
+ */
 int resolve_prefix(struct zkq_call *call, const char *text, struct task_id *id);

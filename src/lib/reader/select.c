@@ -66,14 +66,15 @@ close_pager(struct pager *pager, int error)
 }
 
 void
-describe_selected(json_t *item, const struct selected *task)
+describe_selected(const struct zkq_call *call, json_t *item, const struct selected *task)
 {
-	if (task->valid)
-		describe_member(item, &task->id);
+	if (task->valid && describe_member(item, &task->id))
+		names_describe(names_find(call, &task->id), item);
 	put_string(item, "job_id", task->job_id);
 }
 
 struct page_reader {
+	struct zkq_call *call;
 	const struct selection *page;
 	listed_fn *each;
 	void *context;
@@ -85,7 +86,9 @@ on_page_task(void *context, int index, json_t *task)
 	const struct page_reader *reader = context;
 	const struct selected *selected = &reader->page->tasks[index];
 
-	describe_selected(task, selected);
+	if (selected->valid && !json_object_get(task, "error"))
+		names_load_for_member(reader->call, &selected->id);
+	describe_selected(reader->call, task, selected);
 	if (selected->problem) {
 		put_string(task, "id", selected->text);
 		put_string(json_object_get(task, "error"), "message", selected->problem);
@@ -108,7 +111,7 @@ select_read_page(struct zkq_call *call, const struct selection *page, inspect_fn
 	for (int i = 0; i < page->count; i++)
 		texts[i] = page->tasks[i].problem ? "" : page->tasks[i].text;
 	const int error = inspect_tasks(call, texts, page->count, inspect, on_page_task,
-	    &(struct page_reader){ page, each, context });
+	    &(struct page_reader){ call, page, each, context });
 
 	free(texts);
 	return error;

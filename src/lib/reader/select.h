@@ -30,8 +30,8 @@ int select_tasks(struct zkq_call *call, const struct filter *filter, page_fn *ea
 /* Like inspect_tasks() for a page, but adds what describe_selected() does. */
 int select_read_page(struct zkq_call *call, const struct selection *page, inspect_fn *inspect,
     void (*each)(void *context, json_t *task), void *context);
-/* Adds "member" and "job_id" to an item about the task, as far as they are known. */
-void describe_selected(json_t *item, const struct selected *task);
+/* Adds "member", "member_name" and "job_id" to an item about the task, as far as they are known. */
+void describe_selected(const struct zkq_call *call, json_t *item, const struct selected *task);
 /*
  * Applies a filter to the ids of call->request, or else to all tasks, and passes on the task objects, borrowed and in
  * order. An id that names no task gives an error_item(). With brief, members that would cost a read may be missing.

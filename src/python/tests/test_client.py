@@ -360,7 +360,11 @@ def test_graph(client, tmp_path, monkeypatch):
         dict(label="part", array="1-2", command="echo ${X}{} >{}"),
     ]
     job = client.graph(tasks, shell=True, cwd=".", env={"X": "x"}, name="graph").wait(check=True)
-    assert (job.name, job.member(3).output()) == ("graph", b"x1\nx2\n")
+    assert (job.name, job.member("merge").output()) == ("graph", b"x1\nx2\n")
+    assert job.members(stage="part")[1].id == job.member("part[2]").id == client.task(f"{job.id}/part[2]").id
+    for name in 2, "part", "other":
+        with pytest.raises(zkq.Error, match="index|its stages are part, merge"):
+            job.member(name)
 
 
 def test_run_of_schedule_with_options(client, name):

@@ -198,7 +198,7 @@ class Client:
 
     @operation
     async def task(self, id: str) -> Task:
-        """Return the task or Job with this id or unique prefix. Raise NotFound if there is none."""
+        """Return the task or Job for an id, a unique prefix or JOB/STAGE[INDEX]. Raise NotFound if there is none."""
         items = (await self._call("task.get", {"ids": [id]}))["items"]
         if len(items) != 1:
             raise Invalid(f"{id} stands for {len(items)} tasks; use Client.tasks(ids=...)")

@@ -319,20 +319,23 @@ class Job(Task):
         return dict(self.info["job"].get("counts", {}))
 
     @operation
-    async def members(self, states: str | list[str] | None = None) -> list[Task]:
-        """Return the members in the order of their numbers, optionally only those in certain states.
+    async def members(self, states: str | list[str] | None = None, *, stage: str | None = None) -> list[Task]:
+        """Return the members in their order, optionally only those in certain states, or those of one stage.
 
         For a retry, they include the members that had succeeded before, which size and counts do not.
         """
-        return await self._select("*", states)
+        return await self._select("[*]" if stage is None else f"/{stage}", states)
 
     @operation
-    async def member(self, number: int) -> Task:
-        """Return one member. Items and the tasks of a graph are numbered from 1, and an array by its indexes."""
-        return (await self._select(str(number), None))[0]
+    async def member(self, name: int | str) -> Task:
+        """Return one member: of an array by its index, where items count from 1; of a graph as "build" or "test[2]"."""
+        members = await self._select(f"/{name}" if isinstance(name, str) else f"[{name}]", None)
+        if len(members) != 1:
+            raise Invalid(f"{self.id}/{name} has {len(members)} members; add an index, or use members(stage=...)")
+        return members[0]
 
-    async def _select(self, numbers: str, states: str | list[str] | None) -> list[Task]:
-        request = to_request({"ids": f"{self.id}[{numbers}]", "states": states, "earlier_members": True})
+    async def _select(self, members: str, states: str | list[str] | None) -> list[Task]:
+        request = to_request({"ids": self.id + members, "states": states, "earlier_members": True})
         reply = await self._client._call("task.get", request)
         return [Task(self._client, check_item(item)) for item in reply["items"]]
 

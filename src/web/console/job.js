@@ -44,7 +44,7 @@ export const watches = ({ job }) => ({
 	member: job?.stages.length > 0 &&
 		job.kind !== 'task' && [
 			'task.get',
-			{ ids: [`${job.id}[${job.notable?.[0]?.member ?? job.stages[0].first}]`] },
+			{ ids: [`${job.id}_${job.notable?.[0]?.member ?? job.stages[0].first}`] },
 		],
 	returned: job &&
 		job.kind !== 'task' &&

@@ -74,7 +74,7 @@ looks_like_id(const char *text)
 {
 	struct task_id id;
 
-	return id_parse(text, &id) || strchr(text, '[');
+	return id_parse(text, &id) || strpbrk(text, MEMBER_SEPARATORS);
 }
 
 /* Returns the task that an element of "after" names, or NULL if it is no label. */

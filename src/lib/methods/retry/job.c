@@ -24,7 +24,7 @@
 #include "lib/methods/task/dismiss.h"
 #include "lib/methods/task/receive.h"
 #include "lib/reader/locate.h"
-#include "lib/reader/members.h"
+#include "lib/reader/member_names.h"
 #include "lib/reader/retry_key.h"
 
 #define SLICE_SIZE 250   /* results that are read together */
@@ -80,6 +80,21 @@ get_table(const struct rebuild *rebuild)
 	return json_object_get(json_object_get(rebuild->next, "lineage"), "digests");
 }
 
+/* Returns the names of a set of members, which may be NULL, in the arena of the call. */
+static const char *
+name_members(const struct rebuild *rebuild, const char *numbers)
+{
+	json_auto_t *stages = names_make_stages(rebuild->next);
+
+	return names_format_set(&rebuild->call->arena, stages, numbers);
+}
+
+static const char *
+name_member(const struct rebuild *rebuild, uint32_t number)
+{
+	return name_members(rebuild, arena_printf(&rebuild->call->arena, "%u", number));
+}
+
 /* Returns whether the stored stages are all stages of the job. */
 static bool
 has_all_stages(const struct rebuild *rebuild)
@@ -105,7 +120,8 @@ on_member_result(void *context, const struct zk_reply *reply)
 	if (number >= rebuild->first_stored || !result->task || rebuild->error != ZKQ_OK)
 		return;
 	if (rebuild->key && !signature_verify_task(rebuild->key, id, result->task)) {
-		rebuild->error = call_fail(rebuild->call, ZKQ_EINVAL, "member %u: " UNSIGNED_MESSAGE, number);
+		rebuild->error =
+		    call_fail(rebuild->call, ZKQ_EINVAL, "member %s: " UNSIGNED_MESSAGE, name_member(rebuild, number));
 		return;
 	}
 	struct arena arena = { 0 };
@@ -452,8 +468,8 @@ plan_members(struct rebuild *rebuild)
 	const int64_t unstored = find_unstored_member(rebuild);
 
 	if (unstored >= 0)
-		return call_fail(rebuild->call, ZKQ_EINVAL, "member %lld has to run again, but " UNSTORED_MESSAGE,
-		    (long long)unstored);
+		return call_fail(rebuild->call, ZKQ_EINVAL, "member %s has to run again, but " UNSTORED_MESSAGE,
+		    name_member(rebuild, (uint32_t)unstored));
 	return check_left_out(rebuild);
 }
 
@@ -636,7 +652,8 @@ add_remainder(struct rebuild *rebuild, json_t *old, json_t *stages)
 		numbers_add(&rebuild->call->arena, &numbers, number, number);
 		if (json_is_null(item))
 			return call_fail(rebuild->call, ZKQ_EINVAL,
-			    "the item of member %u is no longer stored; give all items again with --each", number);
+			    "the item of member %s is no longer stored; give all items again with --each",
+			    name_member(rebuild, number));
 		json_array_append(items, item);
 		skipped |= rebuild->states[number] == STATE_SKIPPED;
 	}
@@ -667,7 +684,7 @@ describe_job(const struct rebuild *rebuild, const json_t *job, json_t *details)
 		EACH_NUMBER (number, get_string(stage, "numbers"))
 			if (rebuild->actions[number] == MEMBER_RUN)
 				add_int(counts, lineage_name_stage(stage), 1);
-	put_string(details, "left_out", rebuild->left_out.text);
+	put_string(details, "left_out", name_members(rebuild, rebuild->left_out.text));
 	copy_members(details, job, "removed_workers");
 	put_string(details, "final", find_final_stage(rebuild));
 }

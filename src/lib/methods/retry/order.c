@@ -16,7 +16,6 @@
 #include "core/tree/segment.h"
 #include "lib/reader/list.h"
 #include "lib/reader/members.h"
-#include "lib/reader/resolve.h"
 
 #define ID_LIST_SIZE (AFTER_MAX * (ID_MAX + 1) + 1)
 /* The interval at which the leader is checked for having skipped the dependent tasks. */
@@ -107,10 +106,15 @@ is_unsuccessful_member(const struct retry_task *task)
 static int
 find_counterpart(struct zkq_call *call, const char *job_id, const struct task_id *member, struct task_id *id)
 {
+	struct job_info job = { 0 };
 	uint32_t number = 0;
+	int error = id_parse(job_id, id) ? job_read(call, id, &job) : ZKQ_ENOENT;
 
 	token_is_member(member->token, NULL, &number);
-	return resolve_one(call, arena_printf(&call->arena, "%s[%u]", job_id, number), id);
+	if (error == ZKQ_OK && !job_member_id(&job, number, id))
+		error = ZKQ_ENOENT;
+	job_info_free(&job);
+	return error;
 }
 
 /* Sets member->retried_as if the member's job was retried. A member has no retry key of its own. */

@@ -209,7 +209,7 @@ retry_select(struct retry_set *set, json_t *named)
 	struct filter filter = filter_parse(request, SELECT_FAILED);
 	struct task_id id;
 
-	filter.not_dismissed = true;
+	filter.not_dismissed = filter.own_members = true;
 	int error = select_tasks(set->call, &filter, on_page, &(struct collector){ set, named, jobs });
 
 	if (error != ZKQ_OK) {

@@ -88,7 +88,7 @@ describe_verdict(const struct change *change, const struct target *target, struc
 		put_value(item, "warning", json_pack("{ss ss}", "code", "Blocked", "message", verdict.warning));
 	if (verdict.task)
 		put_value(item, "task", json_incref(verdict.task));
-	describe_selected(item, target->selected);
+	describe_selected(change->call, item, target->selected);
 	return item;
 }
 

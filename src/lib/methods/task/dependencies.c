@@ -49,28 +49,25 @@ copy_as_object(json_t *task)
 
 /* ---- looking ids up ---- */
 
-/* Adds the complete id of a dependency to found, with the value false, and also maps text to it if that differs. */
+/* Adds the complete ids of a dependency to found, with the value false. A text that names members gets their array. */
 static int
 add_dependency(struct zkq_call *call, const char *text, json_t *found)
 {
-	char complete[ID_MAX + 1];
-	struct task_id id;
-
 	if (!text || json_object_get(found, text))
 		return ZKQ_OK;
-	const bool of_member = strchr(text, '[') != NULL;
-	int error = of_member ? call_connect(call) : ZKQ_OK;
+	if (id_parse(text, &(struct task_id){ 0 }))
+		put_bool(found, text, false);
+	if (!strpbrk(text, MEMBER_SEPARATORS))
+		return ZKQ_OK;
+	json_t *ids = put_value(found, text, json_array());
+	int error = call_connect(call);
 
 	if (error == ZKQ_OK)
-		error = resolve_one(call, text, &id);
-	if (error == ZKQ_ENOENT && of_member)
-		return call_fail(call, error, "%s: not one member of a known job", text);
-	if (error != ZKQ_OK)
-		return error == ZKQ_ENOENT ? ZKQ_OK : error;
-	id_write(&id, complete);
-	put_string(found, text, complete);
-	put_bool(found, complete, false);
-	return ZKQ_OK;
+		error = resolve_member_ids(call, text, AFTER_MAX, ids);
+	EACH_ITEM (id, ids)
+		put_bool(found, json_string_value(id), false);
+	call->json_bytes += 2 * estimate_memory(ids);
+	return error == ZKQ_OK ? call_check_memory(call) : error;
 }
 
 /* Sets the complete ids in found to whether their tasks exist. */
@@ -168,10 +165,16 @@ expand_member(struct zkq_call *call, json_t *task, size_t index, const struct ki
 	json_t *expanded = put_value(task, kind->field, json_array());
 	EACH_ITEM (id, given) {
 		const char *text = json_string_value(id);
-		const char *complete = text && get_string(found, text) ? get_string(found, text) : text;
-		const bool gone = complete && json_is_false(json_object_get(found, complete));
+		json_t *members = json_object_get(found, text);
 
-		add_value(expanded, complete ? json_string(complete) : json_incref(id));
+		if (json_is_array(members))
+			json_array_extend(expanded, members);
+		else
+			json_array_append(expanded, id);
+		/* Several members come from listings, so only a single id can be gone. */
+		const char *complete = json_string_value(json_array_get(expanded, json_array_size(expanded) - 1));
+		const bool gone = json_is_false(json_object_get(found, complete));
+
 		if (*total + json_array_size(expanded) > AFTER_MAX) {
 			error = reject_too_many(call, kind, complete);
 			break;

@@ -93,7 +93,7 @@ keep_failure(void *context, json_t *task)
 	const struct dismissal *dismissal = context;
 
 	if (has_failed(task))
-		add_value(dismissal->tasks, copy_members(json_object(), task, "id job_id member"));
+		add_value(dismissal->tasks, copy_members(json_object(), task, "id job_id member member_name"));
 	if (json_object_get(task, "job") && !has_string(task, "state", "done"))
 		json_array_append(dismissal->jobs, task);
 	else if (!has_failed(task))
@@ -108,6 +108,8 @@ keep_member(void *context, const struct task_id *id)
 
 	put_id(task, "id", id);
 	describe_member(task, id);
+	names_load_for_member(dismissal->call, id);
+	names_describe(names_find(dismissal->call, id), task);
 	return ZKQ_OK;
 }
 

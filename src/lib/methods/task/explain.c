@@ -298,6 +298,17 @@ dependency_remedy(struct arena *arena, const struct found_task *found)
 	    state);
 }
 
+/* Returns the operand with which a user names a member of this job. */
+static const char *
+name_member(struct arena *arena, const struct found_task *found, const char *job_id)
+{
+	const struct task_id id = task_id_from_text(job_id);
+	const char *name = names_format(arena, names_find(found->snapshot->call, &id), found->task->number);
+
+	return name ? arena_printf(arena, *name == '[' ? "%s%s" : "%s/%s", job_id, name)
+		    : get_string(found->object, "id");
+}
+
 static const char *
 mismatch_remedy(struct arena *arena, const struct found_task *found)
 {
@@ -334,7 +345,7 @@ find_remedy(struct arena *arena, const struct found_task *found)
 	if (reason == REASON_HELD && found->invalid)
 		return arena_printf(arena, "delete that znode, or upgrade the dispatchers: %s", found->invalid);
 	if (entry && entry != found->task && reason == REASON_HELD)
-		return arena_printf(arena, "%s '%s[%u]'", reason_remedy(reason), job_id, found->task->number);
+		return arena_printf(arena, "%s '%s'", reason_remedy(reason), name_member(arena, found, job_id));
 	/* These two remedies end in a command that needs an argument. */
 	if (reason == REASON_HELD || reason == REASON_QUEUE_PAUSED)
 		return arena_printf(arena, "%s %s", reason_remedy(reason),
@@ -545,6 +556,10 @@ explain_job(const struct found_task *job)
 		return;
 	member.object = put_value(job->object, "next_member", describe_live(member.task, member.reason));
 	put_string(member.object, "job_id", get_string(job->object, "id"));
+	const struct task_id id = task_id_from_text(get_string(member.object, "id"));
+
+	names_load_for_member(job->snapshot->call, &id);
+	names_describe(names_find(job->snapshot->call, &id), member.object);
 	put_time(member.object, "submitted", get_time(job->object, "submitted"));
 	put_bool(member.object, "has_leader", tree_of(job)->leader_info.present);
 	ensure_array(member.object, "paths");

@@ -15,6 +15,7 @@
 #include "core/util/json_scan.h"
 #include "lib/handle/connect.h"
 #include "lib/reader/get.h"
+#include "lib/reader/member_names.h"
 #include "lib/reader/sources.h"
 
 #define RANGES_MAX 16 /* each range of kept segments is a znode; with more, the last range is widened */
@@ -95,14 +96,35 @@ select_sources(struct check *check, const char *id, const char *numbers)
 	return error == ZKQ_OK ? sources_add(&check->sources, id, numbers) : error;
 }
 
+/* The worker takes the index of a receiver for the number of its source, which holds only in a plain array. */
+static int
+check_array(struct zkq_call *call, const char *id)
+{
+	json_auto_t *task = NULL;
+	int error = call_connect(call);
+
+	if (error == ZKQ_OK)
+		error = get_task(call, id, &task);
+	json_auto_t *stages = names_make_stages(json_object_get(task, "task"));
+
+	if (json_array_size(stages) > 1 || json_object_get(task, "member"))
+		return call_fail(call, ZKQ_EINVAL,
+		    "receive_each: %s: expected a whole array, not a pipeline or members of a job; use receive, "
+		    "or make this task a stage of that pipeline",
+		    id);
+	return error;
+}
+
 /* A source that has failed is no error: the receiver is skipped, as for "after", and can be retried with it. */
 static int
 check_source(struct check *check, const char *id, const char *numbers)
 {
 	struct zkq_call *call = check->sources.call;
 	json_auto_t *task = NULL;
-	int error = select_sources(check, id, numbers);
+	int error = numbers ? check_array(call, id) : ZKQ_OK;
 
+	if (error == ZKQ_OK)
+		error = select_sources(check, id, numbers);
 	if (error != ZKQ_OK)
 		return error;
 	if (!check->has_job)

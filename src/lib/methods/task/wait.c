@@ -88,6 +88,7 @@ on_answer(void *context, const struct answer *answer)
 
 	if (describe_member(item, id))
 		put_string(item, "job_id", get_string(waiter->job_ids, job_lookup_key(id, text)));
+	names_describe(names_find(waiter->call, id), item);
 	if (answer->kind == ANSWER_RESULT)
 		emit_end(waiter, item);
 	else
