@@ -31,6 +31,7 @@ dist_man_MANS = \
 	%D%/zkq-install.7 \
 	%D%/zkq-kubernetes.7 \
 	%D%/zkq-jobs.7 \
+	%D%/zkq-pipelines.7 \
 	%D%/zkq-python.7 \
 	%D%/zkq-workflows.7 \
 	%D%/zkq-yaml.5 \

@@ -315,6 +315,18 @@ class Tasks(unittest.TestCase):
         site.desk.output("zkq wait last")
 
 
+class Guide(unittest.TestCase):
+    @recipe(samples.GUIDE)
+    def test_pipelines(self, site):
+        """A reader who saves the files and types the commands of zkq-pipelines(7) needs nothing else."""
+        site.workers("node07", "node08")
+        for _, text in list(site.displays):
+            if text.startswith("$ "):
+                site.run(failing=("zkq cron run -q --wait --date 2024-03-02", 3))
+            else:
+                site.save()
+
+
 class Clients(unittest.TestCase):
     @recipe("Opening the HTTP API to other machines")
     def test_tls(self, site):

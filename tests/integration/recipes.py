@@ -39,14 +39,20 @@ SSH = 'machine=$1; shift; PATH={folder}/$machine/bin:$PATH exec "$@"'
 SENDMAIL = "cat >{folder}/srv/mail/.$$ && mv {folder}/srv/mail/.$$ {folder}/srv/mail/$ZKQ_WORKER-$ZKQ_ID"
 
 
-def displays_of(title):
-    """Returns the displays of the subsection with this title, each with the text that precedes it."""
-    with open(PAGE, encoding="utf-8") as file:
-        section = re.search(r"(?ms)^\.Ss %s\n(.*?)^\.S[hs] " % re.escape(title), file.read())
+def text_of(title):
+    """Returns the subsection of the cookbook with this title, or the whole page if the title is samples.GUIDE."""
+    if title == samples.GUIDE:
+        return read(TOP + "/man/" + title)
+    section = re.search(r"(?ms)^\.Ss %s\n(.*?)^\.S[hs] " % re.escape(title), read(PAGE))
     if not section:
         raise AssertionError("%s has no recipe '%s'" % (samples.COOKBOOK, title))
+    return section[1]
+
+
+def displays_of(title):
+    """Returns the displays of a recipe, each with the text that precedes it."""
     return [(before, samples.plain(text))
-            for before, text in re.findall(r"(?ms)(.*?)^\.Bd -literal[^\n]*\n(.*?)^\.Ed\n", section[1])]
+            for before, text in re.findall(r"(?ms)(.*?)^\.Bd -literal[^\n]*\n(.*?)^\.Ed\n", text_of(title))]
 
 
 def recipe(title, **options):

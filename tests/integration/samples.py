@@ -40,7 +40,7 @@ OTHER = "new1,new2,new3"        # an empty ensemble
 HTTP = r"10\.0\.0\.7:979[78]"    # of the daemon that the page describes
 CLI = "/usr/share/zookeeper/bin/zkCli.sh"
 SECONDS = 60
-COOKBOOK = "zkq-cookbook.7"     # cookbook.py runs this page
+COOKBOOK, GUIDE = "zkq-cookbook.7", "zkq-pipelines.7"     # cookbook.py runs these pages
 CLI_LOG = "^(Connecting to|Welcome to|JLine support|.zk: |WATCHER::|WatchedEvent|SLF4J|[0-9]{4}-|$)"
 UP = r": (on standby|elected leader|registered)\b"     # a daemon says so
 
@@ -181,7 +181,7 @@ def samples_of(path):
 
 
 def pages():
-    written = set(glob.glob(TOP + "/man/*.[1-8]")) - {TOP + "/man/" + COOKBOOK, TOP + "/man/zkq-api.7"}
+    written = set(glob.glob(TOP + "/man/*.[1-8]")) - {TOP + "/man/" + page for page in (COOKBOOK, GUIDE, "zkq-api.7")}
     return [TOP + "/README.md", stories.OPTIONS.build + "/man/zkq-api.7"] + sorted(written)
 
 
