@@ -31,6 +31,7 @@ class Packages(unittest.TestCase):
         said = machine.run("apt() { apt-get -qy \"$@\"; }; cd %s && %s" % (packages, install))
         self.assertIn("sudo zkq admin init --zk=", said)
         for unit in "zkq-dispatcher", "zkq-worker":
+            machine.run("systemctl start %s; journalctl --sync" % unit)
             self.assertEqual(machine.run("systemctl is-active %s" % unit, check=False), "inactive\n")
             self.assertIn("/etc/zkq/zkq.conf", machine.run("journalctl -u %s" % unit))
         self.assertEqual(machine.run("systemctl is-active zkq-web", check=False), "inactive\n")
