@@ -144,8 +144,11 @@ put_step(json_t *row, const struct problem_list *list, const struct problem *pro
 	switch (problem->code) {
 	case PROBLEM_NO_LEADER:
 	case PROBLEM_NO_WORKER:
-	case PROBLEM_STORE_DOWN:
 		PUT_COMMAND(row, "sudo", "systemctl", "start", arena_printf(list->arena, "zkq-%s", subject));
+		break;
+	case PROBLEM_STORE_DOWN:
+		/* The store may be running, but connected to a former ensemble. */
+		PUT_COMMAND(row, "sudo", "systemctl", "restart", "zkq-store");
 		break;
 	case PROBLEM_STORE_FAILING:
 		PUT_COMMAND(row, "journalctl", "-u", "zkq-store");
