@@ -41,12 +41,20 @@ dist_man_MANS = \
 	%D%/zkq.7 \
 	%D%/zkq.conf.5
 
-nodist_man_MANS = %D%/zkq-api.7
+nodist_man_MANS = %D%/zkq-api.7 %D%/zkq-metrics.7
 %D%/zkq-api.7: %D%/api-reference src/lib/api/openapi.json %D%/zkq-api.7.in
 	$(AM_V_GEN)$(MKDIR_P) $(@D) && $(PYTHON3) '$(srcdir)/%D%/api-reference' '$(srcdir)/src/lib/api/openapi.json' \
 	    '$(srcdir)/%D%/zkq-api.7.in' > $@.tmp && mv $@.tmp $@
-CLEANFILES += %D%/zkq-api.7 %D%/zkq-api.7.tmp
-EXTRA_DIST += %D%/api-reference %D%/field-reference %D%/zkq-api.7.in
+%D%/zkq-metrics.7: %D%/metric-reference src/daemon/metrics.c %D%/zkq-metrics.7.in
+	$(AM_V_GEN)$(MKDIR_P) $(@D) && $(PYTHON3) '$(srcdir)/%D%/metric-reference' '$(srcdir)/src/daemon/metrics.c' \
+	    '$(srcdir)/%D%/zkq-metrics.7.in' > $@.tmp && mv $@.tmp $@
+CLEANFILES += $(nodist_man_MANS) %D%/*.tmp %D%/html/*
+EXTRA_DIST += %D%/api-reference %D%/field-reference %D%/metric-reference %D%/render-html %D%/zkq-api.7.in \
+	%D%/zkq-metrics.7.in
+
+# "make html" writes man/html/index.html, and a file for each page.
+html-local: $(dist_man_MANS) $(nodist_man_MANS)
+	$(AM_V_GEN)$(PYTHON3) '$(srcdir)/%D%/render-html' %D%/html $^
 
 # Updates the source tree after a change of src/codec/task_fields.h. tests/lint/run fails until then.
 .PHONY: field-reference

@@ -1,4 +1,4 @@
-# zkq-alerts.yml: alerting rules for Prometheus; see METRICS in zkq-dispatcher(8) and zkq-worker(8), and zkq-store(8).
+# zkq-alerts.yml: alerting rules for Prometheus; see zkq-metrics(7).
 #
 # The rules require scraping every daemon. Cluster-wide metrics come from the leader, with its instance label.
 # zkq-prometheus.yml is a matching scrape configuration.

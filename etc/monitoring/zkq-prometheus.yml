@@ -1,4 +1,4 @@
-# An example configuration for Prometheus; see MONITORING in zkq-dispatcher(8).
+# An example configuration for Prometheus; see zkq-metrics(7).
 #
 # List every dispatcher, worker and store of a cluster in one job. A worker serves its metrics on port 9797, and a store
 # on port 9796.

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * json.h: encodes and decodes records and tasks as single-line JSON. Within the codec, only the json*.c files use
- * jansson. zkq-znodes(7) and zkq-task(5) describe the fields.
+ * jansson. PROTOCOL.md and zkq-task(5) describe the fields.
  */
 #pragma once
 

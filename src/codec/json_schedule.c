@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * json_schedule.c: JSON for schedules and their cursors, which record the leader's progress; see zkq-znodes(7).
+ * json_schedule.c: JSON for schedules and their cursors, which record the leader's progress; see PROTOCOL.md.
  */
 #include <ctype.h>
 #include <jansson.h>

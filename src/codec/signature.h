@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * signature.h: signs the commands that workers copy into the tree, and verifies these copies. See "Signed tasks" in
- * zkq-znodes(7).
+ * PROTOCOL.md.
  *
  * In all functions, key is the signing key of the queue. Nothing is valid for the empty key, which stands for a key
  * that could not be read. The functions may be called from any thread.

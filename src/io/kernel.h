@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * kernel.h: checks for the system calls that have no fallback. Every supported kernel has them, but a seccomp filter or
- * a sandbox may refuse them. KERNEL REQUIREMENTS in zkq-worker(8) also lists the calls that are optional.
+ * a sandbox may refuse them. KERNEL REQUIREMENTS in zkq-worker(8) describes the optional features.
  */
 #pragma once
 

@@ -28,7 +28,7 @@ enum scope {
 };
 
 /*
- * The rights of limited keys. A kind without a row is accessible only to admin keys. zkq-znodes(7) prints this table,
+ * The rights of limited keys. A kind without a row is accessible only to admin keys. PROTOCOL.md prints this table,
  * and tests/integration/teams.py checks both against a server.
  *
  * A worker key must never get C or W on a znode from which the leader takes commands (tasks, inbox, jobs, schedules),

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * acl.h: the access keys of a tree, and the ACL of each znode that zkq creates. ZooKeeper ACLs are not inherited, so
- * every create operation gets its ACL from acl_for(). Pure. See KEYS in zkq-znodes(7).
+ * every create operation gets its ACL from acl_for(). Pure. See "Keys" in PROTOCOL.md.
  *
  * An admin key has all rights. Every other key is "limited", and its name determines its rights: QUEUE, read,
  * QUEUE.read, worker, QUEUE.worker or store.

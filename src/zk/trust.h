@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * trust.h: decides whether a client without an access key could have written a tree or a znode. Pure. See "Trust" in
- * zkq-znodes(7).
+ * PROTOCOL.md.
  *
  * The current ACL of a znode does not answer that question. The ids of the access keys are public, so a client that
  * may change an ACL can first write the znode and then give it exactly the ACL that zkq would. Two facts cannot be

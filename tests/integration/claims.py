@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Parses claim names, and expands a znode that claims a range of tasks (zkq-znodes(7)) into one claim per task.
+"""Parses claim names, and expands a znode that claims a range of tasks (PROTOCOL.md) into one claim per task.
 
 All code that checks the log or counts claims uses this module, and so handles only single-task claims. A range znode
 claims those of its tasks that are unfinished. A claim therefore ends with its task, in a transaction that checks or

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Fixtures for cli.py: zkq trees with known content, written as described in zkq-znodes(7).
+"""Fixtures for cli.py: zkq trees with known content, written as described in PROTOCOL.md.
 
 Each tree has a chroot of its own, so the root can be /zkq. No daemon runs on a tree unless a test asks for one.
 """
@@ -53,7 +53,7 @@ def class_hash(record):
 
 
 def signed(task_id, task, key=SIGNING_KEY):
-    """Returns the task with its signature, as "Signed tasks" in zkq-znodes(7) specifies it."""
+    """Returns the task with its signature, as "Signed tasks" in PROTOCOL.md specifies it."""
     task = {name: value for name, value in task.items() if name != "sig"}
     text = json.dumps(task, separators=(",", ":"))[:-1]
     return {**task, "sig": hmac.new(key, ("task\0%s\0%s" % (task_id, text)).encode(), "sha256").hexdigest()[:32]}

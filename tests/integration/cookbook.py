@@ -98,24 +98,6 @@ class Tasks(unittest.TestCase):
         for output, name in (("out.csv", "may.csv"), ("sorted-may.csv", "may.csv"), ("sorted-june.csv", "june.csv")):
             self.assertTrue(read("%s/%s" % (home, output)) == "".join(sorted(rows[name])), output)
 
-    @recipe("A three-stage pipeline")
-    def test_pipeline(self, site):
-        site.workers("node07", "node08")
-        log, home = site.share("log"), site.desk.home
-        write(home + "/orders.csv", "".join("%d,%s\n" % (i, "abc"[i % 3]) for i in range(40)))
-        site.install("cut", 'echo $3 >>$SRV/log/calls\n[ $3$FIXED != part2 ] || exit 3\nexec %s "$@"' % shutil.which("cut"))
-        site.save()
-        site.save()
-        site.run(failing=("zkq wait", 3))
-        write(home + "/etl.sh", read(home + "/etl.sh").replace("cut ", "FIXED=yes cut "))
-        site.run()
-        self.assertEqual(sorted(read(log + "/calls").split()), ["part0", "part1", "part2", "part2", "part3"])
-        self.assertEqual(read(home + "/customers.txt"), "a\nb\nc\n")
-        write(home + "/orders.csv", "1,d\n")
-        site.run()
-        site.desk.output("zkq cron run --wait etl && zkq get --force last && zkq cron remove etl")
-        self.assertEqual(read(home + "/customers.txt"), "d\n")
-
     @recipe("Fanning out over a computed list")
     def test_shards(self, site):
         site.workers("node07")
@@ -333,6 +315,7 @@ class Clients(unittest.TestCase):
         require("openssl")
         desk = site.desk
         site.replacements.update({"zkq.example.org": "localhost", "= :8642": "= 127.0.0.1:0"})
+        desk.install("apt-get", "echo installed")
         desk.install("chown", 'test -e "$2"')
         site.configure(desk)
         site.run()
@@ -495,6 +478,7 @@ class Operations(unittest.TestCase):
     def test_other_ensemble(self, site):
         node, = site.workers("node07")
         desk = site.desk
+        desk.start("zkq-store")
         desk.output("zkq cron set yearly --at @yearly true")
         _, done, held = desk.output("zkq submit -w true; zkq submit -w echo before; zkq submit -q --hold echo after").split()
         with stories.zkserver.Ensemble(1, stories.TICK_MS, folder=site.folder + "/new") as new:
@@ -509,7 +493,7 @@ class Operations(unittest.TestCase):
             self.assertEqual(desk.output("zkq release -q %s >/dev/null; zkq logs -f --no-header %s %s" % (held, done, held)),
                              "before\nafter\n")
             self.assertIn("yearly", desk.output("zkq cron list"))
-            self.assertEqual(site.children("/zkq/workers") + site.candidates(), [])
+            self.assertEqual(site.children("/zkq/workers") + site.children("/zkq/store") + site.candidates(), [])
             for machine in (node, desk):
                 machine.systemctl("stop", *machine.units)
 
@@ -578,6 +562,10 @@ class Questions(unittest.TestCase):
 
     @recipe("Which ports must be open?")
     def test_ports(self, site):
+        for daemon in "zkq-store", "zkq-web", "zkq-worker":
+            usage = site.desk.output(shlex.join(site.program(daemon)) + " --help-all")
+            port = re.search(r"(?s)--http-address=.*?\b(\d{4})\b", usage)[1]
+            self.assertIn(".It %s Ta" % port, site.displays[0][0], daemon)
         site.workers("node07")
         site.run()
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Results and hook records that are forged with the worker key never become commands. See "Signed tasks" in zkq-znodes(7)."""
+"""Results and hook records that are forged with the worker key never become commands. See "Signed tasks" in PROTOCOL.md."""
 import json
 import os
 import unittest

@@ -132,7 +132,7 @@ class Spec(unittest.TestCase):
     def test_console_is_not_mentioned(self):
         names = [re.escape(name) for name in set(schema.OPERATIONS) - set(schema.methods_of(schema.PUBLISHED))]
         self.assertTrue(names)
-        for pattern in "README", "NEWS", "include/*.h", "man/*", "src/lib/api/openapi.json", "src/python/zkq/*.py":
+        for pattern in "README", "NEWS", "include/*.h", "man/zkq*", "src/lib/api/openapi.json", "src/python/zkq/*.py":
             for path in pathlib.Path(schema.SOURCE).glob(pattern):
                 self.assertEqual(re.findall("|".join(names), path.read_text("utf-8")), [], path)
 

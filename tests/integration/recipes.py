@@ -128,6 +128,8 @@ class Machine:
                 "--name=" + self.name, "--state-dir=%s/state" % self.root, "--http-address=127.0.0.1:0",
                 "--session-timeout=%gs" % site.worker_session_s, "--lost-after=%gs" % site.lost_after_s,
                 *self.worker_options, *["--slots=2"] * ("slots =" not in read(self.config))]
+        if unit == "zkq-store":
+            return site.program(unit) + ["--directory=%s/store" % self.root, "--http-address=127.0.0.1:0"]
         if unit in ("zkq-dispatcher", "zkq-web"):
             return site.program(unit) + ["--http-address=127.0.0.1:0"] * ("[web]" not in read(self.config))
         text = read("%s/etc/systemd/system/%s.service" % (self.root, unit)).replace("\\\n", "")
@@ -139,7 +141,8 @@ class Machine:
                                                        self.environment, self.root)
             daemon.expected = "idle-exit" in read(self.config)
             self.site.daemons.append(daemon)
-            ready = {"zkq-worker": ": registered", "zkq-dispatcher": ": elected leader", "zkq-web": "/#key="}
+            ready = {"zkq-worker": ": registered", "zkq-dispatcher": ": elected leader", "zkq-web": "/#key=",
+                     "zkq-store": "/store at 127.0.0.1:"}
             self.site.wait(lambda: ready.get(unit, "") in daemon.log(), SECONDS, daemon.name + " is ready")
 
     def stop(self, unit):

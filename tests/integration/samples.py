@@ -65,10 +65,7 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("zkq-web.1", "location /"): "the configuration of nginx",
     ("zkq-queue.1", "setquota "): "a zkCli command that affects the whole server",
     ("zkq-queue.1", "addauth "): "zkCli commands that affect the whole server",
-    ("zkq-admin.1", "$ sudo zkq admin init"): ETC,
-    ("zkq-admin.1", "$ zkq admin key"): "the middle of a change; keys.py does it",
     ("zkq-admin.1", "sudo zkq admin key default"): "needs Unix groups and writes to /etc; teams.py does it",
-    ("zkq-doctor.1", "QUEUE "): "workers with several users; doctor.py has them",
     ("zkq-store.8", "sudo systemctl"): ETC,
     ("zkq-install.7", "./autogen.sh"): BUILD,
     ("zkq-install.7", "sh etc/package\n"): BUILD,
@@ -87,14 +84,7 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("zkq-notify.1", "zkq show --name=notify"): "needs a notification that has failed; notify.py has one",
     ("zkq-python.7", ""): "src/python/tests/test_package.py runs these examples",
     ("zkq-worker.8", "image-command = "): "needs a container runtime; containers.py uses these commands",
-    ("zkq-worker.8", "usermod "): "changes the users of the machine",
-    ("zkq-worker.8", "sh zkq-scaler"): "never ends; scaling.py runs it",
-    ("zkq-worker.8", "zkq-worker   "): DRAWING,
     ("zkq-workflows.7", ""): "needs the workflow tools; workflows.py and workflowspy.py run these examples",
-    ("zkq-znodes.7", '"keys":'): NOTATION,
-    ("zkq-znodes.7", " " * 33 + "worker"): "the table of rights; teams.py compares it with a server",
-    ("zkq-znodes.7", "R      "): DRAWING,
-    ("zkq-znodes.7", "          submit"): DRAWING,
     ("zkq.conf.5", "setting = value"): NOTATION,
 }
 
@@ -208,8 +198,11 @@ def check_config(folder, text, environment):
 
 
 def described_metrics(page):
-    with open("%s/man/%s" % (TOP, page), encoding="utf-8") as file:
-        return set(re.findall(r"(?m)^\.It Ic (\w+) Pq (?:counter|gauge|histogram)", file.read()))
+    """Returns the metrics that zkq-metrics(7) lists for the daemon of this page, such as zkq-store.8."""
+    daemon = page.removeprefix("zkq-").removesuffix(".8").upper()
+    with open(stories.OPTIONS.build + "/man/zkq-metrics.7", encoding="utf-8") as file:
+        sections = [text for text in file.read().split("\n.Sh ") if daemon in text.partition("\n")[0]]
+    return set(re.findall(r"(?m)^\.It Ic (\w+)", "\n".join(sections)))
 
 
 def check_prometheus(folder, text):

@@ -44,8 +44,8 @@ def read_source(path):
 
 
 def documented_rights():
-    """Returns {path: (worker, team, read)} from zkq-znodes(7), with a sample name for each placeholder."""
-    table = re.search(r"worker +team +read\n(.*?)\.Ed", read_source("man/zkq-znodes.7"), re.S)[1]
+    """Returns {path: (worker, team, read)} from PROTOCOL.md, with a sample name for each placeholder."""
+    table = re.search(r"worker +team +read\n(.*?)```", read_source("src/PROTOCOL.md"), re.S)[1]
     rights = {}
     for line in table.splitlines():
         pattern, *columns = line.split()
@@ -154,7 +154,7 @@ class Teams(TeamCase):
         return not isinstance(reply.exception or first, NoAuthError)
 
     def test_table_of_rights(self):
-        """Every kind of znode, key and operation: the server must enforce the table of zkq-znodes(7)."""
+        """Every kind of znode, key and operation: the server must enforce the table of PROTOCOL.md."""
         rights = documented_rights()
         kinds = re.search(r"enum node_kind \{(.*?)NODE_KINDS", read_source("src/core/model/node.h"), re.S)[1]
         self.assertEqual(len(rights), len(re.findall(r"^\tNODE_\w+,", kinds, re.M)) - 1, "a row for each kind but NODE_FOREIGN")

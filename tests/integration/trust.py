@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Data that a client without the access key could have written is never used. See "Trust" in zkq-znodes(7)."""
+"""Data that a client without the access key could have written is never used. See "Trust" in PROTOCOL.md."""
 import json
 import os
 import signal

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The invariants of the tree at every zxid, and of the attempts at every moment (zkq-znodes(7)). The checker uses only
+ * The invariants of the tree at every zxid, and of the attempts at every moment (PROTOCOL.md). The checker uses only
  * the transactions; all it knows about the actors is which of them are dispatchers.
  */
 #ifndef ZKQ_SIM_INVARIANT_H

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tests the Prometheus text format, the snapshots sent to the HTTP process, and the manuals' tables of metrics. */
+/* Tests the Prometheus text format, the snapshots sent to the HTTP process, and the table of metrics. */
 #include "config.h"
 
 #include <check.h>
@@ -8,8 +8,6 @@
 #include <string.h>
 
 #include "daemon/snapshot.h"
-
-#define PAGE_MAX (256 * 1024)
 
 START_TEST(histogram_puts_each_time_below_its_limit)
 {
@@ -92,68 +90,10 @@ START_TEST(snapshot_arrives_as_it_was_sent)
 }
 END_TEST
 
-/* ---- the manual ---- */
-
-static const char *
-read_page(const char *name)
+START_TEST(every_metric_has_a_row)
 {
-	static char page[PAGE_MAX];
-	char path[4096];
-	const char *top = getenv("top_srcdir");
-
-	snprintf(path, sizeof path, "%s/man/%s", top ? top : ".", name);
-	FILE *file = fopen(path, "r");
-	ck_assert_msg(file != NULL, "%s cannot be read", path);
-	page[fread(page, 1, sizeof page - 1, file)] = '\0';
-	fclose(file);
-	return page;
-}
-
-static int
-count_of(const char *page, const char *text)
-{
-	int count = 0;
-
-	for (const char *at = page; (at = strstr(at, text)); at++)
-		count++;
-	return count;
-}
-
-static bool
-is_in(const struct metric_row *row, enum metric_of program)
-{
-	if (row->of == OF_BOTH)
-		return program != OF_STORE;
-	return program == (row->of == OF_LEADER ? OF_DISPATCHER : row->of);
-}
-
-static void
-compare(const char *name, enum metric_of program)
-{
-	const char *page = read_page(name);
-	char lines[1024];
-	int rows = 0;
-
-	for (int i = 0; i < METRICS; i++) {
-		const struct metric_row *row = &metric_rows[i];
-
-		ck_assert_msg(row->name && row->help, "metric %d has no row", i);
-		if (!is_in(row, program))
-			continue;
-		rows++;
-		snprintf(lines, sizeof lines, ".It Ic %s Pq %s%s%s%s%s\n%s\n", row->name, metric_type_word(row->type),
-		    row->labels[0] ? "; " : "", row->labels[0] ? row->labels[0] : "", row->labels[1] ? ", " : "",
-		    row->labels[1] ? row->labels[1] : "", row->help);
-		ck_assert_msg(strstr(page, lines) != NULL, "%s lacks or has otherwise:\n%s", name, lines);
-	}
-	ck_assert_int_eq(count_of(page, ".It Ic zkq_") + count_of(page, ".It Ic process_"), rows);
-}
-
-START_TEST(manual_has_the_tables)
-{
-	compare("zkq-dispatcher.8", OF_DISPATCHER);
-	compare("zkq-worker.8", OF_WORKER);
-	compare("zkq-store.8", OF_STORE);
+	for (int i = 0; i < METRICS; i++)
+		ck_assert_msg(metric_rows[i].name && metric_rows[i].help, "metric %d has no row", i);
 }
 END_TEST
 
@@ -167,7 +107,7 @@ main(void)
 	tcase_add_test(tcase, text_has_help_and_type_once);
 	tcase_add_test(tcase, histogram_counts_add_up);
 	tcase_add_test(tcase, snapshot_arrives_as_it_was_sent);
-	tcase_add_test(tcase, manual_has_the_tables);
+	tcase_add_test(tcase, every_metric_has_a_row);
 	suite_add_tcase(suite, tcase);
 	SRunner *runner = srunner_create(suite);
 	srunner_run_all(runner, CK_ENV);

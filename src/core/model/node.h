@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * node.h: the core's representation of znodes: a kind, and the fields that make up the name. Only codec/path.c knows
- * how they are encoded as paths. zkq-znodes(7) documents the same tree. R stands for the root.
+ * how they are encoded as paths. PROTOCOL.md documents the same tree. R stands for the root.
  */
 #pragma once
 

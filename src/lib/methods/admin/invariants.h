@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * invariants.h: checks the invariants of zkq-znodes(7) on a tree that has been read into memory. Performs no I/O.
+ * invariants.h: checks the invariants of PROTOCOL.md on a tree that has been read into memory. Performs no I/O.
  */
 #pragma once
 
