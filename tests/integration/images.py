@@ -27,13 +27,13 @@ def run(*command, **options):
     return done.stdout
 
 
-def create_root(suite, target):
-    """Installs a minimal Debian into the directory or tar file."""
+def create_root(suite, target, *options):
+    """Installs a minimal Debian into the directory or tar file. options: of mmdebstrap."""
     conditions.require_mounts()
     if not shutil.which("mmdebstrap"):
         raise unittest.SkipTest("needs the package mmdebstrap")
     try:
-        run("mmdebstrap", "--mode=root", "--variant=apt", "--dpkgopt=force-unsafe-io", suite, target)
+        run("mmdebstrap", "--mode=root", "--variant=apt", "--dpkgopt=force-unsafe-io", *options, suite, target)
     except AssertionError as error:
         if "apt-get update" in str(error):
             raise unittest.SkipTest("no Debian mirror is reachable") from None

@@ -101,6 +101,7 @@ EXTRA_DIST += \
 	%D%/pinned.py \
 	%D%/placementcheck.py \
 	%D%/priority.py \
+	%D%/pristine.py \
 	%D%/problems.py \
 	%D%/proposals.py \
 	%D%/proxy.py \

@@ -47,6 +47,8 @@ class Machine:
         writable: files and directories that the machine shares with the host, under the same paths."""
         self.writable = {path: "/opt/writable/%d" % number for number, path in enumerate(writable)}
         self.isolation = "--bind-ro=%s:/opt/share" % share if share else "--private-network"
+        self.disk, self.environment = "/", dict(os.environ)
+        self.boot_options = ["--volatile=overlay", "--boot", "systemd.unit=basic.target"]
 
     def __enter__(self):
         self.before = ""    # what each command line begins with
@@ -66,10 +68,11 @@ class Machine:
         with open(self.folder + "/console", "wb") as console:
             self.process = subprocess.Popen(
                 # Nobody else sees the mount: it is this machine's own root, and might be taken for a folder that can be removed.
-                ["unshare", "-m", "sh", "-c", 'mount --bind / "$0" && exec "$@"', self.root, "systemd-nspawn", "-q", "--register=no", "--keep-unit", self.isolation, "--volatile=overlay", "-D", self.root,
+                ["unshare", "-m", "sh", "-c", 'mount --bind "$0" "$1" && shift && exec "$@"', self.disk, self.root,
+                 "systemd-nspawn", "-q", "--register=no", "--keep-unit", self.isolation, "-D", self.root,
                  "--bind-ro=%s:/opt/build" % OPTIONS.build, "--bind-ro=%s:/opt/source" % SOURCE,
-                 *("--bind=%s:%s" % pair for pair in self.writable.items()), "--boot", "systemd.unit=basic.target"],
-                stdin=subprocess.DEVNULL, stdout=console, stderr=console, preexec_fn=self.join)
+                 *("--bind=%s:%s" % pair for pair in self.writable.items()), *self.boot_options],
+                stdin=subprocess.DEVNULL, stdout=console, stderr=console, env=self.environment, preexec_fn=self.join)
         try:
             wait_until(lambda: self.first() or self.process.poll() is not None, 20, "the container has started")
             wait_until(lambda: self.process.poll() is not None or
