@@ -112,6 +112,7 @@ libclient_a_SOURCES = \
 	%D%/methods/view/job.c \
 	%D%/methods/view/progress.c %D%/methods/view/progress.h \
 	%D%/methods/view/row.c %D%/methods/view/row.h \
+	%D%/methods/view/runs.c \
 	%D%/methods/view/schedules.c %D%/methods/view/schedules.h \
 	%D%/methods/view/workers.c %D%/methods/view/workers.h \
 	%D%/reader/describe.c %D%/reader/describe.h \

@@ -168,15 +168,36 @@ serve_output(struct exchange *exchange)
 	    on_task_read);
 }
 
+/* Returns a new value for Content-Disposition (RFC 6266). Tasks choose the name, so it is encoded. */
+static char *
+format_disposition(const char *name)
+{
+	static const char plain[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-";
+	char encoded[3 * NAME_MAX + 1] = "", fallback[NAME_MAX + 1] = "", *end = encoded;
+
+	for (size_t i = 0; name[i] && i < NAME_MAX; i++) {
+		const bool is_plain = strchr(plain, name[i]);
+
+		end += sprintf(end, is_plain ? "%c" : "%%%02X", (unsigned char)name[i]);
+		fallback[i] = is_plain ? name[i] : '_';
+	}
+	return xasprintf("attachment; filename=\"%s\"; filename*=UTF-8''%s", fallback, encoded);
+}
+
 void
 serve_files(struct exchange *exchange)
 {
+	const char *path = get_string(exchange->parameters, "path");
+
 	if (!require_chunks(exchange))
 		return;
-	http_header(exchange->http, "Content-Disposition", "attachment");
-	begin_download(exchange, "application/x-tar");
+	char *disposition = path ? format_disposition(basename(path)) : xstrdup("attachment");
+	http_header(exchange->http, "Content-Disposition", disposition);
+	free(disposition);
+	begin_download(exchange, path ? "application/octet-stream" : "application/x-tar");
 	exchange->on_item = on_data;
-	exchange_call(exchange, "task.files", copy_members(json_object(), exchange->parameters, "id"), on_download_end);
+	exchange_call(exchange, "task.files", copy_members(json_object(), exchange->parameters, "id path partial"),
+	    on_download_end);
 }
 
 /* ---- submit and follow ---- */

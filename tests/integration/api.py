@@ -162,6 +162,7 @@ class Api(unittest.TestCase):
                          ["anna@desk"] * 4)
         call("task.list", scope="recent", summary=True)
         call("job.get", id=running)
+        call("run.get", ids=[running, done])
         call("task.signal", ids=[running], signal="CONT")
         call("task.update", ids=[delayed], priority=9)
         call("task.hold", ids=[delayed], reason="test")

@@ -594,6 +594,20 @@ START_TEST(forged_job_is_not_retried)
 }
 END_TEST
 
+START_TEST(stages_of_a_run_need_no_members)
+{
+	submit_job("'tasks':[{'label':'a','argv':['a'],'array':'1-3'},{'label':'b','argv':['b'],'after':['a']}]");
+	end_all("dddf");
+	continue_job("", "");
+	end_all("---d");
+	reads_sent = 0;
+	ck_assert_int_eq(invoke("run.get", "{'ids':['%s']}", job), ZKQ_OK);
+	const json_t *run = json_object_get(json_object_get(reply, "runs"), job);
+	ck_assert_str_eq(members_of(json_object_get(run, "stages"), "name counts.done"), "a:3 b:1");
+	ck_assert_int_le(reads_sent, 2);
+}
+END_TEST
+
 START_TEST(forged_member_is_not_retried)
 {
 	kept_as_is = true;
@@ -788,14 +802,14 @@ END_TEST
 int
 main(void)
 {
-	return RUN_TESTS("job", rolling_run_takes_over_only_its_own_drains, prefetched_member_explains_its_job,
-	    members_by_number, a_job_is_one_item, member_of_a_large_held_job_is_held,
-	    failures_are_found_without_reading_other_results, removed_results_are_reported, wait_reports_progress,
-	    changes_go_to_the_job_or_to_its_members, retry_repeats_what_is_not_done, retry_from_the_results_of_members,
-	    retry_leaves_out_removed_workers, retry_of_some_members_carries_the_others,
-	    corrections_last_and_earlier_stages_stay_available, kept_members_are_compared_at_any_size,
-	    names_last_through_retries_and_success, indexes_stay_within_their_stage, forged_job_is_not_retried,
-	    forged_member_is_not_retried, import_keeps_jobs_and_their_failures, stages_have_a_character_for_each_member,
-	    stages_of_a_large_definition, a_square_of_a_large_job_has_the_worst_state,
-	    timeline_has_the_mean_of_the_running_members);
+	return RUN_TESTS("job", stages_of_a_run_need_no_members, rolling_run_takes_over_only_its_own_drains,
+	    prefetched_member_explains_its_job, members_by_number, a_job_is_one_item,
+	    member_of_a_large_held_job_is_held, failures_are_found_without_reading_other_results,
+	    removed_results_are_reported, wait_reports_progress, changes_go_to_the_job_or_to_its_members,
+	    retry_repeats_what_is_not_done, retry_from_the_results_of_members, retry_leaves_out_removed_workers,
+	    retry_of_some_members_carries_the_others, corrections_last_and_earlier_stages_stay_available,
+	    kept_members_are_compared_at_any_size, names_last_through_retries_and_success,
+	    indexes_stay_within_their_stage, forged_job_is_not_retried, forged_member_is_not_retried,
+	    import_keeps_jobs_and_their_failures, stages_have_a_character_for_each_member, stages_of_a_large_definition,
+	    a_square_of_a_large_job_has_the_worst_state, timeline_has_the_mean_of_the_running_members);
 }

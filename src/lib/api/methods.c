@@ -37,6 +37,7 @@
 	X(queue_remove) \
 	X(queue_resume) \
 	X(queue_set) \
+	X(run_get) \
 	X(schedule_check) \
 	X(schedule_list) \
 	X(schedule_pause) \

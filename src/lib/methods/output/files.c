@@ -101,6 +101,70 @@ close_tree(struct reading *reading)
 	free(reading->piece);
 }
 
+/* ---- entries ---- */
+
+static const char *
+name_type(enum entry_type type)
+{
+	switch (type) {
+	case ENTRY_FILE:
+		return "file";
+	case ENTRY_DIRECTORY:
+		return "directory";
+	case ENTRY_LINK:
+		return "link";
+	default:
+		return "deleted";
+	}
+}
+
+static json_t *
+describe_entry(const struct manifest_entry *entry)
+{
+	const int64_t seconds_max = INT64_MAX / 1000000000 - 1;
+	json_t *item = json_object();
+
+	put_bytes(item, "path", entry->path, strlen(entry->path));
+	put_string(item, "type", name_type(entry->type));
+	if (entry->type != ENTRY_DELETED) {
+		put_int(item, "mode", entry->mode);
+		put_int(item, "mtime_ns",
+		    MAX(MIN(entry->mtime.tv_sec, seconds_max), -seconds_max) * 1000000000 + entry->mtime.tv_nsec);
+	}
+	if (entry->type == ENTRY_FILE) {
+		put_int(item, "size", (int64_t)entry->size);
+		put_string(item, "sha256", entry->checksum);
+	}
+	if (entry->link)
+		put_bytes(item, "target", entry->link, strlen(entry->link));
+	put_string(item, "history", entry->history);
+	if (entry->flags & ENTRY_UNCHANGED)
+		put_bool(item, "unchanged", true);
+	return item;
+}
+
+static int
+list_entries(struct reading *reading)
+{
+	struct zkq_call *call = reading->call;
+	const int64_t max_files = get_count(call->request, "max_files");
+	int64_t files = 0;
+	int error = ZKQ_OK;
+
+	for (size_t i = 0; i < reading->manifest.count && error == ZKQ_OK; i++) {
+		const struct manifest_entry *entry = &reading->manifest.entries[i];
+		const bool is_file = entry->type == ENTRY_FILE;
+
+		if (!max_files || (is_file && utf8_ok(entry->path, strlen(entry->path)) && files++ < max_files)) {
+			call_emit(call, describe_entry(entry));
+			error = call_yield(call);
+		} else if (is_file || entry->type == ENTRY_LINK) {
+			add_int(call->reply, "omitted", 1);
+		}
+	}
+	return error;
+}
+
 /* ---- contents ---- */
 
 static bool
@@ -130,16 +194,44 @@ deliver_entries(struct reading *reading, const json_t *entries, const struct ext
 	return returned_check(&reading->tree, &reading->report);
 }
 
-static int
-deliver_archive(struct reading *reading, const struct extent_source *source)
+static void
+announce_size(struct reading *reading, uint64_t size)
 {
-	EACH_ENTRY (entry, &reading->manifest)
-		entry->flags = 0; /* they would become the name of a group */
-	const uint64_t size = reading->items->sink ? tar_measure(&reading->manifest) : 0;
-
-	if (size)
+	if (size && reading->items->sink)
 		call_emit(reading->call,
 		    json_pack("{ss ss sI}", "stream", "files", "data", "", "size", (json_int_t)size));
+}
+
+static int
+deliver_file(struct reading *reading, const char *path, const struct extent_source *source)
+{
+	struct store_client *store = reading->tree.store;
+	char *normalized = path_normalize(path);
+	struct manifest_entry *entry = manifest_find(&reading->manifest, normalized);
+
+	free(normalized);
+	if (!entry || entry->type != ENTRY_FILE) {
+		snprintf(store->why, sizeof store->why,
+		    "it has returned no regular file with this path; see its manifest");
+		return ZKQ_ENOENT;
+	}
+	announce_size(reading, entry->size);
+	manifest_read_contents(entry, source, deliver_data, reading, &reading->report);
+	return returned_check(&reading->tree, &reading->report);
+}
+
+static int
+deliver_tree(struct reading *reading, const struct extent_source *source)
+{
+	const char *path = get_string(reading->call->request, "path");
+
+	if (!reading->items)
+		return list_entries(reading);
+	if (path)
+		return deliver_file(reading, path, source);
+	EACH_ENTRY (entry, &reading->manifest)
+		entry->flags = 0; /* they would become the name of a group */
+	announce_size(reading, tar_measure(&reading->manifest));
 	tar_write(&reading->manifest, source, deliver_data, reading, &reading->report);
 	return returned_check(&reading->tree, &reading->report);
 }
@@ -154,7 +246,7 @@ files_deliver(struct store_client *store, const json_t *task, const json_t *entr
 
 	reading.items = items;
 	if (error == ZKQ_OK)
-		error = entries ? deliver_entries(&reading, entries, &source) : deliver_archive(&reading, &source);
+		error = entries ? deliver_entries(&reading, entries, &source) : deliver_tree(&reading, &source);
 	close_tree(&reading);
 	return error;
 }
@@ -181,7 +273,8 @@ add_member(void *context, json_t *task)
 
 	if (json_object_get(task, "error") && job->reading.tree.error == ZKQ_OK)
 		job->reading.tree.error = ZKQ_ENOENT;
-	if (get_count(task, "files_bytes") == 0 || get_bool(json_object_get(task, "return_spec"), "intermediate"))
+	if (!has_string(task, "state", "done") || get_count(task, "files_bytes") == 0 ||
+	    get_bool(json_object_get(task, "return_spec"), "intermediate"))
 		return;
 	struct member_tree *member = array_add(&job->members, &job->count, &job->room, sizeof *member);
 
@@ -279,7 +372,7 @@ files_deliver_job(struct store_client *store, const char *id, struct output_item
 		error = merge_members(&job, store);
 	job.reading.items = items;
 	if (error == ZKQ_OK)
-		error = deliver_archive(&job.reading, &source);
+		error = deliver_tree(&job.reading, &source);
 	close_tree(&job.reading);
 	manifest_merge_free(&job.merge);
 	for (int i = 0; i < job.count; i++)
@@ -289,63 +382,19 @@ files_deliver_job(struct store_client *store, const char *id, struct output_item
 	return error;
 }
 
-/* ---- the manifest ---- */
-
-static const char *
-name_type(enum entry_type type)
-{
-	switch (type) {
-	case ENTRY_FILE:
-		return "file";
-	case ENTRY_DIRECTORY:
-		return "directory";
-	case ENTRY_LINK:
-		return "link";
-	default:
-		return "deleted";
-	}
-}
-
-static json_t *
-describe_entry(const struct manifest_entry *entry)
-{
-	const int64_t seconds_max = INT64_MAX / 1000000000 - 1;
-	json_t *item = json_object();
-
-	put_bytes(item, "path", entry->path, strlen(entry->path));
-	put_string(item, "type", name_type(entry->type));
-	if (entry->type != ENTRY_DELETED) {
-		put_int(item, "mode", entry->mode);
-		put_int(item, "mtime_ns",
-		    MAX(MIN(entry->mtime.tv_sec, seconds_max), -seconds_max) * 1000000000 + entry->mtime.tv_nsec);
-	}
-	if (entry->type == ENTRY_FILE) {
-		put_int(item, "size", (int64_t)entry->size);
-		put_string(item, "sha256", entry->checksum);
-	}
-	if (entry->link)
-		put_bytes(item, "target", entry->link, strlen(entry->link));
-	put_string(item, "history", entry->history);
-	if (entry->flags & ENTRY_UNCHANGED)
-		put_bool(item, "unchanged", true);
-	return item;
-}
+/* ---- task.manifest ---- */
 
 static int
 emit_entries(struct zkq_call *call, const char *queue, const json_t *task)
 {
 	struct store_client *store = arena_alloc(&call->arena, sizeof *store);
-	struct reading reading;
+	const char *id = get_string(task, "id");
 
 	store_client_init(store, call, queue, STORE_READ);
-	int error = open_tree(&reading, store, task);
-	if (error != ZKQ_OK && !get_string(call->error, "message"))
-		store_fail(store, error, reading.tree.id);
-	for (size_t i = 0; i < reading.manifest.count && error == ZKQ_OK; i++) {
-		call_emit(call, describe_entry(&reading.manifest.entries[i]));
-		error = call_yield(call);
-	}
-	close_tree(&reading);
+	const int error =
+	    json_object_get(task, "job") ? files_deliver_job(store, id, NULL) : files_deliver(store, task, NULL, NULL);
+	if (error != ZKQ_OK && store->why[0] && !get_string(call->error, "message"))
+		store_fail(store, error, id);
 	return error;
 }
 
@@ -367,15 +416,16 @@ get_manifest(struct zkq_call *call, const json_t *request)
 		return error == ZKQ_ENOENT ? fail_no_task(call, text) : error;
 	if (!describes_result(task))
 		return call_fail(call, ZKQ_ENOENT, "%s: it has not ended yet", text);
-	if (get_count(task, "files_bytes") == 0 || !get_string(task, "worker"))
+	if (!json_object_get(task, "job") && (get_count(task, "files_bytes") == 0 || !get_string(task, "worker")))
 		return call_fail(call, ZKQ_ENOENT, "%s: it has returned no files", text);
 	return emit_entries(call, id.queue, task);
 }
 
 const struct method method_task_manifest = {
 	.name = "task.manifest",
-	.params =
-	    (const struct param[]){ { "id", PARAM_STRING, .required = true }, { "task", .type = PARAM_OBJECT }, { 0 } },
+	.params = (const struct param[]){ { "id", PARAM_STRING, .required = true },
+	    { "max_files", PARAM_INTEGER, .min = 1, .max = INT32_MAX, .console = true },
+	    { "task", .type = PARAM_OBJECT }, { 0 } },
 	.run = get_manifest,
 	.reads = true,
 	.items = true,

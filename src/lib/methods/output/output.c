@@ -848,9 +848,9 @@ read_files(struct output *output, json_t *reply)
 	const json_t *entries = json_object_get(output->call->request, "entries");
 	const bool is_job = json_object_get(output->task, "job") && !entries;
 
-	if (is_job && !has_string(output->task, "state", "done")) {
+	if (is_job && !has_string(output->task, "state", "done") && !get_bool(output->call->request, "partial")) {
 		put_problem(reply, "NotFound",
-		    "the job has not succeeded; download the files of its members one by one");
+		    "the job has not succeeded; download the files of its members one by one, or set partial");
 		return SOURCE_NONE;
 	}
 	if (!is_job && (get_count(output->task, "files_bytes") == 0 || !get_string(output->task, "worker"))) {
@@ -1019,6 +1019,8 @@ get_files(struct zkq_call *call, const json_t *request)
 {
 	json_auto_t *complete = json_pack("{ss ss}", "id", get_string(request, "id"), "stream", "files");
 
+	if (get_string(request, "path") && json_object_get(request, "entries"))
+		return call_fail(call, ZKQ_EREQUEST, "path and entries cannot be combined; give one of them");
 	/* Items that are collected in the reply must be valid JSON. */
 	return deliver_output(call, complete, call->on_item != NULL);
 }
@@ -1026,7 +1028,8 @@ get_files(struct zkq_call *call, const json_t *request)
 const struct method method_task_files = {
 	.name = "task.files",
 	.params = (const struct param[]){ { "id", PARAM_STRING, .required = true }, { "entries", .type = PARAM_ARRAY },
-	    { "task", .type = PARAM_OBJECT }, { 0 } },
+	    { "partial", .type = PARAM_BOOLEAN }, { "path", .type = PARAM_STRING }, { "task", .type = PARAM_OBJECT },
+	    { 0 } },
 	.run = get_files,
 	.reads = true,
 	.items = true,

@@ -8,6 +8,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/conf.h"
 #include "core/model/job.h"
@@ -23,6 +24,8 @@
 /* "upcoming_series" has at most this many series, which cover at most this many runs of a cron expression. */
 #define SERIES_MAX 100
 #define UPCOMING_RUNS_MAX 2000
+/* A longer gap between two backfills is taken to be intended, and its times would bury the real rows. */
+#define GAP_TIMES_MAX 62
 
 struct schedule_znodes {
 	struct node node;
@@ -236,6 +239,53 @@ has_gap(const struct rec_cursor *table, const struct calendar *calendar, int64_t
 	return calendar_next(&calendar->times, &calendar->zone, next_s) <= newer_ms / 1000;
 }
 
+/* Returns whether a row from before a change of the times is for the same day as at_ms. */
+static bool
+stands_for(struct arena *arena, const struct calendar *calendar, int64_t row_ms, int64_t at_ms)
+{
+	const struct zone *zone = &calendar->zone;
+
+	return calendar_next(&calendar->times, zone, row_ms / 1000 - 1) != row_ms / 1000 &&
+	    strcmp(schedule_date(arena, zone, row_ms), schedule_date(arena, zone, at_ms)) == 0;
+}
+
+static void
+fill_gap(struct arena *arena, struct rec_cursor *table, const struct calendar *calendar, int64_t older_ms,
+    int64_t newer_ms)
+{
+	const int64_t end_s = MIN(newer_ms, table->since_ms) / 1000;
+	int64_t times[GAP_TIMES_MAX];
+	int count = 0;
+
+	for (int64_t at_s = older_ms / 1000; (at_s = calendar_next(&calendar->times, &calendar->zone, at_s)) < end_s;) {
+		if (count == GAP_TIMES_MAX)
+			return;
+		times[count++] = at_s * 1000;
+	}
+	for (int i = 0; i < count; i++)
+		if (!stands_for(arena, calendar, older_ms, times[i]) &&
+		    !stands_for(arena, calendar, newer_ms, times[i]))
+			run_table_add_no_task(arena, table, times[i], NO_TASK_LATE,
+			    "no backfill has included this time");
+}
+
+static void
+fill_gaps(struct arena *arena, struct rec_cursor *table, const struct calendar *calendar)
+{
+	int64_t newer_ms = 0;
+
+	for (int i = table->run_count - 1; i >= 0 && table->run_count < 2 * RUN_TIMES_KEPT; i--) {
+		const int64_t at_ms = table->runs[i].at_ms;
+
+		if (table->runs[i].origin == RUN_MANUAL)
+			continue;
+		if (at_ms > MAX(table->forgotten_ms, table->zone_changed_ms) &&
+		    has_gap(table, calendar, at_ms, newer_ms))
+			fill_gap(arena, table, calendar, at_ms, newer_ms);
+		newer_ms = at_ms;
+	}
+}
+
 /* calendar is NULL if the schedule is invalid. */
 static void
 describe_table(struct reading *reading, json_t *item, struct schedule_znodes *schedule, const struct calendar *calendar)
@@ -255,6 +305,8 @@ describe_table(struct reading *reading, json_t *item, struct schedule_znodes *sc
 			    task_id_format(&reading->arena, &try->id));
 	}
 	table_add_unfinished(&reading->arena, table, &schedule->waiting, schedule->node.schedule);
+	if (reading->query.gaps)
+		fill_gaps(&reading->arena, table, calendar);
 	for (int i = table->run_count - 1; i >= 0; i--) {
 		const struct rec_run *run = &table->runs[i];
 		const bool is_shown = json_array_size(rows) < (size_t)reading->query.history;

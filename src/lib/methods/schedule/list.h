@@ -15,6 +15,7 @@ struct schedule_query {
 	int history;    /* the number of past runs to describe, with the states of their tasks */
 	bool no_states; /* omit those states */
 	bool waiting;   /* include the tries that wait for their turns, which costs a listing of the queue */
+	bool gaps;      /* show the times between two backfills, which have no rows, as missed */
 	bool upcoming_series;    /* describe the runs of the next 24 hours */
 	const struct tree *tree; /* a snapshot that saves listing the queues, or NULL */
 };

@@ -386,6 +386,7 @@ run_list(struct zkq_call *call, const json_t *request)
 		.history = (int)get_int(request, "history", brief ? RUNS_KEPT : 1),
 		.no_states = brief,
 		.waiting = get_string(request, "name") && get_count(request, "history") > 1,
+		.gaps = get_bool(request, "gaps"),
 		.upcoming_series = brief,
 	};
 	json_t *items;
@@ -415,6 +416,7 @@ const struct method method_schedule_list = {
 	    (const struct param[]){
 		{ "brief", .type = PARAM_BOOLEAN, .console = true },
 		{ "count", PARAM_INTEGER, .min = 1, .max = PAGE_SCHEDULES, .console = true },
+		{ "gaps", .type = PARAM_BOOLEAN, .console = true },
 		{ "history", PARAM_INTEGER, .max = HISTORY_MAX },
 		{ "name", PARAM_STRING, .check = check_worker_name },
 		{ "offset", PARAM_INTEGER, .max = INT32_MAX, .console = true },

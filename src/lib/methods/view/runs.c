@@ -1,0 +1,113 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * runs.c: the method run.get, which counts the states in each stage of some jobs, for the grid of a schedule.
+ *
+ * Of the members, only one that has failed is read, for its error. The lineage of a job names all stages, and a member that the job does not
+ * list as unfinished or unsuccessful has succeeded, in this try or an earlier one; see "Retries" in PROTOCOL.md.
+ */
+#include "config.h"
+
+#include <stdlib.h>
+
+#include "core/tree/job.h"
+#include "core/tree/waiting.h"
+#include "core/util/alloc.h"
+#include "lib/handle/method.h"
+#include "lib/reader/get.h"
+#include "lib/reader/members.h"
+
+#define RUNS_MAX 100
+/* Far more than a schedule can create. It bounds the work for a forged lineage. */
+#define NUMBERS_MAX 65536
+
+/* ends has the state of each unsuccessful member of an ended job, and otherwise 0. */
+static enum task_state
+find_state(const struct job *live, const uint8_t *ends, uint32_t number)
+{
+	const struct task *task = live ? job_member(live, number) : NULL;
+	const uint32_t block = number / MULTI_TASKS_MAX;
+	unsigned end = ends[number];
+
+	if (task)
+		return waiting_state(task);
+	if (live && block < live->block_count && live->blocks[block])
+		end = live->blocks[block]->ends[number % MULTI_TASKS_MAX];
+	return end < STATE_DONE ? STATE_DONE : end;
+}
+
+/* Stages without labels can have the same name, and then count as one. */
+static json_t *
+find_counts(json_t *stages, const char *name)
+{
+	EACH_ITEM (stage, stages)
+		if (has_string(stage, "name", name))
+			return json_object_get(stage, "counts");
+	return ensure_object(add_value(stages, json_pack("{ss}", "name", name)), "counts");
+}
+
+/* rows are the digests of the lineage. The job is either live, or has the lists of members from its result. */
+static void
+count_states(json_t *stages, const json_t *rows, const struct job *live, const json_t *lists)
+{
+	uint8_t *ends = xcalloc(MEMBER_NUMBER_MAX + 1, sizeof *ends);
+	uint64_t total = 0;
+
+	for (unsigned state = STATE_DONE; state < STATES; state++)
+		EACH_NUMBER (number, get_string(lists, task_state_word(state)))
+			ends[number] = (uint8_t)state;
+	EACH_ITEM (row, rows) {
+		const char *numbers = get_string_or(row, "numbers", "");
+
+		total += numbers_count(numbers);
+		if (numbers_count(numbers) == 0 || total > NUMBERS_MAX)
+			break;
+		json_t *counts = find_counts(stages, get_string_or(row, "stage", numbers));
+		EACH_NUMBER (number, numbers)
+			add_int(counts, task_state_word(find_state(live, ends, number)), 1);
+	}
+	free(ends);
+}
+
+static void
+inspect_run(struct zkq_call *call, const struct found_task *found, void *context)
+{
+	const json_t *lineage = json_object_get(json_object_get(found->object, "task"), "lineage");
+	const json_t *lists = json_object_get(json_object_get(found->object, "job"), "members");
+	const struct job *live = found->task && found->task->is_job ? found->task->job : NULL;
+
+	if (live || lists)
+		count_states(put_value(found->object, "stages", json_array()), json_object_get(lineage, "digests"),
+		    live, lists);
+}
+
+static void
+take_run(void *context, int index, json_t *task)
+{
+	struct zkq_call *call = context;
+
+	if (json_object_get(task, "error"))
+		return;
+	job_add_error(call, task);
+	put_value(json_object_get(call->reply, "runs"), get_string(task, "id"),
+	    copy_members(json_object(), task, "stages error_line"));
+}
+
+static int
+get_runs(struct zkq_call *call, const json_t *request)
+{
+	const char *ids[RUNS_MAX];
+	int count = 0;
+
+	EACH_ITEM (id, json_object_get(request, "ids"))
+		ids[count++] = json_string_value(id);
+	put_value(call->reply, "runs", json_object());
+	return inspect_tasks(call, ids, count, inspect_run, take_run, call);
+}
+
+const struct method method_run_get = {
+	.name = "run.get",
+	.params = (const struct param[]){ { "ids", PARAM_STRINGS, .required = true, .max = RUNS_MAX }, { 0 } },
+	.run = get_runs,
+	.reads = true,
+	.console = true,
+};
