@@ -261,6 +261,7 @@ scan_words(struct completion *completion, int argc, char **argv, int cursor)
 		} else if (option) {
 			options_ended = strcmp(argv[i], "--") == 0;
 		} else {
+			completion->operand = argv[i];
 			operands++;
 			options_ended |= !options->anywhere && operands > options->named;
 		}

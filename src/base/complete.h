@@ -26,6 +26,7 @@ struct completion {
 	const struct options *options;
 	char placeholder[32]; /* only its leading capitals, such as "ID" for "ID,..." */
 	const char *prefix;
+	const char *operand; /* the last operand on the command line, other than the word to complete; or NULL */
 	/* A NULL-terminated argv with those options of the command line that select the cluster and the queue. */
 	struct option_list context;
 };

@@ -66,6 +66,9 @@ write_result(struct text *text, struct rec_result result)
 		result.item = !spec.item && spec.has_index ? arena_printf(text->arena, "%d", spec.index) : spec.item;
 		result.worker = result.worker ? result.worker : spec.when.on;
 		text_string(text, "stage", spec.label);
+		if (spec.label)
+			text_string(text, "member_name",
+			    spec.has_index ? arena_printf(text->arena, "%s[%d]", spec.label, spec.index) : spec.label);
 	}
 	result.definition = result.definition ? result.definition : result.task;
 	result.task = result.return_spec = result.schedule = NULL; /* the event already names the schedule */
@@ -178,8 +181,8 @@ static json_t *
 abbreviate_event(const json_t *event)
 {
 	static const char *const keys[] = { "event", "queue", "schedule", "id", "name", "state", "exit", "signal",
-		"reason", "error_line", "error_hash", "worker", "stage", "item", "hook_of", "code", "title", "detail",
-		"missed", "scheduled_time", "reason_code" };
+		"reason", "error_line", "error_hash", "worker", "stage", "member_name", "item", "hook_of", "code",
+		"title", "detail", "missed", "scheduled_time", "reason_code" };
 	const json_t *member = json_array_get(json_object_get(event, "failed_members"), 0);
 	json_t *brief = json_object();
 

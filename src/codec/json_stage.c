@@ -489,7 +489,7 @@ check_member(struct compiler *c, const struct stage *stage, uint32_t position, u
 	*c->checked_bytes += text ? strlen(text) : 0;
 	if (text && task_decode(&c->scratch, text, strlen(text), &spec, &why))
 		return NULL;
-	return arena_printf(c->arena, "%s (member %u)", why, number);
+	return arena_printf(c->arena, "%s (member %d)", why, (int)number - stage->offset);
 }
 
 static const char *

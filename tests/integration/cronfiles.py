@@ -177,7 +177,7 @@ class Files(unittest.TestCase):
                 self.assertIn("would have no effect", self.cron("apply out/schedules.yaml", 65).stderr)
             self.write(name, script % "old" + "true\n")
         self.write("out/p/stage-3/job.sh", script % "added")
-        self.assertIn("+ stages.3.env.A: added", self.cron("apply out/schedules.yaml").stdout)
+        self.assertIn("+ stages.stage-3.env.A: added", self.cron("apply out/schedules.yaml").stdout)
 
     @stories.sanitized
     def test_changed_files_are_named(self):

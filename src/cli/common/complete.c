@@ -117,13 +117,73 @@ offer_task_names(const struct command *command, const char *prefix, int max_exam
 	return get_count(reply, "unexamined") > 0;
 }
 
+/* Returns a new array with the id for an operand, or else with the operand itself. */
+static json_t *
+resolve_operand(const char *operand)
+{
+	json_auto_t *words = json_array(), *request = cli_request("queue", choice.queue);
+
+	add_string(words, operand);
+	return json_incref(ids_resolve(words, NULL, false, request) == EXIT_OK ? json_object_get(request, "ids")
+									       : words);
+}
+
+/* Offers the stages of the job that an operand names, each after the text "before". */
+static void
+offer_stages(const char *operand, const char *before)
+{
+	json_auto_t *ids = resolve_operand(operand);
+	const char *id = json_string_value(json_array_get(ids, 0));
+	char *job = xstrndup(id, strcspn(id, "/["));
+	json_auto_t *stages = ids_read_stages(job);
+
+	EACH_ITEM (stage, stages) {
+		char *word = get_string(stage, "name") ? xasprintf("%s%s", before, get_string(stage, "name")) : NULL;
+
+		complete_offer(word, "stage");
+		free(word);
+	}
+	free(job);
+}
+
+/* The prefix has the form JOB/STAGE[ and perhaps some digits. */
+static void
+on_member(void *prefix, json_t *task)
+{
+	const char *name = get_string(task, "member_name");
+	char *word =
+	    name ? xasprintf("%.*s/%s", (int)(strrchr(prefix, '/') - (char *)prefix), (char *)prefix, name) : NULL;
+
+	offer_task(prefix, word, get_string(task, "state"));
+	free(word);
+}
+
+/* Completes a prefix that contains a slash. */
+static void
+offer_members(const char *prefix)
+{
+	const char *slash = strrchr(prefix, '/'), *bracket = strchr(slash, '[');
+	char *operand = xstrndup(prefix, (size_t)((bracket ? bracket : slash) - prefix));
+	char *before = xasprintf("%s/", operand);
+
+	if (!bracket)
+		offer_stages(operand, before);
+	else
+		cli_try("task.select", json_pack("{so}", "ids", resolve_operand(operand)), on_member, (void *)prefix,
+		    NULL);
+	free(before);
+	free(operand);
+}
+
 static void
 offer_tasks(const struct command *command, const char *prefix)
 {
 	if (!is_pattern)
 		complete_offer("last", "the last submission of this terminal");
 	/* Without a prefix, hundreds of random ids would bury the names. */
-	if (!is_pattern && *prefix)
+	if (!is_pattern && strchr(prefix, '/'))
+		offer_members(prefix);
+	else if (!is_pattern && *prefix)
 		offer_task_ids(command, prefix);
 	/* The search of all tasks may last until the time limit, so it needs a prefix. */
 	if (offer_task_names(command, prefix, NAMES_SAMPLE) && *prefix &&
@@ -146,6 +206,8 @@ cli_complete(const struct command *command, const struct completion *completion)
 	is_pattern = strcmp(placeholder, "PATTERN") == 0;
 	if (is_pattern || strcmp(placeholder, "ID") == 0)
 		offer_tasks(command, completion->prefix);
+	if (strcmp(placeholder, "STAGE") == 0)
+		offer_stages(completion->operand ? completion->operand : "last", "");
 	for (size_t i = 0; i < sizeof lists / sizeof *lists; i++) {
 		if (strcmp(placeholder, lists[i].placeholder) != 0)
 			continue;

@@ -219,7 +219,8 @@ task_print_job(const json_t *task)
 		return;
 	if (*task_member_counts(task, counts))
 		printf("Members   %s\n", counts);
-	print_unsuccessful(json_object_get(job, "members"));
+	if (!json_object_get(job, "stages"))
+		print_unsuccessful(json_object_get(job, "members"));
 	if (json_object_get(job, "max_running"))
 		printf("Running   at most %lld at a time\n", get_count(job, "max_running"));
 	if (json_object_get(job, "max_fails"))

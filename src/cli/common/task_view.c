@@ -289,6 +289,7 @@ static char *
 summarize_job(const json_t *task, const char *outcome)
 {
 	const char *retried_as = get_string(task, "retried_as");
+	const char *stage = get_string(json_object_get(task, "job"), "failed_stage");
 	char counts[TASK_TEXT_SIZE];
 
 	task_member_counts(task, counts);
@@ -298,6 +299,9 @@ summarize_job(const json_t *task, const char *outcome)
 		append_clause(counts, "", "orphaned processes killed");
 	if (retried_as)
 		append_clause(counts, "retried as ", retried_as);
+	/* The stage comes first, because a narrow table cuts the text. */
+	if (stage && get_string(task, "error_line"))
+		return xasprintf("%s: %s; %s", stage, get_string(task, "error_line"), counts);
 	if (get_string(task, "error_line"))
 		return xasprintf("%s: %s", counts, get_string(task, "error_line"));
 	if (task_has_ended(task) || !*outcome)

@@ -84,7 +84,7 @@ format_title(const json_t *event)
 {
 	if (has_string(event, "event", "problem"))
 		return xstrdup(get_string_or(event, "title", "-"));
-	const char *stage = get_string(find_cause(event), "stage"), *time = get_string(event, "scheduled_time");
+	const char *stage = get_string(find_cause(event), "member_name"), *time = get_string(event, "scheduled_time");
 	char *what = describe_event(event);
 	char *title = xasprintf("%s %s%s%s%s%s", name_of(event), what, stage ? "; stage " : "", stage ? stage : "",
 	    time ? "; scheduled for " : "", time ? time : "");
@@ -150,7 +150,7 @@ print_output(FILE *out, const char *heading, const json_t *event, int lines)
 static void
 print_summary(FILE *out, const json_t *event)
 {
-	static const char *const parts[][2] = { { "stage ", "stage" }, { "item ", "item" }, { "of ", "hook_of" },
+	static const char *const parts[][2] = { { "stage ", "member_name" }, { "item ", "item" }, { "of ", "hook_of" },
 		{ "on ", "worker" }, { "", "stderr_file" }, { "", "detail" } };
 	const json_t *cause = find_cause(event);
 	char *text;
@@ -194,6 +194,19 @@ get_word(const json_t *event, const char *key, const char *absent)
 }
 
 static void
+print_logs_command(FILE *out, const json_t *event, const char *id)
+{
+	const json_t *cause = find_cause(event);
+	const char *name = cause != event ? get_string(cause, "member_name") : NULL;
+	char *operand = name ? xasprintf("%s/%s", id, name) : xstrdup(get_word(cause, "id", id));
+	char *quoted = shell_quote(operand);
+
+	print_line(out, "Full output:  zkq logs %s", quoted);
+	free(quoted);
+	free(operand);
+}
+
+static void
 print_next_steps(FILE *out, const json_t *event)
 {
 	const char *id = get_word(event, "id", NULL), *queue = get_word(event, "queue", "default");
@@ -208,7 +221,7 @@ print_next_steps(FILE *out, const json_t *event)
 	} else if (has_string(event, "event", "problem") && !get_string(event, "worker")) {
 		print_line(out, "Diagnosis:    zkq %s %s", id ? "explain" : "status -Q", id ? id : queue);
 	} else if (id && !(get_string(event, "stdout_file") && get_string(event, "stderr_file"))) {
-		print_line(out, "Full output:  zkq logs %s", get_word(find_cause(event), "id", id));
+		print_logs_command(out, event, id);
 	}
 	if (id && has_string(event, "code", "ScheduleOverdue"))
 		print_line(out, "Stop the run: zkq cancel %s", id);
@@ -229,7 +242,7 @@ static void
 print_event(FILE *out, const json_t *event)
 {
 	static const char *const rows[][2] = { { "Problem", "detail" }, { "Error", "error_line" }, { "Task", "id" },
-		{ "About", "description" }, { "Stage", "stage" }, { "Item", "item" }, { "Hook of", "hook_of" },
+		{ "About", "description" }, { "Stage", "member_name" }, { "Item", "item" }, { "Hook of", "hook_of" },
 		{ "Queue", "queue" }, { "Schedule", "schedule" }, { "Scheduled", "scheduled_time" },
 		{ "Command", "command" }, { "Submitter", "submitter" }, { "Worker", "worker" },
 		{ "Started", "started" }, { "Ended", "ended" }, { "Message", "message" }, { "Stdout", "stdout_file" },

@@ -18,6 +18,7 @@
 
 #include "base/confine.h"
 #include "base/exit_codes.h"
+#include "cli/common/task_view.h"
 #include "cli/returned/delivery.h"
 #include "cli/returned/fetch.h"
 #include "cli/returned/snapshot.h"
@@ -325,12 +326,12 @@ prepare(struct work *work)
 		return cli_fail(EXIT_IO, "OutputIncomplete", delivery->id, false,
 		    "%s: its result has far more directories than files; if you trust it, fetch it with 'zkq get "
 		    "--trust-file %s'",
-		    delivery->id, delivery->id);
+		    TASK_ID(delivery->ended), delivery->id);
 	if (!confine_has_room(delivery->directory_fd, files, work->expected))
 		return cli_fail(EXIT_IO, "OutputIncomplete", delivery->id, false,
 		    "%s: cannot write %llu files of %llu bytes: %s; 'zkq get --directory=DIR %s' fetches them again",
-		    delivery->id, (unsigned long long)files, (unsigned long long)work->expected, strerror(ENOSPC),
-		    delivery->id);
+		    TASK_ID(delivery->ended), (unsigned long long)files, (unsigned long long)work->expected,
+		    strerror(ENOSPC), delivery->id);
 	EACH_CHANGE (change, delivery) {
 		if (!changes_parent(change) || work->error)
 			continue;
@@ -526,9 +527,10 @@ delivery_apply(struct delivery *delivery)
 		sigaction(signals[i], &previous[i], NULL);
 	if (code == 0 && (work.error || (caught && !is_applied)))
 		code = cli_fail(EXIT_IO, "OutputIncomplete", delivery->id, false,
-		    "%s: cannot write %s%s: %s; 'zkq get --directory=DIR %s' fetches the task's files", delivery->id,
-		    work.error ? work.failed_path : "its files", is_applied ? "" : ", so nothing was written",
-		    strerror(work.error ? work.error : EINTR), delivery->id);
+		    "%s: cannot write %s%s: %s; 'zkq get --directory=DIR %s' fetches the task's files",
+		    TASK_ID(delivery->ended), work.error ? work.failed_path : "its files",
+		    is_applied ? "" : ", so nothing was written", strerror(work.error ? work.error : EINTR),
+		    delivery->id);
 	if (caught)
 		raise(caught);
 	return code;

@@ -15,6 +15,7 @@
 #include "base/exit_codes.h"
 #include "base/return_pattern.h"
 #include "cli/common/cli.h"
+#include "cli/common/task_view.h"
 #include "cli/returned/delivery.h"
 #include "cli/returned/permit.h"
 #include "cli/returned/snapshot.h"
@@ -448,13 +449,13 @@ delivery_plan(struct delivery *delivery)
 			return cli_fail(EXIT_IO, "OutputIncomplete", delivery->id, false,
 			    "%s: its result contains %s, which was not requested, so nothing was written; check the "
 			    "worker that ran it with 'zkq show %s'",
-			    delivery->id, entry->path, delivery->id);
+			    TASK_ID(delivery->ended), entry->path, delivery->id);
 	EACH_CHANGE (change, delivery) {
 		if (!change->is_decided && !compare(delivery, change))
 			return cli_fail(EXIT_IO, "OutputIncomplete", delivery->id, false,
 			    "%s: cannot read the local file %s, so nothing was written: %s; 'zkq get --directory=DIR "
 			    "%s' fetches the task's files",
-			    delivery->id, change->entry->path, strerror(errno), delivery->id);
+			    TASK_ID(delivery->ended), change->entry->path, strerror(errno), delivery->id);
 		limit_change(delivery, change);
 	}
 	limit_links(delivery);

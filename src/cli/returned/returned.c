@@ -14,6 +14,7 @@
 #include "base/exit_codes.h"
 #include "base/manifest_merge.h"
 #include "base/words.h"
+#include "cli/common/task_view.h"
 #include "cli/returned/delivery.h"
 #include "cli/returned/fetch.h"
 #include "cli/returned/snapshot.h"
@@ -159,12 +160,12 @@ print_problem(const struct delivery *delivery, const struct change *change)
 	const char *text = texts[change->decision];
 
 	if (change->decision == DECISION_COLLISION)
-		print_collision(delivery->id, entry->path);
+		print_collision(TASK_ID(delivery->ended), entry->path);
 	else if (change->decision == DECISION_LINK_LEAVES || change->decision == DECISION_LINK_UNREQUESTED)
-		cli_message("%s: the link %s -> %s %s; create it with ln -s if you want it", delivery->id, entry->path,
-		    entry->link, text);
+		cli_message("%s: the link %s -> %s %s; create it with ln -s if you want it", TASK_ID(delivery->ended),
+		    entry->path, entry->link, text);
 	else
-		cli_message("%s: %s%s %s", delivery->id, entry->path,
+		cli_message("%s: %s%s %s", TASK_ID(delivery->ended), entry->path,
 		    entry->type == ENTRY_DELETED ? ", which the task has deleted," : "", text);
 }
 
@@ -206,10 +207,10 @@ report_left_out(const struct delivery *delivery, const char *place, bool is_done
 		    is_done ? "" : ", because a task that did not succeed replaces no file", id);
 	else
 		advice = xstrdup(found & deletions ? "; delete the files yourself if you agree" : "");
-	const int code = !found
-	    ? 0
-	    : cli_fail(found & 1U << DECISION_OBSTACLE ? EXIT_IO : EXIT_NO, "OutputIncomplete", id, !cli_has_accepted(),
-		  "%s: %zu change%s left out%s", id, count, count == 1 ? " was" : "s were", advice);
+	const int code = !found ? 0
+				: cli_fail(found & 1U << DECISION_OBSTACLE ? EXIT_IO : EXIT_NO, "OutputIncomplete", id,
+				      !cli_has_accepted(), "%s: %zu change%s left out%s", TASK_ID(delivery->ended),
+				      count, count == 1 ? " was" : "s were", advice);
 
 	free(advice);
 	free(quoted);
@@ -225,12 +226,14 @@ report_blocked(const struct delivery *delivery, bool is_done)
 	if (!print_problems(delivery, true, is_done, &count))
 		return 0;
 	if (count > PATHS_SHOWN)
-		cli_message("%s: the same holds for %zu more files", id, count - PATHS_SHOWN);
+		cli_message("%s: the same holds for %zu more files", TASK_ID(delivery->ended), count - PATHS_SHOWN);
 	if (delivery->is_download)
 		return cli_fail(EXIT_NO, "Exists", id, true,
-		    "%s: nothing was written; use --force to replace files, or choose another --directory", id);
+		    "%s: nothing was written; use --force to replace files, or choose another --directory",
+		    TASK_ID(delivery->ended));
 	return cli_fail(EXIT_NO, "Conflict", id, false,
-	    "%s: none of its changes were applied; 'zkq get --directory=DIR %s' fetches its files", id, id);
+	    "%s: none of its changes were applied; 'zkq get --directory=DIR %s' fetches its files",
+	    TASK_ID(delivery->ended), id);
 }
 
 static void
@@ -385,7 +388,7 @@ order_change(struct change *change)
 static void
 record_delivery(const struct delivery *delivery, const json_t *ended)
 {
-	const int source = add_source(delivery->id);
+	const int source = add_source(TASK_ID(delivery->ended));
 
 	EACH_ITEM (pattern, json_object_get(json_object_get(ended, "return_spec"), "return"))
 		if (json_is_string(pattern))
@@ -517,7 +520,7 @@ returned_merge(const json_t *ended)
 	if (!ended)
 		manifest_merge_finish(&state.chosen, &report);
 	else if (fetch_returned(ended, &returned, true) == 0)
-		manifest_merge_add(&state.chosen, &returned, add_source(get_string(ended, "id")), &report);
+		manifest_merge_add(&state.chosen, &returned, add_source(TASK_ID(ended)), &report);
 	manifest_free(&returned);
 	return report.status == MANIFEST_OK ? 0 : fail_merge(&report);
 }
@@ -534,7 +537,7 @@ choose_versions(struct delivery *delivery)
 		if (chosen && entry->type == ENTRY_DIRECTORY && chosen->type == ENTRY_DIRECTORY)
 			entry->mode = chosen->mode;
 		else
-			change->is_decided = chosen && strcmp(get_source_id(source), delivery->id) != 0;
+			change->is_decided = chosen && strcmp(get_source_id(source), TASK_ID(delivery->ended)) != 0;
 	}
 }
 
@@ -553,7 +556,7 @@ warn_about_deletions(const struct delivery *delivery)
 		cli_message(
 		    "warning: %s has deleted %zu file%s that you still have, such as %s; zkq get deletes nothing, "
 		    "so use a new --directory to get exactly its files",
-		    delivery->id, count, plural((long long)count), first);
+		    TASK_ID(delivery->ended), count, plural((long long)count), first);
 }
 
 int

@@ -29,11 +29,10 @@ job_preview_member(void *context, json_t *member)
 		cli_print_item("job.submit", member);
 		return;
 	}
-	printf("[%lld]", get_count(member, "member"));
-	print_field(" ", task, "label");
+	fputs(get_string_or(member, "member_name", "(unnamed)"), stdout);
 	print_field(" on ", task, "on");
-	print_field(" after ", task, "needs");
-	print_field(" after any of ", task, "needs_any");
+	print_field(" after ", member, "needs");
+	print_field(" after any of ", member, "needs_any");
 	fputs(get_bool(task, "final") ? " final" : "", stdout);
 	print_field("  ", member, "command");
 	putchar('\n');

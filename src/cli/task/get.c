@@ -156,6 +156,8 @@ get_from(const json_t *task)
 	if (!has_string(task, "state", "done"))
 		cli_message("warning: %s did not succeed: %s%s%s", id, task_state_title(task, title),
 		    *task_outcome(task, outcome) ? ", " : "", outcome);
+	if (!result && get_string(task, "job_id") && get_count(task, "files_bytes") == 0)
+		return cli_fail(EXIT_NO, "NotFound", id, true, "%s: it has returned no files", id);
 	if (!result)
 		return fetch_files(task);
 	json_auto_t *copy = xcheck(json_deep_copy(task));

@@ -24,7 +24,7 @@ static const struct option_row options[] = {
 	{ .name = "failed",
 	    .kind = OPTION_FLAG,
 	    .into = &choice.failed,
-	    .help = "failed tasks, or the latest failed run of a schedule" },
+	    .help = "only failed tasks and members; of a schedule, its latest failed run" },
 	{ .letter = 'f',
 	    .name = "follow",
 	    .kind = OPTION_FLAG,
@@ -66,14 +66,18 @@ static struct {
 	const json_t *untitled; /* the member whose heading is printed before its first output; NULL = none */
 } state;
 
-/* The heading of a member includes its name, which in a graph is that of its stage, and its item. */
+/* The heading of a member includes its name and its item, unless these only repeat its stage and index. */
 static void
 print_heading(const json_t *task)
 {
 	json_auto_t *heading = json_pack("{ss}", "id", get_string(task, "id"));
 	const char *name = get_string(task, "job_id") ? get_string(task, "name") : NULL,
 		   *item = get_string(task, "item");
+	char *own = name && item ? xasprintf("%s[%s]", name, item) : xstrdup(name ? name : "");
 
+	if (has_string(task, "member_name", own))
+		name = NULL;
+	free(own);
 	if (settings.json) {
 		output_stream_show(heading);
 	} else if (!settings.no_header) {
@@ -144,12 +148,13 @@ report_output_file(const char *id, const json_t *reply, const char *stream, cons
 }
 
 static int
-show_output(const char *id)
+show_output(const json_t *task)
 {
+	const char *id = settings.json ? get_string(task, "id") : TASK_ID(task);
 	json_t *reply;
 
 	output_stream_begin(raw);
-	const int error = cli_try("task.output", make_request(id), on_output, NULL, &reply);
+	const int error = cli_try("task.output", make_request(get_string(task, "id")), on_output, NULL, &reply);
 	output_stream_end();
 	if (error == ZKQ_ETIMEOUT)
 		return cli_fail(EXIT_TEMPORARY, "NoAnswer", id, true, "%s: timed out; the task continues", id);
@@ -162,8 +167,8 @@ show_output(const char *id)
 		code = report_output_file(id, reply, "stdout", "stdout_file", true);
 	if (!only_stdout || only_stderr)
 		code |= report_output_file(id, reply, "stderr", "stderr_file", only_stderr);
-	if (follow && !attempt)
-		follow_report_end(json_object_get(reply, "task"));
+	if (follow && !attempt && json_object_get(reply, "task"))
+		follow_report_end(copy_members(json_object_get(reply, "task"), task, "job_id member_name"));
 	const json_t *problem = json_object_get(reply, "incomplete");
 	if (!problem)
 		return code;
@@ -189,9 +194,12 @@ show_selected(const json_t *task)
 	else if (state.selected > 1)
 		print_heading(task);
 	state.shown++;
-	const int code = show_output(get_string(task, "id"));
+	const int code = show_output(task);
 
 	state.untitled = NULL;
+	/* The output does not show which member it is from, or that a time limit has ended it, and may be empty. */
+	if (choice.failed && get_string(task, "job_id") && !settings.quiet)
+		follow_report_failure(task);
 	return code;
 }
 
@@ -219,6 +227,8 @@ cmd_logs(int argc, char **argv)
 		return cli_fail(EXIT_NO, "NotStarted", NULL, true,
 		    "%lld member%s not started yet; zkq logs -f waits for them", (long long)state.waiting,
 		    state.waiting == 1 ? " has" : "s have");
+	if (!state.selected && choice.failed)
+		return cli_fail(EXIT_NO, "NotFound", NULL, true, "no task matches, or none of them has failed");
 	if (!state.shown)
 		return cli_fail(EXIT_NO, "NotFound", NULL, true, "%s",
 		    state.selected ? "no member has started, so there is no output" : "no task matches");
@@ -233,6 +243,7 @@ const struct command command_logs = {
 	.everyday = "Options: follow lines attempt only-stdout only-stderr timestamps",
 	.examples = "zkq logs last\n"
 		    "zkq logs -f --lines=20 db-backup\n"
+		    "zkq logs 'release/test[2]'\n"
 		    "zkq logs --failed nightly",
 	.notes = "The output comes from the task's worker or, after the task has ended, from the file store.",
 	.options = options,

@@ -40,6 +40,7 @@ struct stage {
 struct pipeline {
 	struct stage *stages;
 	size_t count;
+	bool has_generated_labels;
 	json_t *positions; /* by label */
 	json_t *packed;    /* the files of stages, by a description of their paths */
 };
@@ -124,14 +125,24 @@ read_stages(struct pipeline *pipeline, const json_t *stack, json_t *stages)
 
 /* ---- the order ---- */
 
+/* The name of a stage serves as its label if it is certain to be a valid one. */
+#define LABEL_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-"
+#define LABEL_BYTES_MAX 64
+
 static const char *
 ensure_label(struct pipeline *pipeline, size_t position)
 {
 	json_t *fields = pipeline->stages[position].fields;
+	const char *name = get_string_or(fields, "name", "");
 
 	if (get_string(fields, "label"))
 		return get_string(fields, "label");
-	put_format(fields, "label", "stage-%zu", position + 1);
+	pipeline->has_generated_labels = true;
+	if (*name && !name[strspn(name, LABEL_CHARACTERS)] && strlen(name) <= LABEL_BYTES_MAX &&
+	    !json_object_get(pipeline->positions, name))
+		put_string(fields, "label", name);
+	else
+		put_format(fields, "label", "stage-%zu", position + 1);
 	while (json_object_get(pipeline->positions, get_string(fields, "label")))
 		put_format(fields, "label", "%s_", get_string(fields, "label"));
 	put_int(pipeline->positions, get_string(fields, "label"), (int64_t)position);
@@ -191,6 +202,9 @@ order_list(struct pipeline *pipeline)
 		}
 		copy_members(stage->dependencies, stage->fields, "after");
 	}
+	/* No stage waits for the last ones, but users must be able to name them like the others. */
+	for (size_t i = 0; pipeline->has_generated_labels && i < pipeline->count; i++)
+		ensure_label(pipeline, i);
 	return 0;
 }
 

@@ -57,6 +57,16 @@ describe_member(json_t *task, const struct task_id *id)
 	return true;
 }
 
+const char *
+describe_stage_member(struct arena *arena, const json_t *definition)
+{
+	const char *label = get_string(definition, "label");
+
+	if (label && json_object_get(definition, "index"))
+		return arena_printf(arena, "%s[%lld]", label, get_count(definition, "index"));
+	return arena_string(arena, label);
+}
+
 json_t *
 describe_task(const struct task_id *id, const char *state)
 {

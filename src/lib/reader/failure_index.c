@@ -34,6 +34,7 @@ add_failure(struct failure_scan *scan, struct failure failure)
 		return;
 	failure.line = arena_string(arena, failure.line);
 	failure.name = arena_string(arena, failure.name);
+	failure.stage = arena_string(arena, failure.stage);
 	failure.schedule = arena_string(arena, failure.schedule);
 	failure.attempt.worker = arena_string(arena, failure.attempt.worker);
 	failure.attempt.reason = failure.attempt.error_line = NULL;
@@ -57,6 +58,7 @@ take_result(void *context, const struct found_result *result)
 		.attempt = summary->last,
 		.line = summary->last.error_line,
 		.name = facts->name,
+		.stage = summary->stage,
 		.schedule = facts->schedule };
 	char hash[ERROR_HASH_SIZE];
 

@@ -25,6 +25,7 @@ struct failure {
 	bool retried;               /* its result has LABEL_RETRIED */
 	struct rec_attempt attempt; /* the attempt that failed; its reason is not kept */
 	const char *line, *name, *schedule;
+	const char *stage; /* as in struct result_summary */
 	char hash[ERROR_HASH_SIZE];
 };
 

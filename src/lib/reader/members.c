@@ -385,7 +385,11 @@ job_add_error(struct zkq_call *call, json_t *task)
 		const char *line = call_await(call) == ZKQ_OK && has_record(reply)
 		    ? result_error_line(&call->arena, &reply->record.result)
 		    : NULL;
+		json_auto_t *definition =
+		    line && reply->record.result.task ? parse_json(reply->record.result.task, 0, NULL) : NULL;
 
+		put_string(json_object_get(task, "job"), "failed_stage",
+		    describe_stage_member(&call->arena, definition));
 		put_string(task, "error_line", line);
 		put_string(task, "error_hash", line ? error_hash(line, hash) : NULL);
 	}

@@ -173,6 +173,8 @@ add_summary(struct summary_set *set, const struct zk_reply *reply)
 
 	summary->state = result->outcome.state;
 	summary->has_skipped = result->job && result->job->counts[STATE_SKIPPED] > 0;
+	if (task_state_is_failure(summary->state))
+		summary->stage = describe_stage_member(arena, definition);
 	facts->state = task_state_word(summary->state);
 	facts->is_job = result->job != NULL;
 	facts->name = arena_string(arena, result->name);

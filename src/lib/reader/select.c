@@ -85,7 +85,10 @@ on_page_task(void *context, int index, json_t *task)
 {
 	const struct page_reader *reader = context;
 	const struct selected *selected = &reader->page->tasks[index];
+	json_auto_t *stages = names_make_stages(json_object_get(task, "task"));
 
+	if (json_array_size(stages))
+		json_object_set(json_object_get(task, "job"), "stages", stages);
 	if (selected->valid && !json_object_get(task, "error"))
 		names_load_for_member(reader->call, &selected->id);
 	describe_selected(reader->call, task, selected);

@@ -17,12 +17,14 @@
 #include "base/output_path.h"
 #include "codec/hash.h"
 #include "lib/methods/task/submit.h"
+#include "lib/reader/member_names.h"
 
 #define JOB_TOKEN "aaaaaaaaaaaa" /* the job has no id yet, and any id gives the same collisions */
 #define WRITER_BYTES 128         /* the memory for one member of path_check.writers */
 
 struct path_check {
 	struct zkq_call *call;
+	const json_t *names; /* the stages of member_names.h */
 	json_t *writers; /* the member number for the hash of each path; the paths themselves could take gigabytes */
 	char *current;   /* the current directory, or NULL */
 	const char *why;
@@ -33,6 +35,14 @@ static bool
 is_private(const struct task_spec *spec, const char *path)
 {
 	return path[0] != '/' && spec->returns;
+}
+
+static const char *
+name_member(const struct path_check *check, int64_t number)
+{
+	struct arena *arena = &check->call->arena;
+
+	return names_format_set(arena, check->names, arena_printf(arena, "%" PRId64, number));
 }
 
 static void
@@ -46,8 +56,8 @@ check_path(struct path_check *check, const char *field, uint32_t number, const c
 	check->call->json_bytes += WRITER_BYTES;
 	if (writer != number && !output_path_is_device(path))
 		check->why = arena_printf(&check->call->arena,
-		    "%s: members %" PRId64 " and %" PRIu32 " would overwrite the same file, %s; put {id} into its name",
-		    field, writer, number, path);
+		    "%s: members %s and %s would overwrite the same file, %s; put {id} into its name", field,
+		    name_member(check, writer), name_member(check, number), path);
 	free(path);
 }
 
@@ -71,9 +81,13 @@ on_member(void *context, struct arena *scratch, uint32_t number, const struct ta
 }
 
 const char *
-job_check_output_files(struct zkq_call *call, const json_t *stages, int *index)
+job_check_output_files(struct zkq_call *call, const json_t *job, int *index)
 {
-	struct path_check check = { .call = call, .writers = json_object(), .current = get_current_dir_name() };
+	const json_t *stages = json_object_get(job, "stages");
+	json_auto_t *names = names_make_stages(job);
+	struct path_check check = {
+		.call = call, .names = names, .writers = json_object(), .current = get_current_dir_name()
+	};
 
 	for (size_t i = 0; !check.why && i < json_array_size(stages); i++) {
 		json_t *stage = json_array_get(stages, i);

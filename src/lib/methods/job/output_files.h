@@ -10,7 +10,7 @@
  * Checks the stages of a job that job_compile() has accepted. Returns NULL, or an error message in the call's arena
  * with the position of the stage in *index.
  */
-const char *job_check_output_files(struct zkq_call *call, const json_t *stages, int *index);
+const char *job_check_output_files(struct zkq_call *call, const json_t *job, int *index);
 /*
  * Checks the JSON of a task or stage of a schedule whose runs may overlap. Returns NULL, or an error message in arena
  * if two runs would write the same file.

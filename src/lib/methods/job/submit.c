@@ -24,6 +24,7 @@
 #include "lib/methods/task/dependencies.h"
 #include "lib/methods/task/receive.h"
 #include "lib/reader/describe.h"
+#include "lib/reader/member_names.h"
 
 /*
  * A job is written in parts, of which this many are passed to the submitter at once. If one is refused, the rest of
@@ -135,7 +136,7 @@ compile_job(struct zkq_call *call, json_t *job, struct job_plan *plan)
 		put_string(job, "name", get_string(first, "name"));
 	const char *why = job_compile(&call->arena, job, link_wall_ms(), plan, &index, may_proceed, call);
 	if (!why)
-		why = job_check_output_files(call, json_object_get(job, "stages"), &index);
+		why = job_check_output_files(call, job, &index);
 	if (!why)
 		why = check_hooks(job, &index);
 	const int error = call_check_memory(call);
@@ -334,9 +335,15 @@ job_submit(struct zkq_call *call, const char *queue, const struct job_plan *plan
 
 /* ---- the method ---- */
 
+struct emitter {
+	struct zkq_call *call;
+	const json_t *stages; /* for the names of the members, or NULL */
+};
+
 static bool
-emit_member(void *call, uint32_t number, const struct rec_task *task, const char *item)
+emit_member(void *context, uint32_t number, const struct rec_task *task, const char *item)
 {
+	const struct emitter *emitter = context;
 	json_t *member = json_object();
 
 	put_int(member, "member", number);
@@ -344,16 +351,21 @@ emit_member(void *call, uint32_t number, const struct rec_task *task, const char
 		put_bytes(member, "item", item, strlen(item));
 	put_string(member, "command", task->command);
 	put_json(member, "task", task->text, task->len);
-	call_emit(call, member);
-	return may_proceed(call);
+	if (emitter->stages)
+		names_describe(emitter->stages,
+		    copy_members(member, json_object_get(member, "task"), "needs needs_any"));
+	call_emit(emitter->call, member);
+	return may_proceed(emitter->call);
 }
 
 static int
 emit_members(struct zkq_call *call, const json_t *numbered)
 {
+	json_auto_t *stages = json_object_get(numbered, "lineage") ? names_make_stages(numbered) : NULL;
+
 	EACH_ITEM (stage, json_object_get(numbered, "stages"))
 		if (call_check(call) == ZKQ_OK)
-			job_stage_visit(stage, emit_member, call);
+			job_stage_visit(stage, emit_member, &(struct emitter){ call, stages });
 	return call_check(call);
 }
 

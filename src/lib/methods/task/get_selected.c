@@ -30,10 +30,6 @@ emit_with_command(void *call, json_t *task)
 		get_tasks(call, &(const char *){ text }, 1, keep_command, object);
 	}
 	job_info_free(&job);
-	json_auto_t *stages = object ? names_make_stages(json_object_get(task, "task")) : NULL;
-
-	EACH_ITEM (stage, stages)
-		add_value(ensure_array(object, "stages"), copy_members(json_object(), stage, "name size"));
 	job_add_error(call, task);
 	add_job_totals(call, task);
 	emit_task(call, task);

@@ -16,6 +16,7 @@
 #include "core/util/utf8.h"
 #include "lib/methods/view/row.h"
 #include "lib/reader/failure_index.h"
+#include "lib/reader/member_names.h"
 #include "lib/reader/members.h"
 #include "lib/reader/retry_key.h"
 
@@ -195,7 +196,8 @@ is_invalid(const struct failure *failure)
 
 /* job may be NULL. */
 static void
-add_open_failure(struct open_failures *open, const struct ended *ended, const struct ended *job, const char *hash)
+add_open_failure(struct arena *arena, struct open_failures *open, const struct ended *ended, const struct ended *job,
+    const char *hash)
 {
 	const struct failure *failure = &ended->failure;
 	struct failure_facts *facts = array_add(&open->list, &open->count, &open->room, sizeof *facts);
@@ -204,7 +206,7 @@ add_open_failure(struct open_failures *open, const struct ended *ended, const st
 		.name = job ? job->failure.name : failure->name,
 		.schedule = failure->schedule,
 		.line = ended == job ? "not all of its members have succeeded" : failure->line,
-		.error_hash = hash,
+		.error_hash = arena_string(arena, hash),
 		.exit_code = failure->attempt.has_exit ? failure->attempt.exit_code : 0,
 		.ended_ms = failure->attempt.ended_wall_ms,
 		.invalid = is_invalid(failure),
@@ -212,6 +214,11 @@ add_open_failure(struct open_failures *open, const struct ended *ended, const st
 		.retried = ended->fate == FAILURE_IS_RETRIED };
 	if (job)
 		facts->job = job->failure.id;
+	if (!failure->stage)
+		return;
+	facts->line = arena_printf(arena, "stage %s: %s", failure->stage,
+	    problem_error_text(arena, facts->line, facts->exit_code));
+	facts->exit_code = 0;
 }
 
 static void
@@ -233,13 +240,13 @@ collect_open_failures(struct grouping *grouping, struct open_failures *open)
 		if (ended->failure.kind == FAILURE_JOB || ended->fate == FAILURE_IS_CLOSED)
 			continue;
 		add_to_group(grouping, &ended->failure);
-		add_open_failure(open, ended, job, arena_string(arena, ended->failure.hash));
+		add_open_failure(arena, open, ended, job, ended->failure.hash);
 	}
 	/* The members of a long job may have failed before the period, and skipped ones need a retry of the job. */
 	for (const struct ended *job = grouping->jobs; job; job = job->hh.next)
 		if (!job->follows_members && job->fate != FAILURE_IS_CLOSED &&
 		    task_state_is_failure(job->failure.task_state))
-			add_open_failure(open, job, job, arena_string(arena, job->key));
+			add_open_failure(arena, open, job, job, job->key);
 }
 
 static int
@@ -398,6 +405,19 @@ read_outputs(struct zkq_call *call, json_t *groups)
 /* ---- the method ---- */
 
 static void
+name_last_members(struct zkq_call *call, const json_t *groups)
+{
+	struct task_id id;
+
+	EACH_ITEM (group, groups) {
+		json_t *last = json_object_get(group, "last");
+
+		if (id_parse(get_string(last, "id"), &id) && names_load_for_member(call, &id))
+			names_describe(names_find(call, &id), last);
+	}
+}
+
+static void
 find_earliest(void *context, const struct failure *failure)
 {
 	int64_t *earliest_ms = context;
@@ -494,7 +514,11 @@ list_failures(struct zkq_call *call, const json_t *request)
 	const int error = read_failures(call, period_ms, get_time(request, "since"), until_ms, &open);
 
 	open_failures_free(&open);
-	return error == ZKQ_OK ? read_outputs(call, json_object_get(call->reply, "groups")) : error;
+	if (error != ZKQ_OK)
+		return error;
+	name_last_members(call, json_object_get(call->reply, "groups"));
+	name_last_members(call, json_object_get(call->reply, "retried"));
+	return read_outputs(call, json_object_get(call->reply, "groups"));
 }
 
 const struct method method_failure_list = {
