@@ -71,6 +71,8 @@ libcli_a_SOURCES = \
 	%D%/submit/reread.c %D%/submit/reread.h \
 	%D%/submit/run.c \
 	%D%/submit/script.c %D%/submit/script.h \
+	%D%/submit/stage_output.c %D%/submit/stage_output.h \
+	%D%/submit/stage_progress.c %D%/submit/stage_progress.h \
 	%D%/submit/submit.c %D%/submit/submit.h \
 	%D%/submit/submit_stream.c \
 	%D%/submit/submit_warnings.c \

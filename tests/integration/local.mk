@@ -127,6 +127,7 @@ EXTRA_DIST += \
 	%D%/shutdown.py \
 	%D%/shelltext.py \
 	%D%/signin.py \
+	%D%/stagenames.py \
 	%D%/status.py \
 	%D%/storeaccess.py \
 	%D%/storebucket.py \

@@ -23,6 +23,7 @@
 #include "cli/common/output_stream.h"
 #include "cli/returned/returned.h"
 #include "cli/submit/job_progress.h"
+#include "cli/submit/stage_progress.h"
 #include "core/util/alloc.h"
 
 #define NAMES_SHOWN 5           /* the number of received files that are listed by name */
@@ -93,6 +94,7 @@ write_message(const char *before, const char *after)
 	char *end = stpcpy(stpcpy(text, cli_program()), ": ");
 
 	end = stpcpy(stpcpy(stpcpy(end, before), state.noun), after);
+	stage_progress_erase();
 	if (write(STDERR_FILENO, text, (size_t)(end - text)) < 0)
 		return; /* there is no other place to report it */
 }

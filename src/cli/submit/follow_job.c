@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * follow_job.c: follows a job until it ends. The output of a member is fetched only when the member has ended, and for
- * one member at a time, so outputs do not mix, only the last attempt is shown, and nothing has to be buffered.
+ * one member at a time, so outputs do not mix, only the last attempt is shown, and nothing has to be buffered. The
+ * exception is a pipeline on a terminal, whose stages with one member are shown as they write; see stage_output.h.
  */
 #include "config.h"
 
@@ -15,15 +16,21 @@
 #include "base/exit_codes.h"
 #include "base/output.h"
 #include "base/words.h"
+#include "cli/common/ids.h"
 #include "cli/common/number.h"
 #include "cli/common/output_stream.h"
 #include "cli/common/selector.h"
 #include "cli/returned/permit.h"
 #include "cli/returned/returned.h"
 #include "cli/submit/job_progress.h"
+#include "cli/submit/stage_output.h"
+#include "cli/submit/stage_progress.h"
 #include "core/util/alloc.h"
 
 #define WARNINGS_SHOWN 20 /* the maximum number of warnings about incomplete output */
+/* Reading the running members costs more in a large cluster, so the pause is this many times the last query's time. */
+#define QUERY_PAUSE_FACTOR 4
+#define RECHECK_MS 2000 /* the pause if they disagree with the counts of the job, which are only informational */
 
 static struct {
 	const char *id;
@@ -42,12 +49,26 @@ static struct {
 	bool has_removed_results; /* retention has removed results of the job that a retry continues */
 	bool has_kept_results;    /* a retry keeps the results of members that had another definition */
 	json_t *repeated;         /* in a retry, the set of the numbers of the members that run again */
-	bool has_bar;             /* a progress bar is shown */
+	enum {
+		DISPLAY_NONE,
+		DISPLAY_LINES, /* when a stage starts or ends */
+		DISPLAY_BAR,
+		DISPLAY_TABLE,
+		DISPLAY_LABELED, /* the table, and the output with labels */
+	} display;
+	/* The query for the running members of a pipeline. */
+	struct {
+		struct zkq_call *call;
+		int64_t sent_ms, allowed_ms, due_ms; /* the next one is sent when it is allowed and due */
+		int64_t expected;                    /* their number in the progress of the job */
+		json_t *members;                     /* its reply, until that is shown */
+		size_t backlog;                      /* how many results came before it, and are shown first */
+	} running;
 } state;
 
 /* The member whose output is being shown. */
 struct shown {
-	int64_t number;
+	const json_t *member;
 	const char *tag; /* NULL = none */
 	bool in_line[2]; /* the last line of standard output or standard error has no newline yet */
 };
@@ -98,11 +119,28 @@ follow_job_add_member(void *context, json_t *member)
 
 /* ---- showing a member ---- */
 
+/* Returns what begins each line of the output of a member, or NULL. */
+static const char *
+get_tag(const json_t *member)
+{
+	char number[NUMBER_SIZE];
+	const json_t *known = json_object_get(state.members, format_number(member, number));
+	const bool is_labeled = state.display == DISPLAY_LABELED;
+
+	if (known && (state.options->tag || (get_bool(known, "is_bound") && !is_labeled)))
+		return get_string(known, "tag");
+	return is_labeled ? get_string_or(member, "member_name", get_string(member, "id")) : NULL;
+}
+
 static void
 show_data(struct shown *shown, int stream, const char *data, size_t len)
 {
+	if (state.display == DISPLAY_LABELED) {
+		stage_output_write(shown->member, shown->tag, stream, data, len);
+		return;
+	}
 	json_t *item =
-	    json_pack("{sI ss}", "member", (json_int_t)shown->number, "stream", stream ? "stderr" : "stdout");
+	    json_pack("{sI ss}", "member", get_count(shown->member, "member"), "stream", stream ? "stderr" : "stdout");
 	char *text;
 	size_t size;
 	FILE *out = xcheck(open_memstream(&text, &size));
@@ -145,39 +183,53 @@ report_incomplete(const json_t *member, const json_t *problem)
 		cli_message("%s: the output is incomplete: %s", TASK_ID(member), get_string(problem, "message"));
 }
 
+/* reply is that of task.output. */
+static void
+check_output(const json_t *member, const json_t *reply)
+{
+	const json_t *problem = json_object_get(reply, json_object_get(reply, "error") ? "error" : "incomplete");
+
+	if (problem)
+		report_incomplete(member, problem);
+}
+
 static void
 fetch_output(const json_t *member, struct shown *shown)
 {
 	json_t *request = json_pack("{ss sb}", "id", get_string(member, "id"), "raw", true), *reply;
 
 	cli_limit_wait(request);
-	const int error = cli_try("task.output", request, on_output, shown, &reply);
-	const json_t *problem = json_object_get(reply, error == ZKQ_OK ? "incomplete" : "error");
-	if (problem)
-		report_incomplete(member, problem);
+	cli_try("task.output", request, on_output, shown, &reply);
+	check_output(member, reply);
 }
 
 static void
 show_output(const json_t *member, const char *tag)
 {
 	const size_t out = (size_t)get_count(member, "stdout_bytes"), err = (size_t)get_count(member, "stderr_bytes");
-	struct shown shown = { .number = get_int(member, "member", 0), .tag = settings.json ? NULL : tag };
+	struct shown shown = { .member = member, .tag = settings.json ? NULL : tag };
 	size_t len;
 	char *tail = get_exact_tail(member, &len);
 	const bool sizes_unknown = has_string(member, "state", "done") && !get_bool(member, "log_complete");
+	json_auto_t *followed = stage_output_finish(member);
 
 	/* The result holds all of a short output, but does not separate the streams. */
-	if (out + err != len || (out && err) || sizes_unknown)
+	if (followed)
+		check_output(member, out + err || sizes_unknown ? followed : NULL);
+	else if (out + err != len || (out && err) || sizes_unknown)
 		fetch_output(member, &shown);
 	else if (len)
 		show_data(&shown, err > 0, tail, len);
 	free(tail);
+	stage_output_finish(member);
 	/*
-	 * End an unfinished line. Otherwise the next tag would be in the middle of it, or the progress bar would
-	 * overwrite it.
+	 * End an unfinished line. Otherwise the next tag or message would be in the middle of it, or the progress bar
+	 * would overwrite it.
 	 */
 	for (int stream = 0; stream < 2; stream++)
-		if (shown.in_line[stream] && !settings.json && (tag || isatty(stream ? STDERR_FILENO : STDOUT_FILENO)))
+		if (shown.in_line[stream] && !settings.json &&
+		    (tag || (stream && state.display == DISPLAY_LINES) ||
+			isatty(stream ? STDERR_FILENO : STDOUT_FILENO)))
 			show_data(&shown, stream, "\n", 1);
 	output_stream_end();
 }
@@ -229,10 +281,13 @@ show_next_member(void)
 	if (!entry)
 		return ordered && state.waits == 0;
 	const json_t *member = json_object_iter_value(entry);
-	json_t *known = json_object_get(state.members, json_object_iter_key(entry));
+
+	stage_progress_note_start(member);
 	if (!output_broken())
-		show_output(member,
-		    state.options->tag || get_bool(known, "is_bound") ? get_string(known, "tag") : NULL);
+		show_output(member, get_tag(member));
+	if (!state.options->keep_order)
+		stage_progress_add_result(member);
+	state.running.backlog -= state.running.backlog > 0;
 	if (has_string(member, "state", "done") && get_string(member, "reason") && !settings.quiet) {
 		job_progress_erase();
 		cli_message("%s: %s", TASK_ID(member), get_string(member, "reason"));
@@ -359,6 +414,49 @@ read_stored_job(const json_t *job)
 	return code;
 }
 
+/* ---- running members ---- */
+
+static void
+on_running(void *context, int error, json_t *reply)
+{
+	const int64_t now_ms = cli_now();
+	json_t *members = error == ZKQ_OK ? json_array() : NULL;
+
+	EACH_ITEM (member, members ? json_object_get(reply, "items") : NULL)
+		if (!json_object_get(member, "error") && !has_string(member, "reason_code", "NotStarted"))
+			json_array_append(members, member);
+	state.running.call = NULL;
+	state.running.members = members;
+	state.running.backlog = state.options->keep_order ? 0 : json_object_size(state.ended);
+	state.running.allowed_ms =
+	    now_ms + (members ? QUERY_PAUSE_FACTOR * (now_ms - state.running.sent_ms) : RECHECK_MS);
+	if (state.running.due_ms && (int64_t)json_array_size(members) != state.running.expected)
+		state.running.due_ms = now_ms + RECHECK_MS;
+}
+
+/* Shows the reply of the last query, and starts the next one. */
+static void
+update_running(void)
+{
+	if (state.running.members && state.running.backlog == 0) {
+		json_auto_t *members = state.running.members;
+
+		state.running.members = NULL;
+		stage_progress_set_running(members);
+		EACH_ITEM (member, state.display == DISPLAY_LABELED && !state.options->keep_order ? members : NULL)
+			if (stage_progress_is_single(member))
+				stage_output_follow(member, get_tag(member));
+	}
+	if (state.running.call || state.running.members || cli_now() < state.running.allowed_ms ||
+	    cli_now() < state.running.due_ms || !stage_progress_needs_running())
+		return;
+	json_t *request = json_pack("{s[s+] s[ss]}", "ids", state.id, "[*]", "states", "running", "stopping");
+
+	state.running.sent_ms = cli_now();
+	state.running.due_ms = INT64_MAX;
+	state.running.call = cli_start("task.select", request, NULL, on_running, NULL);
+}
+
 /* ---- waiting ---- */
 
 static void
@@ -366,10 +464,13 @@ on_member(void *context, json_t *member)
 {
 	char number[NUMBER_SIZE];
 
-	if (json_object_get(member, "error"))
+	if (json_object_get(member, "error")) {
 		report_incomplete(member, json_object_get(member, "error"));
-	else
-		json_object_set(state.ended, format_number(member, number), member);
+		return;
+	}
+	json_object_set(state.ended, format_number(member, number), member);
+	if (state.options->keep_order)
+		stage_progress_add_result(member);
 }
 
 static void
@@ -380,7 +481,9 @@ on_job(void *context, json_t *item)
 		return;
 	}
 	follow_job_progress(json_object_get(item, "progress"));
-	if (state.has_bar)
+	state.running.expected = get_count(json_object_get(json_object_get(item, "progress"), "counts"), "running");
+	state.running.due_ms = 0;
+	if (state.display == DISPLAY_BAR)
 		job_progress_update(item);
 }
 
@@ -425,7 +528,8 @@ report_job(void)
 		    state.id);
 	returned_finish();
 	const int code = job_report_end(state.job,
-	    !settings.quiet && (state.has_bar || settings.verbose || !has_string(state.job, "state", "done")));
+	    !settings.quiet &&
+		(state.display >= DISPLAY_BAR || settings.verbose || !has_string(state.job, "state", "done")));
 	if (follow_interrupted() && has_string(state.job, "state", "cancelled"))
 		return EXIT_SIGNAL + follow_interrupted();
 	if (state.incomplete)
@@ -435,10 +539,61 @@ report_job(void)
 	return code;
 }
 
+static void
+show_progress(void)
+{
+	json_auto_t *unfinished = stage_output_list_unfinished();
+
+	if (state.display == DISPLAY_BAR)
+		job_progress_show();
+	else if (state.display >= DISPLAY_TABLE)
+		stage_progress_draw(unfinished);
+}
+
+/* Shows the progress and the members until the job has ended, or until a wait has failed. */
+static void
+await_job(const json_t *job)
+{
+	const json_t *first = get_element(job, "tasks", 0);
+	const bool is_array = first && !get_element(job, "tasks", 1) && !get_string(first, "label");
+	json_auto_t *stages = state.options->output && !settings.quiet && !is_array ? ids_read_stages(state.id) : NULL;
+	int64_t drawn_ms = 0;
+
+	if (stage_progress_begin(stages, state.options->retry_of ? state.repeated : NULL))
+		state.display = isatty(STDOUT_FILENO) ? DISPLAY_LABELED : DISPLAY_TABLE;
+	else if (stages)
+		state.display = DISPLAY_LINES;
+	else if (isatty(STDERR_FILENO) && !settings.quiet)
+		state.display = DISPLAY_BAR;
+	const int64_t idle_ms = state.display != DISPLAY_NONE ? JOB_PROGRESS_MS : -1;
+
+	start_wait("", true, on_job);
+	if (state.options->output)
+		start_wait("[*]", false, on_member);
+	while (!state.failure) {
+		const bool shown = show_next_member();
+
+		if (!shown && state.waits == 0)
+			break;
+		update_running();
+		if (!shown || cli_now() - drawn_ms >= JOB_PROGRESS_MS) {
+			show_progress();
+			drawn_ms = cli_now();
+		}
+		cli_poll(shown ? 0 : idle_ms, -1);
+	}
+	zkq_call_cancel(state.running.call);
+	while (state.running.call)
+		cli_poll(-1, -1);
+	json_decref(state.running.members);
+	stage_output_end();
+	job_progress_erase();
+	stage_progress_end();
+}
+
 int
 follow_job(const char *id, const json_t *job, const struct follow_options *options)
 {
-	state.has_bar = isatty(STDERR_FILENO) && !settings.quiet;
 	state.id = id;
 	state.options = options;
 	state.next = json_object_iter(state.members);
@@ -447,20 +602,7 @@ follow_job(const char *id, const json_t *job, const struct follow_options *optio
 	follow_begin(id, "job", options, json_object_get(job, "defaults"));
 	if (options->output && options->stored && read_stored_job(job) != 0)
 		state.incomplete++;
-	start_wait("", true, on_job);
-	if (options->output)
-		start_wait("[*]", false, on_member);
-	while (!state.failure) {
-		const bool shown = show_next_member();
-
-		if (!shown && state.waits == 0)
-			break;
-		job_progress_show();
-		const int64_t idle_ms = state.has_bar ? JOB_PROGRESS_MS : -1;
-
-		cli_poll(shown ? 0 : idle_ms, -1);
-	}
-	job_progress_erase();
+	await_job(job);
 	if (state.failure)
 		return follow_end(state.error, state.failure);
 	follow_end(ZKQ_OK, NULL);

@@ -17,6 +17,7 @@
 #include "cli/common/number.h"
 #include "cli/common/task_view.h"
 #include "cli/submit/reread.h"
+#include "cli/submit/stage_progress.h"
 #include "core/util/alloc.h"
 
 #define BAR_COLUMNS_MAX 30
@@ -86,6 +87,7 @@ job_progress_update(const json_t *item)
 void
 job_progress_erase(void)
 {
+	stage_progress_erase();
 	if (state.drawn)
 		fputs("\r\x1b[K", stderr);
 	state.drawn = false;
@@ -186,6 +188,9 @@ print_counts(const json_t *job, const struct totals *totals)
 			append_format(text, sizeof text, ", ", "%s %s", number_grouped(count, number),
 			    end_states[i].label);
 	}
+	if (get_count(json_object_get(job, "job"), "kept"))
+		append_format(text, sizeof text, ", ", "%s kept",
+		    number_grouped(get_count(json_object_get(job, "job"), "kept"), number));
 	cli_message("%s (%s): %s: %s%s%s%s%s", get_string(job, "id"), name ? name : "job", task_state_title(job, title),
 	    text, totals->started_ms ? " in " : "",
 	    totals->started_ms ? duration_age(get_time(job, "ended") - totals->started_ms, time) : "",

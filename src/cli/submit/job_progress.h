@@ -13,7 +13,7 @@
 void job_progress_update(const json_t *item);
 /* Shows the sum of all recorded jobs: on a terminal as a bar, and otherwise as a line for each tenth. */
 void job_progress_show(void);
-/* Removes the bar. Call this before printing anything else. */
+/* Removes the bar, or the table of stage_progress.h. Call this before printing anything else. */
 void job_progress_erase(void);
 /*
  * Returns the exit code for a job that has ended. With print, it also prints the counts, the failures grouped by error,
