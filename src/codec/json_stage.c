@@ -633,8 +633,8 @@ allocate_lists(struct compiler *c, const json_t *stages, struct job_plan *plan)
 	return NULL;
 }
 
-/* For an outline next to complete stages. It stays in the result of a successful job, which should be small. */
-#define OUTLINE_BYTES_MAX (8 * 1024)
+/* For an outline next to complete stages. It stays in the result of a successful job, and fits 100 named stages. */
+#define OUTLINE_BYTES_MAX (32 * 1024)
 
 /*
  * Returns an outline of the stages as JSON: their numbers, names, dependencies and a few settings, without commands and
@@ -733,7 +733,18 @@ job_keeps_all_stages(const json_t *stages)
 	return total <= STAGES_BYTES_MAX;
 }
 
-/* Sets the stages and the outline that are stored with the job. Returns NULL or an error message. */
+static int
+read_first_number(const json_t *stages)
+{
+	const char *numbers = json_string_value(json_object_get(json_array_get(stages, 0), "numbers"));
+
+	return numbers ? atoi(numbers) : INT32_MAX;
+}
+
+/*
+ * Sets the stages and the outline that are stored with the job. The outline of a retry is that of its whole definition,
+ * unless that lacks stages of the retry. Returns NULL or an error message.
+ */
 static const char *
 store_stages(struct compiler *c, const json_t *stages, struct job_plan *plan)
 {
@@ -744,7 +755,8 @@ store_stages(struct compiler *c, const json_t *stages, struct job_plan *plan)
 
 	plan->stages = json_array_size(kept) ? jansson_format(c->arena, kept, &len) : NULL;
 	if (kept != stages && len + STAGES_BYTES_MAX <= FINAL_BYTES_MAX)
-		plan->outline = outline_stages(c->arena, stages, STAGES_BYTES_MAX);
+		plan->outline = outline_stages(c->arena,
+		    read_first_number(all) <= read_first_number(stages) ? all : stages, STAGES_BYTES_MAX);
 	else if (kept == stages && json_array_size(stages) > 1)
 		plan->outline = outline_stages(c->arena, stages, OUTLINE_BYTES_MAX);
 	return len <= FINAL_BYTES_MAX ? NULL : "final: the final tasks are larger than 256 KiB together";

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * layout.c: the squares and the timeline of a job, the groups of workers, and the workers that refuse a task.
+ * layout.c: the squares of a job, the groups of workers, and the workers that refuse a task.
  */
 #include "config.h"
 
@@ -20,8 +20,6 @@
 /* A square shows the state of its members that comes last here. */
 #define STATES_BY_URGENCY "dc?whrWRf"
 /* These limits keep the reply below 100 kB. */
-#define TIMELINE_STAGES_MAX 24
-#define TIMELINE_STEPS_MAX 120
 #define UNAVAILABLE_MAX 25
 #define WORKERS_PER_REASON_MAX 20
 /* A label with more values than this, such as a host name, is not chosen for the groups. */
@@ -45,51 +43,18 @@ put_squares(json_t *stage, size_t per_square)
 	put_string(stage, "states", squares);
 }
 
-/* Adds the mean number of running members in each step. end_ms is exclusive. */
-static void
-put_concurrency(json_t *stage, int64_t start_ms, int64_t end_ms, int64_t step_ms)
-{
-	json_t *steps = put_value(stage, "at_once", json_array());
-
-	for (int64_t from_ms = start_ms; from_ms < end_ms; from_ms += step_ms) {
-		const int64_t to_ms = MIN(from_ms + step_ms, end_ms);
-		int64_t busy_ms = 0;
-
-		EACH_ITEM (sample, json_object_get(stage, "samples")) {
-			const int64_t began_ms = get_int(sample, "start_ms", 0),
-				      ended_ms = get_int(sample, "end_ms", end_ms);
-
-			if (began_ms < to_ms && ended_ms > from_ms)
-				busy_ms +=
-				    get_count(sample, "weight") * (MIN(to_ms, ended_ms) - MAX(from_ms, began_ms));
-		}
-		add_value(steps, json_real((double)(busy_ms * 10 / (to_ms - from_ms)) / 10));
-	}
-}
-
 static void
 lay_out_job(const json_t *stages, json_t *page)
 {
-	const int64_t start_ms = get_time(page, "timeline_start"), end_ms = get_time(page, "timeline_end") + 1;
 	json_t *copies = put_value(page, "stages", json_array());
-	int64_t step_ms = 1000;
 	size_t members = 0;
 
 	EACH_ITEM (stage, stages)
 		members += strlen(get_string(stage, "states"));
 	const size_t per_square = MAX(1, howmany(members, SQUARES_MAX));
-	while (end_ms - start_ms > step_ms * TIMELINE_STEPS_MAX)
-		step_ms *= 2;
 	put_int(page, "per_square", (int64_t)per_square);
-	put_ms(page, "timeline_step_seconds", step_ms);
-	EACH_ITEM (stage, stages) {
-		json_t *copy = add_value(copies, json_copy(stage));
-
-		put_squares(copy, per_square);
-		if (start_ms && stage_index < TIMELINE_STAGES_MAX)
-			put_concurrency(copy, start_ms, end_ms, step_ms);
-		json_object_del(copy, "samples");
-	}
+	EACH_ITEM (stage, stages)
+		put_squares(add_value(copies, json_copy(stage)), per_square);
 }
 
 /* ---- worker.list ---- */

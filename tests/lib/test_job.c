@@ -685,7 +685,7 @@ START_TEST(stages_have_a_character_for_each_member)
 	end_member(4, STATE_FAILED);
 	end_member(8, STATE_CANCELLED);
 	ck_assert_str_eq(get_stages("", "name numbers states failed"), "a:2-10:2:dfwcw:1 b:11:w:0");
-	ck_assert_str_eq(members_of(json_object_get(reply, "notable"), "member why"), "4:failed");
+	ck_assert_str_eq(members_of(json_object_get(get_element(reply, "stages", 0), "errors"), "member count"), "4:1");
 	ck_assert_str_eq(get_string(reply, "kind"), "graph");
 	ck_assert_str_eq(get_stages(",'first':3,'last':9", "numbers states"), "4-8:2:fwc :");
 	end_member(6, STATE_DONE);
@@ -725,18 +725,48 @@ START_TEST(stages_of_a_large_definition)
 }
 END_TEST
 
-START_TEST(timeline_has_the_mean_of_the_running_members)
+static const char *
+list_jobs(const char *more)
 {
-	json_auto_t *plain = json_pack("{s[{ss s[{si si si} {si si}]}]}", "stages", "states", "ddr", "samples",
-	    "start_ms", 1000, "end_ms", 2500, "weight", 2, "start_ms", 2500, "weight", 1);
-	json_auto_t *expected = json_pack("[{ss s[fff]}]", "states", "ddr", "at_once", 2.0, 1.5, 1.0);
+	ck_assert_int_eq(invoke("task.list", "{'scope':'all'%s}", more), ZKQ_OK);
+	ck_assert_int_eq(get_count(reply, "matching"), (long long)json_array_size(json_object_get(reply, "items")));
+	return items_as("state job.try job.size job.kept");
+}
 
-	put_time(plain, "timeline_start", 1000);
-	put_time(plain, "timeline_end", 3000);
-	json_auto_t *before = json_deep_copy(plain), *page = layout_apply("job.get", NULL, plain);
-	ck_assert(json_equal(json_object_get(page, "stages"), expected));
-	/* cluster.watch compares the reply with the next one. */
-	ck_assert(json_equal(plain, before));
+START_TEST(a_job_and_its_retries_are_one)
+{
+	char first[ZKQ_ID_SIZE], last[ZKQ_ID_SIZE];
+
+	submit_job(PIPELINE);
+	strcpy(first, job);
+	const struct task_id first_id = job_id;
+
+	end_all("dffds");
+	continue_job("", "");
+	ck_assert_str_eq(get_stages("", "name states kept"), "a:d:1 b:ww:0 c:w:0 d:w:0");
+	ck_assert_str_eq(list_jobs(""), "waiting:2:4:1");
+	end_all("-dfds");
+	continue_job("", "");
+	end_all("--ddd");
+	strcpy(last, job);
+	ck_assert_str_eq(list_jobs(""), "done:3:3:2");
+	ck_assert_str_eq(list_jobs(",'states':['failed']"), "");
+	ck_assert_str_eq(list_jobs(",'earlier_tries':true"), "done:3:3:2 failed:2:4:1 failed:-:5:-");
+
+	strcpy(job, first);
+	ck_assert_str_eq(get_stages("", "name states kept"), "a:d:1 b:dd:1 c:d:0 d:d:0");
+	ck_assert_str_eq(get_string(reply, "id"), last);
+	ck_assert_int_eq(get_count(reply, "done"), 5);
+	check_contains(get_string(get_element(reply, "stages", 0), "id"), first_id.token);
+	ck_assert_str_eq(get_stages(",'exact':true", "states"), "d ff d c");
+	ck_assert_str_eq(members_of(json_object_get(reply, "tries"), "state"), "failed failed done");
+	ck_assert_str_eq(members_of(json_object_get(get_element(reply, "stages", 1), "errors"), "member count"), "2:2");
+
+	/* The stages outlast the try in which they ran. */
+	delete_node(node_of_token(NODE_RESULT, "default", first_id.seg, first_id.token));
+	strcpy(job, last);
+	ck_assert_str_eq(get_stages("", "name states kept"), "a:d:1 b:dd:1 c:d:0 d:d:0");
+	ck_assert_ptr_null(get_string(get_element(reply, "stages", 0), "id"));
 }
 END_TEST
 
@@ -811,5 +841,5 @@ main(void)
 	    kept_members_are_compared_at_any_size, names_last_through_retries_and_success,
 	    indexes_stay_within_their_stage, forged_job_is_not_retried, forged_member_is_not_retried,
 	    import_keeps_jobs_and_their_failures, stages_have_a_character_for_each_member, stages_of_a_large_definition,
-	    a_square_of_a_large_job_has_the_worst_state, timeline_has_the_mean_of_the_running_members);
+	    a_square_of_a_large_job_has_the_worst_state, a_job_and_its_retries_are_one);
 }

@@ -138,6 +138,7 @@ search(struct lookup *lookup, json_t *conditions)
 
 	json_object_update(request, lookup->selector);
 	json_object_update_new(request, conditions);
+	put_bool(request, "earlier_tries", true);
 	if (lookup->code != EXIT_OK)
 		return matches;
 	const int error = cli_try("task.list", json_incref(request), on_match, &matches, &reply);

@@ -95,13 +95,14 @@ task_member_counts(const json_t *task, char buffer[TASK_TEXT_SIZE])
 {
 	const json_t *job = json_object_get(task, "job"), *count;
 	json_t *counts = json_object_get(job, "counts");
+	const long long kept = get_count(job, "kept");
 	const char *state;
 	char prefix[32];
 
 	buffer[0] = '\0';
 	if (counts)
-		snprintf(buffer, TASK_TEXT_SIZE, "%lld of %lld done", get_count(counts, "done"),
-		    get_count(job, "size"));
+		snprintf(buffer, TASK_TEXT_SIZE, "%lld of %lld done", get_count(counts, "done") + kept,
+		    get_count(job, "size") + kept);
 	json_object_foreach (counts, state, count) {
 		snprintf(prefix, sizeof prefix, "%lld ", (long long)json_integer_value(count));
 		if (json_integer_value(count) > 0 && strcmp(state, "done") != 0)
@@ -397,7 +398,8 @@ task_add_row(struct table *table, const json_t *task)
 		get_string(task, "queue"),
 		task_state_title(task, text[0]),
 		scheduled_ms ? cli_format_time(scheduled_ms, text[10]) : NULL,
-		format_integer(task, "attempt", text[1]),
+		json_object_get(task, "job") ? format_integer(json_object_get(task, "job"), "try", text[1])
+					     : format_integer(task, "attempt", text[1]),
 		cli_format_age(ended_ms ? ended_ms : submitted_ms, text[2]),
 		format_run_time(task, started_ms, text[3]),
 		*cpu ? cpu : NULL,

@@ -201,7 +201,7 @@ print_block(const char *heading, const json_t *task, const char *key)
 static void
 print_stage(const char *label, const json_t *stages, const json_t *stage)
 {
-	static const char *const states[] = { "running", "failed", "skipped" },
+	static const char *const states[] = { "running", "failed", "skipped", "kept" },
 				 *const dependencies[] = { "after", "after_any" };
 	const char *name = get_string(stage, "name"), *separator = "; after ";
 
@@ -220,12 +220,26 @@ print_stage(const char *label, const json_t *stages, const json_t *stage)
 	putchar('\n');
 }
 
+/* Prints a line such as "1  ID  FAILED  ended 2026-11-20 08:31:04", and the error. */
+static void
+print_try(const char *label, const json_t *job)
+{
+	char state[32], time[32];
+
+	print_labelled(label, "%lld  %s  %s", (long long)get_int(json_object_get(job, "job"), "try", 1),
+	    get_string(job, "id"), task_state_title(job, state));
+	if (get_time(job, "ended"))
+		printf("  ended %s", cli_format_time(get_time(job, "ended"), time));
+	putchar('\n');
+	print_text("", "   ", job, "error_line");
+}
+
 static void
 print_stages(const char *id)
 {
 	json_t *reply;
 
-	if (cli_try("job.get", json_pack("{ss}", "id", id), NULL, NULL, &reply) != ZKQ_OK)
+	if (cli_try("job.get", json_pack("{ss sb}", "id", id, "exact", true), NULL, NULL, &reply) != ZKQ_OK)
 		cli_message("%s: cannot read the stages: %s", id,
 		    get_string(json_object_get(reply, "error"), "message"));
 	json_t *stages = json_object_get(reply, "stages");
@@ -235,6 +249,8 @@ print_stages(const char *id)
 	if (get_count(reply, "stages_more"))
 		printf("%-*s(the last line includes %lld more stages)\n", LABEL_WIDTH, "",
 		    get_count(reply, "stages_more"));
+	EACH_ITEM (job, json_object_get(reply, "tries"))
+		print_try(job_index ? "" : "Tries", job);
 }
 
 static void

@@ -174,6 +174,7 @@ run_list(struct zkq_call *call, const json_t *request)
 		.all_counts = get_bool(request, "summary"),
 	};
 
+	list.filter.latest_tries = !get_bool(request, "earlier_tries") && !list.filter.id_prefix;
 	list.filter.max_members = list.filter.given ? 0 : list.max;
 	if (json_object_get(request, "ids"))
 		return select_objects(call, &list.filter, list.brief, list.each, list.context);
@@ -222,6 +223,7 @@ const struct method method_task_list = {
 		{ "brief", .type = PARAM_BOOLEAN },
 		{ "count", .type = PARAM_INTEGER, .max = INT32_MAX },
 		{ "earlier_members", .type = PARAM_BOOLEAN },
+		{ "earlier_tries", .type = PARAM_BOOLEAN },
 		{ "fields", PARAM_STRINGS, .max = FIELDS_MAX, .check = check_remark, .console = true },
 		{ "id_prefix", .type = PARAM_STRING, .console = true },
 		{ "max_examined", PARAM_INTEGER, .max = INT32_MAX, .console = true },

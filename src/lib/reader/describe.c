@@ -195,6 +195,19 @@ describe_item(json_t *task)
 	free(item);
 }
 
+/* Adds "try" and "kept" to the progress of a job that continues another one. */
+static void
+describe_try(json_t *task)
+{
+	const json_t *lineage = json_object_get(json_object_get(task, "task"), "lineage");
+	json_t *job = json_object_get(task, "job");
+
+	if (!job || get_count(lineage, "try") < 2)
+		return;
+	put_int(job, "try", get_count(lineage, "try"));
+	put_int(job, "kept", MIN(MAX(get_count(lineage, "kept_members"), 0), MEMBER_NUMBER_MAX));
+}
+
 /* Adds the patterns against which clients check the returned files. */
 static void
 describe_return_spec(json_t *task, const struct rec_result *result)
@@ -247,6 +260,7 @@ describe_result(const struct task_id *id, const struct rec_result *result)
 	json_object_del(json_object_get(task, "task"), "sig");
 	put_string(task, "item", result->item);
 	describe_item(task);
+	describe_try(task);
 	describe_return_spec(task, result);
 	put_string(task, "hook_of", result->hook_of);
 	put_string(task, "scheduled_time", result->scheduled_time);
@@ -377,6 +391,7 @@ describe_definition(json_t *task, const char *json, size_t len, int64_t created_
 	put_string(task, "description", get_string(definition, "description"));
 	put_string(task, "command", task_command(&arena, &command));
 	describe_item(task);
+	describe_try(task);
 	put_string(task, "submitter", get_string(definition, "by"));
 	put_string(task, "schedule", get_string(definition, "schedule"));
 	put_string(task, "scheduled_time", get_string(definition, "scheduled_time"));

@@ -46,6 +46,7 @@ struct filter {
 	bool members;           /* select the members of jobs in place of the jobs */
 	int64_t max_members;    /* if not 0, an id stands for at most this many members */
 	bool not_retried;       /* leave out tasks that were retried */
+	bool latest_tries;      /* leave out jobs that were retried; only lists without ids apply it */
 	bool not_dismissed;     /* leave out dismissed tasks and jobs; only lists without ids apply it */
 	bool own_members;       /* the members of a retry never include those that it has kept */
 	bool given;             /* the request has a condition */

@@ -77,6 +77,7 @@ add_job_id(void *context, json_t *task)
 
 	if (json_object_get(task, "member") && id_parse(get_string(task, "id"), &id)) {
 		put_string(task, "job_id", names_load_for_member(namer->call, &id));
+		put_string(task, "job_name", names_find_job_name(namer->call, &id));
 		names_describe(names_find(namer->call, &id), task);
 	}
 	namer->each(namer->context, task);

@@ -59,27 +59,26 @@ names_make_stages(const json_t *entry)
 }
 
 static void
-on_entry(void *stages, const struct zk_reply *reply)
+on_entry(void *entry, const struct zk_reply *reply)
 {
 	if (!has_record(reply))
 		return;
 	json_auto_t *record = parse_json_bytes(reply->record.bytes.data, reply->record.bytes.len, JSON_ALLOW_NUL, NULL);
 
-	*(json_t **)stages =
-	    names_make_stages(reply->node.kind == NODE_RESULT ? json_object_get(record, "task") : record);
+	*(json_t **)entry = json_incref(reply->node.kind == NODE_RESULT ? json_object_get(record, "task") : record);
 }
 
-/* Leaves *stages NULL if the entry is missing, or has just moved to its result. */
+/* Leaves *found NULL if the entry is missing, or has just moved to its result. */
 static int
-read_entry(struct zkq_call *call, const struct task_id *id, json_t **stages)
+read_entry(struct zkq_call *call, const struct task_id *id, json_t **found)
 {
 	struct location entry = { .id = *id };
-	const int error = locate_tasks(call, &entry, 1, REC_BYTES, on_entry, stages);
+	const int error = locate_tasks(call, &entry, 1, REC_BYTES, on_entry, found);
 
 	if (error != ZKQ_OK || entry.place != LOCATION_LIVE)
 		return error;
 	plan_get(&call->plan, 0, 0, node_task(id->queue, id->seg, &entry.name), REC_BYTES, false);
-	return call_read(call, on_entry, stages);
+	return call_read(call, on_entry, found);
 }
 
 const json_t *
@@ -88,6 +87,14 @@ names_find(const struct zkq_call *call, const struct task_id *id)
 	char key[ID_MAX + 1];
 
 	return json_object_get(json_object_get(call->jobs, job_lookup_key(id, key)), "stages");
+}
+
+const char *
+names_find_job_name(const struct zkq_call *call, const struct task_id *id)
+{
+	char key[ID_MAX + 1];
+
+	return get_string(json_object_get(call->jobs, job_lookup_key(id, key)), "name");
 }
 
 /* Returns the new element of call->jobs for a job or member. */
@@ -117,7 +124,8 @@ names_load(struct zkq_call *call, const struct job_info *job, const json_t **sta
 	json_t *known = remember_job(call, &job->id);
 
 	put_string(known, "id", job->name);
-	*stages = put_value(known, "stages", found ? json_incref(found) : json_array());
+	put_string(known, "name", get_string(found, "name"));
+	*stages = put_value(known, "stages", names_make_stages(found));
 	call->json_bytes += estimate_memory(known);
 	return ZKQ_OK;
 }

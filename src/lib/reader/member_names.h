@@ -23,6 +23,8 @@ int names_load(struct zkq_call *call, const struct job_info *job, const json_t *
 const char *names_load_for_member(struct zkq_call *call, const struct task_id *id);
 /* Returns the stages that the call has loaded for a job or member, or NULL. Does not block. */
 const json_t *names_find(const struct zkq_call *call, const struct task_id *id);
+/* Likewise returns the name of that job, or NULL. */
+const char *names_find_job_name(const struct zkq_call *call, const struct task_id *id);
 
 /* Returns the name of a member, in arena, or NULL if it has none or if stages is NULL. */
 const char *names_format(struct arena *arena, const json_t *stages, uint32_t number);

@@ -243,8 +243,8 @@ add_candidates(struct scan *scan, const struct zk_reply *reply)
 		struct candidate *added =
 		    array_add(&scan->candidates, &scan->candidate_count, &scan->candidate_room, sizeof *added);
 		strcpy(added->token, child->task.token);
-		added->certain = match == MATCH_YES;
 		added->retried = get_bool(retries, child->task.token);
+		added->certain = match == MATCH_YES && !(added->retried && scan->search->filter->latest_tries);
 	}
 	learn_time(scan, reply->stat.mzxid, reply->stat.mtime_ms);
 	if (scan->candidate_count == first)
@@ -350,6 +350,8 @@ examine(struct scan *scan, struct found_result result, const struct zk_reply *re
 	search->examined++;
 	learn_time(scan, result.summary->created_zxid, result.summary->created_ms);
 	if (!filter_matches_facts(search->filter, &result.summary->facts))
+		return;
+	if (search->filter->latest_tries && result.retried && result.summary->facts.is_job)
 		return;
 	id_write(&result.id, id);
 	result.dismissed = is_dismissed(scan, &result.id);

@@ -68,8 +68,10 @@ close_pager(struct pager *pager, int error)
 void
 describe_selected(const struct zkq_call *call, json_t *item, const struct selected *task)
 {
-	if (task->valid && describe_member(item, &task->id))
+	if (task->valid && describe_member(item, &task->id)) {
 		names_describe(names_find(call, &task->id), item);
+		put_string(item, "job_name", names_find_job_name(call, &task->id));
+	}
 	put_string(item, "job_id", task->job_id);
 }
 

@@ -713,6 +713,19 @@ check_success(const struct rebuild *rebuild)
 	return ZKQ_OK;
 }
 
+/* Records what a list needs to show the new job in place of its earlier tries. */
+static void
+count_try(const struct rebuild *rebuild)
+{
+	json_t *lineage = json_object_get(rebuild->next, "lineage");
+	int64_t kept = get_count(lineage, "kept_members") + rebuild->job.size;
+
+	EACH_ITEM (stage, get_stages(rebuild))
+		kept -= numbers_count(get_string(stage, "numbers"));
+	put_int(lineage, "kept_members", kept > 0 ? kept : 0);
+	put_int(lineage, "try", get_int(lineage, "try", 1) + 1);
+}
+
 static int
 build_job(struct rebuild *rebuild)
 {
@@ -742,6 +755,7 @@ build_job(struct rebuild *rebuild)
 	EACH_ITEM (stage, all)
 		if (error == ZKQ_OK)
 			error = add_remainder(rebuild, stage, remaining);
+	count_try(rebuild);
 	put_value(job, "definition", json_incref(rebuild->stored));
 	json_object_del(get_shared(rebuild), "left_out");
 	put_string(get_shared(rebuild), "left_out", rebuild->left_out.text);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * job.c: the method job.get. The states of the members cost no reads: the snapshot has those of a live job, and the
- * result those of a job that has ended. Their times come from a sample of their results and claims.
+ * result those of a job that has ended. Their times come from a sample of their results and claims. The
+ * members that a retry has kept are done, and their results belong to earlier tries.
  */
 #include "config.h"
 
@@ -17,48 +18,35 @@
 #include "core/util/array.h"
 #include "lib/methods/view/progress.h"
 #include "lib/methods/view/row.h"
+#include "lib/methods/view/tries.h"
+#include "lib/reader/describe.h"
 #include "lib/reader/get.h"
+#include "lib/reader/member_names.h"
 #include "lib/reader/resolve.h"
 
 /* The number of members whose times are read. At the rate limit of cluster.watch, that takes two seconds. */
 #define SAMPLE_SIZE 1000
-/* Besides the sample, the first running members of a stage are read, because they have run for longest. */
-#define OLDEST_RUNNING 20
-/* These limits bound the reads for the samples and the notable members. */
+/* Of the failed members, about as many are read for their errors. A stage reports its most frequent ones. */
+#define ERRORS_MAX 5
 #define STAGES_MAX 100
-#define NOTABLE_MAX 7 /* the maximum for each kind of notable member */
-/* A member is slow if it takes this many times the median of its stage, and at least this long. */
-#define SLOW_FACTOR 10
-#define SLOW_MIN_MS 10000
 #define TASK_MEMBERS \
-	"id member name queue state reason reason_code submitter schedule submitted claimed started ended " \
+	"id member name queue state reason reason_code submitter schedule scheduled_time submitted claimed started ended " \
 	"delayed_until worker attempt exit signal run_seconds error_line message retried_as orphans_killed job"
 
-enum notable {
-	NOTABLE_FAILED,
-	NOTABLE_RETRIED,
-	NOTABLE_SLOW,
-	NOTABLES
-};
-
 struct sample {
-	int stage;
-	uint32_t number;
-	int weight;               /* the members that it stands for */
-	int64_t start_ms, end_ms; /* 0 = unknown, or it is running */
-	bool done;
+	json_t *stage;
+	int64_t run_ms; /* -1 unless the member is done */
 };
 
 struct job_view {
 	struct zkq_call *call;
-	struct job_info job;
+	struct job_tries tries;
+	struct job_info job;    /* the shown try */
 	const struct job *live; /* in the snapshot; NULL if the job has ended */
 	uint8_t *ends;          /* otherwise, as of job_member_states() */
 	json_t *stages;
 	struct sample *samples;
 	int sample_count, sample_room;
-	json_t *notable;
-	int notable_counts[NOTABLES];
 	int error;
 };
 
@@ -129,47 +117,57 @@ extend_stage(json_t *stage, const json_t *given)
 		add_string(json_object_get(stage, "workers"), worker ? worker : "");
 }
 
-struct member_numbers {
-	struct arena *arena;
-	struct number_list list;
-};
-
-static int
-add_number(void *context, const struct task_id *id)
+/* Returns a new array with all stages, or NULL. The outline of a large retry can lack the first ones. */
+static json_t *
+find_outline(const struct job_view *view)
 {
-	struct member_numbers *found = context;
-	uint32_t number;
+	for (int i = view->tries.shown - 1; i >= 0; i--) {
+		json_auto_t *stages = job_stages(&view->tries.jobs[i]);
+		int64_t size = 0;
 
-	token_is_member(id->token, NULL, &number);
-	numbers_add(found->arena, &found->list, number, number);
-	return ZKQ_OK;
+		EACH_ITEM (stage, stages)
+			size += numbers_count(get_string(stage, "numbers"));
+		if (size >= get_count(view->call->reply, "size"))
+			return json_incref(stages);
+	}
+	/* If the stages were too many to be kept, the known members form one. */
+	return json_pack("[{ss sb}]", "numbers", job_tries_list_members(&view->tries, &view->call->arena), "expand",
+	    true);
 }
 
-static int
-find_stages(struct job_view *view, const char *job_name)
+static void
+find_stages(struct job_view *view, const json_t *job)
 {
-	const struct filter filter = filter_parse(NULL, SELECT_ALL);
-	struct member_numbers found = { .arena = &view->call->arena };
-	struct member_search search = { .job = &view->job, .filter = &filter, .each = add_number, .context = &found };
-	json_t *given = job_stages(&view->job), *stage = NULL;
+	const char *removed = get_string_or(json_object_get(job, "task"), "removed_workers", "");
+	json_t *given = find_outline(view), *stage = NULL;
 	int64_t merged = 0;
 
-	/* If the stages were too many to be kept, the members that still exist form one. */
-	const int error = json_array_size(given) ? ZKQ_OK : job_members(view->call, &search);
-	if (found.list.text)
-		add_value(given, json_pack("{ss sb}", "numbers", found.list.text, "expand", true));
 	EACH_ITEM (one, given) {
-		const bool is_new = !is_alike(json_array_get(given, one_index - 1), one);
+		const bool is_new = !stage || !is_alike(json_array_get(given, one_index - 1), one);
+		const char *worker = get_string(json_object_get(one, "task"), "on");
 
+		if (worker && has_word(removed, worker))
+			continue;
 		if (is_new && json_array_size(view->stages) < STAGES_MAX)
-			stage = add_stage(view, one, job_name);
+			stage = add_stage(view, one, get_string(job, "name"));
 		else
 			merged += is_new;
 		extend_stage(stage, one);
 	}
 	put_int(view->call->reply, "stages_more", merged);
 	json_decref(given);
-	return error;
+}
+
+/* names are the stages of member_names.h. */
+static void
+put_suffix(json_t *stage, const json_t *names)
+{
+	if (json_array_size(names) == 0)
+		put_string(stage, "suffix", "");
+	EACH_ITEM (named, names)
+		if (get_string(named, "name") && get_count(named, "first") == get_count(stage, "first") &&
+		    get_count(named, "last") == get_count(stage, "last"))
+			put_format(stage, "suffix", "/%s", get_string(named, "name"));
 }
 
 /* ---- members ---- */
@@ -189,6 +187,12 @@ mark_of(enum task_state state, bool retried)
 	return task_state_is_failure(state) ? 'f' : 'c';
 }
 
+static bool
+is_kept(const struct job_view *view, uint32_t number)
+{
+	return view->job.data.retry_of && view->tries.owners[number] != view->tries.shown;
+}
+
 /* Returns the character for a member. *node is the znode that has its times, if any. */
 static char
 look_up_member(const struct job_view *view, uint32_t number, struct node *node)
@@ -206,40 +210,25 @@ look_up_member(const struct job_view *view, uint32_t number, struct node *node)
 		    task->phase == TASK_CLAIMED ? task->aux.claim->run > 1 : task->runs);
 	if (live && block < live->block_count && live->blocks[block])
 		end = live->blocks[block]->ends[number % MULTI_TASKS_MAX];
-	if (node && job_member_id(&view->job, number, &id))
+	if (node && job_tries_find_member(&view->tries, number, &id))
 		*node = node_of_token(NODE_RESULT, id.queue, id.seg, id.token);
-	if (!live && !(view->job.summary && view->job.summary->has_members))
+	if (!live && !(view->job.summary && view->job.summary->has_members) && !is_kept(view, number))
 		return '?';
 	return mark_of(end < STATE_DONE ? STATE_DONE : end, false);
 }
 
 static void
-add_notable(struct job_view *view, enum notable why, int stage, uint32_t number)
-{
-	static const char *const words[NOTABLES] = { "failed", "retried", "slow" };
-	char text[ID_MAX + 1];
-	struct task_id id;
-
-	if (view->notable_counts[why] == NOTABLE_MAX || !job_member_id(&view->job, number, &id))
-		return;
-	id_write(&id, text);
-	EACH_ITEM (row, view->notable)
-		if (has_string(row, "id", text))
-			return;
-	view->notable_counts[why]++;
-	add_value(view->notable, json_pack("{ss si ss}", "id", text, "stage", stage, "why", words[why]));
-}
-
-static void
-plan_sample(struct job_view *view, int stage, uint32_t number, int weight)
+plan_sample(struct job_view *view, json_t *stage, uint32_t number)
 {
 	struct node node = { 0 };
 
 	look_up_member(view, number, &node);
+	if (node.kind != NODE_CLAIM && node.kind != NODE_RESULT)
+		return;
 	plan_get(&view->call->plan, 0, (uint64_t)view->sample_count, node,
 	    node.kind == NODE_CLAIM ? REC_BYTES : REC_RESULT, false);
 	*(struct sample *)array_add(&view->samples, &view->sample_count, &view->sample_room, sizeof *view->samples) =
-	    (struct sample){ .stage = stage, .number = number, .weight = weight };
+	    (struct sample){ stage, -1 };
 }
 
 /* part is a stage, or the whole job. */
@@ -266,33 +255,34 @@ sample_weight(const struct job_view *view, const json_t *stage)
 	return weight;
 }
 
-/* Counts the members of a stage, and plans the reads for its sample. */
+/* Counts the members of a stage, and plans the reads for its times and errors. */
 static void
-examine_stage(struct job_view *view, json_t *stage, int index)
+examine_stage(struct job_view *view, json_t *stage)
 {
-	const int weight = sample_weight(view, stage);
-	int done = 0, skipped = 0, failed = 0, running = 0, position = 0;
-	uint32_t number;
+	const int weight = sample_weight(view, stage), size = (int)get_count(stage, "size");
+	const int failure_weight = 1 + (int)get_count(view->call->reply, "failed") / SAMPLE_SIZE;
+	int done = 0, skipped = 0, failed = 0, running = 0, kept = 0, position = 0;
+	struct task_id id;
 
-	for (struct numbers numbers = { .rest = get_string(stage, "numbers") }; numbers_next(&numbers, &number);) {
+	EACH_NUMBER (number, get_string(stage, "numbers")) {
 		const char mark = look_up_member(view, number, NULL);
-		const bool runs = mark == 'r' || mark == 'R', in_sample = position++ % weight == 0;
+		const bool in_sample = position++ % weight == 0 || position == size;
 
+		if ((in_sample && !strchr("wWh", mark)) || (mark == 'f' && failed % failure_weight == 0))
+			plan_sample(view, stage, number);
 		done += mark == 'd';
 		skipped += mark == 'c';
 		failed += mark == 'f';
-		running += runs;
-		if (strchr("fRW", mark))
-			add_notable(view, mark == 'f' ? NOTABLE_FAILED : NOTABLE_RETRIED, index, number);
-		if (in_sample ? !strchr("wWh", mark) : runs && running <= OLDEST_RUNNING)
-			plan_sample(view, index, number, in_sample ? weight : 0);
+		running += mark == 'r' || mark == 'R';
+		kept += is_kept(view, number);
+		if (size == 1 && job_tries_find_member(&view->tries, number, &id))
+			put_id(stage, "id", &id);
 	}
+	put_int(stage, "kept", kept);
 	put_int(stage, "done", done);
 	put_int(stage, "skipped", skipped);
 	put_int(stage, "failed", failed);
 	put_int(stage, "running", running);
-	if (weight > 1)
-		put_bool(view->call->reply, "sampled", true);
 }
 
 /* Narrows "numbers" and "workers" to the requested range. Returns how many members are left. */
@@ -341,118 +331,81 @@ put_states(const struct job_view *view, json_t *stage)
 	free(states);
 }
 
-/* ---- times ---- */
+/* ---- times and errors ---- */
+
+/* Counts a failed member in the group for its error. The first member of a group is its example. */
+static void
+add_error(json_t *stage, const struct zk_reply *reply)
+{
+	json_auto_t *member = describe_ended(reply);
+	json_t *group = ensure_object(ensure_object(stage, "errors"), get_string_or(member, "error_hash", ""));
+
+	if (!get_count(group, "count") || get_count(member, "member") < get_count(group, "member"))
+		replace_members(group,
+		    copy_members(copy_members(json_object(), group, "count"), member,
+			"id member state exit signal error_line error_hash"));
+	add_int(group, "count", 1);
+}
 
 static void
 on_sample(void *context, const struct zk_reply *reply)
 {
 	struct job_view *view = context;
 	struct sample *sample = &view->samples[reply->arg];
-	const struct rec_result *result = &reply->record.result;
+	const struct outcome *outcome = &reply->record.result.outcome;
+	json_t *stage = sample->stage;
 
 	assert(reply->arg < (uint64_t)view->sample_count);
 	if (!has_record(reply))
 		return;
-	if (reply->node.kind == NODE_CLAIM) {
-		sample->start_ms = reply->stat.ctime_ms;
+	const int64_t start_ms = reply->node.kind == NODE_CLAIM ? reply->stat.ctime_ms : outcome->started_wall_ms;
+
+	if (!get_time(stage, "started") || start_ms < get_time(stage, "started"))
+		put_time(stage, "started", start_ms);
+	if (reply->node.kind == NODE_CLAIM)
 		return;
-	}
-	sample->start_ms = result->outcome.started_wall_ms;
-	sample->end_ms = MAX(result->outcome.ended_wall_ms, sample->start_ms);
-	sample->done = result->outcome.state == STATE_DONE;
-	if (result->attempt > 2)
-		add_notable(view, NOTABLE_RETRIED, sample->stage, sample->number);
+	const int64_t end_ms = MAX(outcome->ended_wall_ms, start_ms);
+
+	if (start_ms && end_ms > get_time(stage, "ended") && count_ended(stage) == get_count(stage, "size"))
+		put_time(stage, "ended", end_ms);
+	if (start_ms && outcome->state == STATE_DONE)
+		sample->run_ms = end_ms - start_ms;
+	if (task_state_is_failure(outcome->state))
+		add_error(stage, reply);
 }
 
-static int64_t
-duration_ms(const struct job_view *view, const struct sample *sample)
-{
-	if (!sample->start_ms)
-		return 0;
-	return (sample->end_ms ? sample->end_ms : ensemble_clock_now(view->call->handle)) - sample->start_ms;
-}
-
-/* The longest first. */
 static int
 compare_samples(const void *a, const void *b)
 {
 	const struct sample *one = a, *other = b;
 
-	if (!one->end_ms != !other->end_ms)
-		return one->end_ms ? 1 : -1;
-	const int64_t difference = (other->end_ms - other->start_ms) - (one->end_ms - one->start_ms);
-	return difference ? (difference > 0) - (difference < 0) : (int)one->number - (int)other->number;
+	return (one->run_ms > other->run_ms) - (one->run_ms < other->run_ms);
 }
 
-#define EACH_SAMPLE(sample, view, index) \
-	for (const struct sample *sample = (view)->samples; sample != (view)->samples + (view)->sample_count; \
-	     sample++) \
-		if (sample->stage == (index) && sample->start_ms)
-
+/* The samples must be sorted. */
 static void
-put_times(struct job_view *view, json_t *stage, int index)
+put_median(const struct job_view *view, json_t *stage)
 {
-	int64_t started_ms = NEVER, ended_ms = 0, median_ms = -1;
-	json_t *samples = put_value(stage, "samples", json_array());
 	int done = 0, seen = 0;
 
-	EACH_SAMPLE (sample, view, index) {
-		started_ms = MIN(started_ms, sample->start_ms);
-		ended_ms = MAX(ended_ms, sample->end_ms);
-		done += sample->done;
-		json_t *times = add_value(samples, json_pack("{si}", "weight", sample->weight));
-		put_int(times, "start_ms", sample->start_ms);
-		if (sample->end_ms)
-			put_int(times, "end_ms", sample->end_ms);
-	}
-	EACH_SAMPLE (sample, view, index)
-		if (sample->done && seen++ == done / 2)
-			put_ms(stage, "median_seconds", median_ms = duration_ms(view, sample));
-	EACH_SAMPLE (sample, view, index)
-		if (median_ms >= 0 && duration_ms(view, sample) > MAX(SLOW_FACTOR * median_ms, SLOW_MIN_MS))
-			add_notable(view, NOTABLE_SLOW, index, sample->number);
-	put_time(stage, "started", started_ms == NEVER ? 0 : started_ms);
-	if (count_ended(stage) == get_count(stage, "size"))
-		put_time(stage, "ended", ended_ms);
-}
-
-/* Divides the time until the expected end of the job among the stages, by the members that they have left. */
-static void
-put_expected_times(const struct job_view *view, int64_t from_ms)
-{
-	const json_t *reply = view->call->reply;
-	const int64_t end_ms = get_time(reply, "expected_end");
-	int64_t total = 0, before = 0;
-
-	EACH_ITEM (stage, view->stages)
-		total += get_count(stage, "size") - count_ended(stage);
-	EACH_ITEM (stage, from_ms && end_ms > from_ms ? view->stages : NULL) {
-		const int64_t left = get_count(stage, "size") - count_ended(stage);
-
-		if (left && !get_time(stage, "started"))
-			put_time(stage, "expected_start", from_ms + (end_ms - from_ms) * before / total);
-		before += left;
-		if (left)
-			put_time(stage, "expected_end", from_ms + (end_ms - from_ms) * before / total);
-	}
-}
-
-/* The timeline ends with the last recorded time, so that it does not change merely because time passes. */
-static void
-put_timeline(struct job_view *view)
-{
-	int64_t start_ms = NEVER, end_ms = 0;
-
 	for (int i = 0; i < view->sample_count; i++)
-		if (view->samples[i].start_ms) {
-			start_ms = MIN(start_ms, view->samples[i].start_ms);
-			end_ms = MAX(end_ms, MAX(view->samples[i].start_ms, view->samples[i].end_ms));
-		}
-	put_expected_times(view, end_ms);
-	if (!end_ms)
-		return;
-	put_time(view->call->reply, "timeline_start", start_ms);
-	put_time(view->call->reply, "timeline_end", end_ms);
+		done += view->samples[i].stage == stage && view->samples[i].run_ms >= 0;
+	for (int i = 0; i < view->sample_count; i++)
+		if (view->samples[i].stage == stage && view->samples[i].run_ms >= 0 && seen++ == done / 2)
+			put_ms(stage, "median_seconds", view->samples[i].run_ms);
+}
+
+/* Replaces the groups of add_error() by a list of the largest ones. */
+static void
+put_errors(json_t *stage)
+{
+	json_t *groups = json_array(), *group;
+	const char *hash;
+
+	json_object_foreach (json_object_get(stage, "errors"), hash, group)
+		json_array_append(groups, group);
+	sort_rows(groups, "count");
+	put_rows(stage, "errors", groups, ERRORS_MAX);
 }
 
 /* ---- the method ---- */
@@ -460,19 +413,24 @@ put_timeline(struct job_view *view)
 static int
 describe_members(struct job_view *view, const json_t *task)
 {
-	int error = find_stages(view, get_string(task, "name"));
+	const json_t *names;
+	int error = names_load(view->call, &view->job, &names);
 
+	if (error != ZKQ_OK)
+		return error;
+	find_stages(view, task);
 	EACH_ITEM (stage, view->stages) {
-		examine_stage(view, stage, (int)stage_index);
+		put_suffix(stage, names);
+		examine_stage(view, stage);
 		put_states(view, stage);
 	}
-	if (error == ZKQ_OK)
-		error = call_read(view->call, on_sample, view);
+	error = call_read(view->call, on_sample, view);
 	if (view->sample_count)
 		qsort(view->samples, (size_t)view->sample_count, sizeof *view->samples, compare_samples);
-	EACH_ITEM (stage, view->stages)
-		put_times(view, stage, (int)stage_index);
-	put_timeline(view);
+	EACH_ITEM (stage, view->stages) {
+		put_median(view, stage);
+		put_errors(stage);
+	}
 	return error;
 }
 
@@ -487,7 +445,7 @@ describe_single_task(struct job_view *view, const json_t *task)
 		state++;
 	const bool retried = json_array_size(json_object_get(task, "attempts")) > 0;
 	put_format(stage, "states", "%c", state < STATES ? mark_of(state, retried) : '?');
-	copy_members(stage, task, "name started ended");
+	copy_members(stage, task, "id name started ended");
 	copy_members(stage, view->call->reply, "size done skipped failed running");
 	put_int(view->call->reply, "stages_more", 0);
 }
@@ -501,7 +459,6 @@ inspect_job(struct zkq_call *call, const struct found_task *found, void *context
 	put_value(call->reply, "task", copy_members(json_object(), found->object, TASK_MEMBERS));
 	json_object_del(json_object_get(found->object, "job"), "members");
 	view->error = put_progress(call, call->reply, found->object, &view->job);
-	put_string(call->reply, "retry_of", view->job.data.retry_of);
 	view->live = found->task && found->task->is_job ? found->task->job : NULL;
 	view->ends = view->live ? NULL : job_member_states(&view->job);
 	if (view->error == ZKQ_OK && view->job.name[0])
@@ -520,35 +477,66 @@ take_error(void *context, int index, json_t *task)
 }
 
 static void
-take_notable(void *rows, int index, json_t *task)
+take_try(void *context, int index, json_t *task)
 {
-	json_t *row = json_array_get(rows, (size_t)index), *attempts = json_object_get(task, "attempts");
+	struct zkq_call *call = context;
 
-	copy_members(row, json_array_get(attempts, json_array_size(attempts) - 1), "error_line");
-	copy_members(row, task, TASK_MEMBERS);
+	if (json_object_get(task, "error"))
+		return;
+	job_add_error(call, task);
+	json_object_del(json_object_get(task, "job"), "members");
+	add_value(ensure_array(call->reply, "tries"), copy_members(json_object(), task, TASK_MEMBERS));
+}
+
+static int
+put_tries(struct zkq_call *call, const struct job_tries *tries)
+{
+	const char **ids = arena_alloc(&call->arena, (size_t)tries->count * sizeof *ids);
+
+	for (int i = 0; i < tries->count; i++)
+		ids[i] = tries->jobs[i].name;
+	return get_tasks(call, ids, tries->count, take_try, call);
+}
+
+/* Sets *id to the try or the single task that the request asks for. */
+static int
+find_job(struct job_view *view, const json_t *request, struct task_id *id)
+{
+	int error = resolve_prefix(view->call, get_string(request, "id"), id);
+
+	if (error == ZKQ_OK && token_is_member(id->token, NULL, NULL)) {
+		error = job_read_of_member(view->call, id, &view->job);
+		*id = view->job.id;
+	}
+	if (error != ZKQ_OK)
+		return error;
+	error = job_tries_read(view->call, id, get_bool(request, "exact"), &view->tries);
+	if (error == ZKQ_OK)
+		*id = view->tries.jobs[view->tries.shown - 1].id;
+	return error == ZKQ_ENOENT ? ZKQ_OK : error;
 }
 
 static int
 run_get(struct zkq_call *call, const json_t *request)
 {
-	struct job_view view = { .call = call,
-		.stages = put_value(call->reply, "stages", json_array()),
-		.notable = put_value(call->reply, "notable", json_array()) };
+	struct job_view view = { .call = call, .stages = put_value(call->reply, "stages", json_array()) };
 	char text[ID_MAX + 1];
 	const char *ids[] = { text };
 	struct task_id id;
 
 	if (get_int(request, "first", 0) > get_int(request, "last", MEMBER_NUMBER_MAX))
 		return call_fail(call, ZKQ_EREQUEST, "first: must not be greater than last");
-	int error = resolve_prefix(call, get_string(request, "id"), &id);
-	if (error == ZKQ_OK && token_is_member(id.token, NULL, NULL))
-		error = job_read_of_member(call, &id, &view.job);
+	int error = find_job(&view, request, &id);
+
 	if (error == ZKQ_OK) {
-		id_write(view.job.name[0] ? &view.job.id : &id, text);
+		id_write(&id, text);
 		error = inspect_tasks(call, ids, 1, inspect_job, take_error, &view);
 	}
 	if (error == ZKQ_OK)
-		error = view.error != ZKQ_OK ? view.error : get_tasks_of_rows(call, view.notable, take_notable);
+		error = view.error;
+	if (error == ZKQ_OK && view.tries.count > 1)
+		error = put_tries(call, &view.tries);
+	job_tries_free(&view.tries);
 	job_info_free(&view.job);
 	free(view.samples);
 	free(view.ends);
@@ -561,6 +549,7 @@ const struct method method_job_get = {
 	.params =
 	    (const struct param[]){
 		{ "id", PARAM_STRING, .required = true },
+		{ "exact", .type = PARAM_BOOLEAN },
 		{ "first", PARAM_INTEGER, .max = MEMBER_NUMBER_MAX },
 		{ "last", PARAM_INTEGER, .max = MEMBER_NUMBER_MAX },
 		{ 0 },

@@ -21,7 +21,7 @@ job_stages(const struct job_info *job)
 
 	EACH_ITEM (stage, stages)
 		size += get_string(stage, "numbers") ? numbers_count(get_string(stage, "numbers")) : INT32_MAX;
-	if (stages && size == job->size)
+	if (stages && (size == job->size || (job->data.retry_of && size > job->size && size <= JOB_SIZE_MAX)))
 		return stages;
 	json_decref(stages);
 	return json_array();
@@ -69,14 +69,15 @@ put_progress(struct zkq_call *call, json_t *row, const json_t *task, struct job_
 	const int64_t failed = count_states(task, "failed timeout lost expired");
 	const int64_t running = count_states(task, "running stopping");
 	const int64_t size = get_int(json_object_get(task, "job"), "size", 1), started_ms = get_time(task, "started");
+	const int64_t kept = get_count(json_object_get(task, "job"), "kept");
 	const bool is_job = json_object_get(task, "job") != NULL;
 	struct task_id id;
 
 	job_info_free(job);
 	int error = is_job && id_parse(get_string(task, "id"), &id) ? job_read(call, &id, job) : ZKQ_OK;
 	put_string(row, "kind", is_job ? find_kind(job) : "task");
-	put_int(row, "size", size);
-	put_int(row, "done", done);
+	put_int(row, "size", size + kept);
+	put_int(row, "done", done + kept);
 	put_int(row, "skipped", skipped);
 	put_int(row, "failed", failed);
 	put_int(row, "running", running);

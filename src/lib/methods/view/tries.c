@@ -1,0 +1,132 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tries.c: follows the chain of retries in both directions; see "Retries" in PROTOCOL.md.
+ */
+#include "config.h"
+
+#include "lib/methods/view/tries.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "core/util/alloc.h"
+#include "core/util/array.h"
+#include "lib/reader/retry_key.h"
+
+/* Returns ZKQ_ENOENT where the chain ends. */
+static int
+insert_try(struct zkq_call *call, struct job_tries *tries, const struct task_id *id, int position)
+{
+	struct job_info job = { 0 };
+	const int error = tries->count < RETRY_CHAIN_MAX ? job_read(call, id, &job) : ZKQ_ENOENT;
+
+	if (error != ZKQ_OK)
+		return error;
+	array_add(&tries->jobs, &tries->count, &tries->room, sizeof job);
+	memmove(tries->jobs + position + 1, tries->jobs + position, (size_t)(tries->count - 1 - position) * sizeof job);
+	tries->jobs[position] = job;
+	return ZKQ_OK;
+}
+
+static int
+read_earlier_tries(struct zkq_call *call, struct job_tries *tries)
+{
+	struct task_id id;
+	int error = ZKQ_OK;
+
+	while (error == ZKQ_OK && tries->jobs->data.retry_of && id_parse(tries->jobs->data.retry_of, &id) &&
+	    strcmp(id.queue, tries->jobs->id.queue) == 0)
+		error = insert_try(call, tries, &id, 0);
+	return error == ZKQ_ENOENT ? ZKQ_OK : error;
+}
+
+static int
+read_later_tries(struct zkq_call *call, struct job_tries *tries)
+{
+	int error = ZKQ_OK;
+
+	while (error == ZKQ_OK && tries->jobs[tries->count - 1].summary) {
+		struct task_id id = tries->jobs[tries->count - 1].id;
+		const struct zk_reply *label = call_get(call, node_label(&id, LABEL_RETRIED), REC_KEY);
+
+		if ((error = call_await(call)) != ZKQ_OK)
+			break;
+		id = retry_key_read(label, &id);
+		error = insert_try(call, tries, &id, tries->count);
+	}
+	return error == ZKQ_ENOENT ? ZKQ_OK : error;
+}
+
+static void
+add_member(struct job_tries *tries, uint32_t number)
+{
+	tries->owners[number] = (uint16_t)tries->shown;
+	tries->highest = MAX(tries->highest, number);
+}
+
+static int
+on_member(void *tries, const struct task_id *id)
+{
+	uint32_t number;
+
+	if (token_is_member(id->token, NULL, &number))
+		add_member(tries, number);
+	return ZKQ_OK;
+}
+
+/* Advances to the next try, whose members replace those of earlier ones. */
+static int
+show_next_try(struct zkq_call *call, struct job_tries *tries)
+{
+	const struct job_info *job = &tries->jobs[tries->shown++];
+	const struct filter filter = filter_parse(NULL, SELECT_ALL);
+	struct member_search search = { .job = job, .filter = &filter, .each = on_member, .context = tries };
+
+	EACH_NUMBER (number, job->data.numbers)
+		add_member(tries, number);
+	return job->data.numbers ? ZKQ_OK : job_members(call, &search);
+}
+
+int
+job_tries_read(struct zkq_call *call, const struct task_id *id, bool exact, struct job_tries *tries)
+{
+	int error = insert_try(call, tries, id, 0);
+
+	if (error == ZKQ_OK)
+		error = read_earlier_tries(call, tries);
+	const int named = tries->count;
+
+	if (error == ZKQ_OK)
+		error = read_later_tries(call, tries);
+	tries->owners = xcalloc(MEMBER_NUMBER_MAX + 1, sizeof *tries->owners);
+	while (error == ZKQ_OK && tries->shown < (exact ? named : tries->count))
+		error = show_next_try(call, tries);
+	return error;
+}
+
+const char *
+job_tries_list_members(const struct job_tries *tries, struct arena *arena)
+{
+	struct number_list list = { 0 };
+
+	for (uint32_t number = 0; number <= tries->highest; number++)
+		if (tries->owners[number])
+			numbers_add(arena, &list, number, number);
+	return list.text;
+}
+
+bool
+job_tries_find_member(const struct job_tries *tries, uint32_t number, struct task_id *id)
+{
+	return tries->owners[number] && job_member_id(&tries->jobs[tries->owners[number] - 1], number, id);
+}
+
+void
+job_tries_free(struct job_tries *tries)
+{
+	for (int i = 0; i < tries->count; i++)
+		job_info_free(&tries->jobs[i]);
+	free(tries->jobs);
+	free(tries->owners);
+}
