@@ -48,8 +48,12 @@ RECORD_STREAM = """{
     };
 }"""
 
-# Imports one of the modules that the page itself uses. Their addresses contain a version.
-IMPORT_MODULE = "window.importModule = name => import(new URL(name, document.querySelector('script').src));"
+# Imports one of the modules that the page itself uses. Their addresses contain a version, and are relative to the
+# address at which the page was loaded.
+IMPORT_MODULE = """{
+    const page = location.href;
+    window.importModule = name => import(new URL(name, new URL(document.querySelector('script').getAttribute('src'), page)));
+}"""
 
 # Returns the visible texts that overlap another text or leave the window. Text that an ancestor clips is not visible.
 FIND_LAYOUT_PROBLEMS = """

@@ -48,6 +48,13 @@ def press(page, verb, *preview, within="main"):
         page.wait_for_text(*preview, selector=".confirm")
 
 
+def choose(page, name, value, *preview):
+    page.wait(lambda: page.texts(".confirm [data-choice=%s]" % name), "the dialog offers " + name)
+    page.run("const e = document.querySelector(arguments[0]); e.value = arguments[1]; e.dispatchEvent(new Event('change'))",
+             ".confirm [data-choice=%s]" % name, value)
+    page.wait_for_text(*preview, selector=".confirm .preview")
+
+
 def confirm(page, **fields):
     page.wait(lambda: page.text(".confirm .verb:enabled"), "the preview has arrived")
     assert (problems := page.layout_problems((320, 1440))) == [], problems
@@ -68,7 +75,7 @@ def take_outcome(page, *texts):
 def act(page, verb, *preview, **fields):
     press(page, verb, *preview)
     confirm(page, **fields)
-    return take_outcome(page, ": done.")
+    return take_outcome(page, ": submitted." if verb in ("Retry", "Run now") else ": done.")
 
 
 class Actions(unittest.TestCase):
@@ -88,7 +95,7 @@ class Actions(unittest.TestCase):
         late = submit_and_wait(cluster, *FAIL)
         page.click(".confirm [value=default]")
         confirm(page)
-        retry, = take_outcome(page, "done.")
+        retry, = take_outcome(page, "submitted.")
         self.assertEqual([status(cluster, task).get("retried_as") for task in (ours, theirs, late)], [retry, None, None])
 
         cluster.result(retry)
@@ -149,17 +156,10 @@ class Actions(unittest.TestCase):
         fixed.touch()
         retry, = act(page, "Retry", "(2 members)")
         self.assertEqual(cluster.result(retry)["state"], "done")
-        page.wait_for_text("Retried as", retry)
-        page.visit("/job/" + retry, "Retry of", job)
+        page.wait_for_text("3 of 3 members done. This is try 2.", retry)
 
     def test_pipeline(self):
         """Neither a final stage nor a corrected schedule is a dead end."""
-        def choose(name, value, *preview):
-            page.wait(lambda: page.texts(".confirm [data-choice=%s]" % name), "the dialog offers " + name)
-            page.run("const e = document.querySelector(arguments[0]); e.value = arguments[1]; e.dispatchEvent(new Event('change'))",
-                     ".confirm [data-choice=%s]" % name, value)
-            page.wait_for_text(*preview, selector=".confirm .preview")
-
         def set_schedule(first, second):
             path.write_text("stages: {a: {shell: '%s'}, b: {after: a, shell: '%s'}, c: {final: true, shell: 'true'}}"
                             % (first, second), encoding="ascii")
@@ -172,13 +172,16 @@ class Actions(unittest.TestCase):
             cluster.result(run)
             set_schedule("echo", "true")
             page.visit("/job/" + run, "failed")
-            press(page, "Retry", "final stage c has run", "runs b (1 member)")
-            choose("definition", "reread", "a succeeded with another definition")
-            choose("changed", "keep_results", "keeps results")
-            choose("from", "a", "runs a (1 member)")
+            press(page, "Retry", "final stage c has run", "runs b, c")
+            choose(page, "definition", "reread", "a succeeded with another definition")
+            choose(page, "changed", "keep_results", "keeps results")
+            choose(page, "from", "a", "runs a, b, c")
             confirm(page)
-            retry, = take_outcome(page, "done.")
+            retry, = take_outcome(page, "submitted.")
             self.assertEqual(cluster.result(retry)["job"]["counts"], {"done": 3})
+            page.wait_for_text("3 of 3 members done")
+            press(page, "Retry")
+            choose(page, "from", "b", "runs b, c")
 
     @stories.slow
     def test_scheduled_job(self):
@@ -213,7 +216,7 @@ class Actions(unittest.TestCase):
         confirm(page, env="north")
         page.wait_for_text("is not a variable", selector=".confirm")
         confirm(page, env="REGION=a=b", args="two words", scheduled_time="2024-02-29T03:00")
-        run, = take_outcome(page, "Run export now: done.")
+        run, = take_outcome(page, "Run export now: submitted.")
         cluster.result(run)
         self.assertIn("two words/a=b/2024-02-29T03:00", zkq(cluster, "logs", run))
         page.wait_for_text(run, selector=".runs")
@@ -405,6 +408,8 @@ class EveryAction(teams.TeamCase):
                 sign_in(key)
                 perform(set(actions) - methods, "failed.")
                 self.assertEqual(in_effect(), done, key)
-                perform(methods - done, ": done.")
+                submitting = {"task.retry", "schedule.run"}
+                perform(methods - done - submitting, ": done.")
+                perform((methods - done) & submitting, ": submitted.")
                 done |= methods
                 cluster.wait(lambda: in_effect() == done, 60, "the actions of key %s have taken effect" % key)

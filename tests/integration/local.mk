@@ -32,6 +32,7 @@ EXTRA_DIST += \
 	%D%/confinement.py \
 	%D%/console.py \
 	%D%/consoleactions.py \
+	%D%/consolejobs.py \
 	%D%/consolelimits.py \
 	%D%/consolereading.py \
 	%D%/containers.py \

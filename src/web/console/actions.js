@@ -37,14 +37,16 @@ const verbButton = (action, subject, line) =>
 	);
 
 /** The button of a step. A user who may not act gets only the command. */
-export function control({ command: argv, action }, subject) {
+export function control({ command: argv, action, canDismiss = true }, subject) {
 	if (!argv || (!action && REPEATS_PAGE.test(argv.join(' ')))) return null;
 	if (!action || !isAllowed(action)) return command({ command: argv });
 	return h(
 		'span.command',
 		{ key: action.method },
 		verbButton(action, subject, shellLine(argv)),
-		action.method === 'task.retry' && verbButton({ ...action, method: 'task.dismiss' }, subject),
+		action.method === 'task.retry' &&
+			canDismiss &&
+			verbButton({ ...action, method: 'task.dismiss' }, subject),
 	);
 }
 
@@ -70,8 +72,7 @@ export const workerStep = (verb, workers) => ({
 });
 
 const TASK_VERBS = {
-	retry: task =>
-		(markOf(task.state) === 'failed' || (task.job && task.state === 'cancelled')) && !task.retried_as,
+	retry: task => (markOf(task.state) === 'failed' || task.state === 'cancelled') && !task.retried_as,
 	release: task => task.state === 'held',
 	hold: task => task.state !== 'held' && (task.job ? isLive(task) : markOf(task.state) === 'waiting'),
 	cancel: isLive,
@@ -85,6 +86,7 @@ export const taskSteps = tasks =>
 			ids.length > 0 && {
 				command: ['zkq', verb, ...ids],
 				action: { method: 'task.' + verb, request: { ids } },
+				canDismiss: tasks.some(task => markOf(task.state) === 'failed'),
 			}
 		);
 	});

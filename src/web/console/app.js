@@ -225,7 +225,7 @@ function onKey(event) {
 }
 
 function onClick(event) {
-	const anchor = event.target.closest('a');
+	const anchor = event.target.closest('a[href]');
 	// A click on the backdrop closes a dialog, unless it is part of the double click that has opened it.
 	if (event.target.matches('dialog') && event.detail < 2) event.target.close();
 	if (!anchor || event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
@@ -233,7 +233,7 @@ function onClick(event) {
 	event.preventDefault();
 	if (isDownload(anchor)) return followDownload(anchor);
 	scrollTarget = null;
-	go(anchor.href);
+	go(anchor.getAttribute('href'));
 }
 
 /** Changing the history delays the next page by several milliseconds, so it is done only if necessary. */

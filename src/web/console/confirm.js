@@ -58,7 +58,7 @@ const chosenRows = ({ preview, queues }) => targets(preview).filter(row => queue
 /** Whether the action concerns only the task that the user pointed at, and neither stops nor hides it. */
 function isHarmless({ action: { method, request }, preview: { rows } }) {
 	const isOneTask = request.ids?.length === 1 && rows.length === 1 && !rows[0].isJob && !rows[0].isSkipped;
-	if (rows[0]?.item?.changed_schedule) return false;
+	if (rows[0]?.item?.schedule) return false;
 	return isOneTask && ['task.retry', 'task.hold', 'task.release'].includes(method);
 }
 
@@ -99,7 +99,8 @@ export async function beginAction(action, subject) {
 function addOffers({ preview, offers }) {
 	const items = preview.rows.filter(row => row.item && !row.isDependent).map(row => row.item);
 	if (items.length === 1) offers.stages = items[0].stage_names ?? offers.stages;
-	offers.reread ||= items.every(item => item.changed_schedule) && items.length > 0;
+	offers.reread ||= items.every(item => item.schedule && item.state !== 'done') && items.length > 0;
+	offers.again ||= items.some(item => item.existed);
 	offers.changed ||= items.some(item => item.changed);
 }
 
@@ -115,7 +116,7 @@ async function updatePreview(asked) {
 		return reportFailure(titleOf(asked), asked.preview.error);
 	}
 	const queues = queuesOf(targets(asked.preview));
-	if (queues.length === 1) asked.queues = queues;
+	if (queues.length <= 1) asked.queues = queues;
 	addOffers(asked);
 	page.redraw();
 	// Stages whose files are lost have to run again in any case.
@@ -132,7 +133,7 @@ function changeRequest(asked, parameters) {
 
 function retryChoices(asked) {
 	const { offers, action, preview } = asked;
-	const { from, reread, rerun_changed, keep_results } = action.request;
+	const { again, from, reread, rerun_changed, keep_results } = action.request;
 	const choice = (key, current, toParameters, more = []) => {
 		const [label, options] = S.retryChoices[key];
 		const onchange = ({ target }) => changeRequest(asked, toParameters(target.value));
@@ -146,6 +147,7 @@ function retryChoices(asked) {
 	};
 	const final = preview?.rows.find(row => row.item?.final)?.item.final;
 	return [
+		offers.again && choice('again', again && 'again', value => ({ again: value !== '' })),
 		offers.reread && choice('definition', reread && 'reread', value => ({ reread: value !== '' })),
 		offers.stages?.length > 1 &&
 			choice(
@@ -155,10 +157,14 @@ function retryChoices(asked) {
 				offers.stages.map(stage => [stage, stage]),
 			),
 		offers.changed &&
-			choice('changed', (rerun_changed && 'rerun_changed') || (keep_results && 'keep_results'), value => ({
-				rerun_changed: value === 'rerun_changed',
-				keep_results: value === 'keep_results',
-			})),
+			choice(
+				'changed',
+				(rerun_changed && 'rerun_changed') || (keep_results && 'keep_results'),
+				value => ({
+					rerun_changed: value === 'rerun_changed',
+					keep_results: value === 'keep_results',
+				}),
+			),
 		final && h('p', S.finalStage(final)),
 	];
 }
@@ -199,7 +205,7 @@ function describePreview({ action: { method }, preview }) {
 	const choices = changesTasks(method) ? queuesOf(targets(preview)) : [];
 	return [
 		preview.note && h('p', preview.note),
-		changesTasks(method) && choices.length === 0 && h('p', S.nothing),
+		changesTasks(method) && preview.rows.length === 0 && h('p', S.nothing),
 		choices.length > 1 && h('p', S.chooseQueues),
 		preview.rows.length > 0 &&
 			h(

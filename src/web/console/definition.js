@@ -163,12 +163,12 @@ export const filesLink = (task, text) =>
 const taskLink = id => typeof id === 'string' && link(taskAddress(id), id);
 
 /** What a task or job has returned, and what users have done to it. */
-export const resultRows = (task, retryOf = task.task?.retry_of) => [
+export const resultRows = task => [
 	descriptionRow(task),
 	[S.returned, task.files_bytes > 0 && filesLink(task)],
 	[S.result, block(task.result)],
 	[T.task.heldBy, task.held && T.remark(task.held.by, task.held.reason)],
 	[S.cancelledBy, task.cancelled_by && T.remark(task.cancelled_by, task.reason !== task.state && task.reason)],
-	[S.retryOf, taskLink(retryOf)],
-	[T.task.retriedAs, taskLink(task.retried_as)],
+	[S.retryOf, !task.job && taskLink(task.task?.retry_of)],
+	[T.task.retriedAs, !task.job && taskLink(task.retried_as)],
 ];

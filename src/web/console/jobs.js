@@ -26,7 +26,8 @@ const FILTERS = ['queue', 'name', 'worker', 'user', 'schedule', 'error', 'job'];
 const FAILED = ['failed', 'timeout', 'lost', 'expired'];
 const STATES = { running: ['running', 'stopping'], waiting: ['waiting', 'blocked', 'delayed', 'held'], failed: FAILED };
 const FIELDS = (
-	'id name queue state reason job member worker claimed started ended run_seconds error_line ' + 'message attempt'
+	'id name queue state reason job member worker claimed started ended run_seconds error_line ' +
+	'message attempt member_name job_name retried_as'
 ).split(' ');
 const MAX_EXAMINED = 500; // one second of the server's budget for reads; each round of a watch adds as many
 const S = T.jobs;
@@ -50,15 +51,16 @@ export const listRequest = (get, count) => ({
 		?.split(',')
 		.flatMap(state => STATES[state] ?? state),
 	ids: get('job') && [get('job') + '[*]'],
+	earlier_members: get('job') && true,
 	members: get('worker') && true,
 	offset: Number(get('from')) || undefined,
 });
 
 export const watches = () => ({ list: ['task.list', listRequest(param, PAGE_SIZE)] });
 
-const counts = ({ size, counts: { done, running, ...others } }) => ({
-	size,
-	done,
+const counts = ({ size, kept = 0, counts: { done, running, ...others } }) => ({
+	size: size + kept,
+	done: done + kept,
 	running,
 	failed: sum(FAILED.map(state => others[state])),
 });
@@ -131,7 +133,7 @@ export function render({ list, overview, errors }) {
 						nameLink(itemAddress(row), taskName(row)),
 					],
 				],
-				[C.state, 84, '', row => row.state],
+				[C.state, 128, '', S.state],
 				[
 					null,
 					'26%',
@@ -149,7 +151,7 @@ export function render({ list, overview, errors }) {
 					C.done,
 					140,
 					'right wide',
-					row => row.job && doneOf(row.job.counts.done, row.job.size),
+					row => row.job && doneOf(counts(row.job).done, counts(row.job).size),
 				],
 				[
 					C.runningCount,

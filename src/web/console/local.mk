@@ -10,6 +10,7 @@ dist_console_DATA = \
 	%D%/dom.js \
 	%D%/failures.js \
 	%D%/format.js \
+	%D%/graph.js \
 	%D%/icon.svg \
 	%D%/index.html \
 	%D%/job.js \
@@ -27,6 +28,7 @@ dist_console_DATA = \
 	%D%/search.js \
 	%D%/signin.js \
 	%D%/stages.js \
+	%D%/stagetable.js \
 	%D%/strings.js \
 	%D%/style.css \
 	%D%/task.js \

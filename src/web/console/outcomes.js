@@ -13,6 +13,7 @@ const MAX_SUCCESSES = 3; // older ones make room; failures always stay
 const MARKS = {
 	running: 'running',
 	done: 'done',
+	submitted: 'waiting',
 	pending: 'waiting',
 	partial: 'failed',
 	failed: 'failed',
@@ -23,7 +24,7 @@ const S = T.actions;
 let outcomes = []; // newest first
 
 function addOutcome(title, state, errors = []) {
-	const old = outcomes.filter(outcome => outcome.state === 'done').slice(MAX_SUCCESSES - 1);
+	const old = outcomes.filter(({ state }) => state === 'done' || state === 'submitted').slice(MAX_SUCCESSES - 1);
 	const outcome = { title, state, errors, created: [], time: now() };
 	outcomes = [outcome, ...outcomes.filter(other => !old.includes(other))];
 	page.redraw();
@@ -33,11 +34,12 @@ function addOutcome(title, state, errors = []) {
 /** Reports an action that was not attempted. */
 export const reportFailure = (title, error) => addOutcome(title, 'failed', [error]);
 
-function stateOf(results, errors) {
+function stateOf(method, results, errors) {
 	// An error without a code comes from the browser, which cannot know whether the request has arrived.
 	if (errors.some(({ code }) => !code || code === 'OutcomeUnknown' || code === 'Timeout')) return 'unknown';
 	if (errors.length === results.length) return 'failed';
 	if (errors.length > 0) return 'partial';
+	if (method === 'task.retry' || method === 'schedule.run') return 'submitted';
 	return results.some(result => result.pending) ? 'pending' : 'done';
 }
 
@@ -49,7 +51,7 @@ export async function perform(title, method, requests) {
 		results = results.concat(reply.items ?? [], reply.error || !reply.items ? reply : []);
 	}
 	outcome.errors = results.filter(result => result.error).map(({ id, error }) => ({ id, ...error }));
-	outcome.state = stateOf(results, outcome.errors);
+	outcome.state = stateOf(method, results, outcome.errors);
 	if (results.length === 0) outcome.errors.push({ message: S.nothing });
 	outcome.created = results
 		.map(result => (method === 'schedule.run' ? result.id : !result.existed && result.retried_as))

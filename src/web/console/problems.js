@@ -8,6 +8,7 @@ import { address, queueAddress, taskAddress, workerAddress } from './page.js';
 import { T } from './strings.js';
 import { mark, scheduleAddress, table } from './widgets.js';
 
+const FAILED_RUN = ['ScheduleFailed', 'AlwaysFails'];
 const C = T.column;
 
 export function problemMark({ code, level }) {
@@ -17,7 +18,7 @@ export function problemMark({ code, level }) {
 
 export function problemAddress({ kind, subject, queue, id, code, error_hash }) {
 	if (error_hash) return address('/failures');
-	if (kind === 'schedule') return scheduleAddress(subject, queue);
+	if (kind === 'schedule' && !(id && FAILED_RUN.includes(code))) return scheduleAddress(subject, queue);
 	if (code === 'NoWorker') return address('/workers');
 	if (id) return taskAddress(id);
 	return kind === 'worker' ? workerAddress(subject) : kind === 'queue' ? queueAddress(subject) : null;

@@ -15,7 +15,7 @@ const PER_SECTION = 5;
 const MAX_SCHEDULES = 100; // the most that schedule.list returns at once
 const TYPING_PAUSE = 150; // milliseconds without a key before tasks are looked up
 const FILTER = /\b(state|queue|name|worker|user|schedule|error|since|until):(\S+)/g;
-const MEMBER = /^(.+)(\[\d+\])$/; // as taskName() shows it
+const MEMBER = /^(.+?)(\/[^/[]+|(?:\/[^/[]+)?\[\d+\])$/; // as taskName() shows it
 const S = T.search;
 
 let search = null; // while the dialog is open
@@ -60,11 +60,11 @@ function lookUpTasks(filters, text) {
 		const request = listRequest(name => filters[name], PER_SECTION);
 		const byName = searchTasks(request, signal);
 		const ids = /^\S{4,}$/.test(text) ? [text] : [];
-		const [, name, index] = MEMBER.exec(text) ?? [];
-		if (index) {
+		const [, name, member] = MEMBER.exec(text) ?? [];
+		if (member) {
 			await byName;
 			for (const item of search?.tasks?.items ?? [])
-				if (item.job && item.name === name) ids.push(item.id + index);
+				if (item.job && item.name === name) ids.push(item.id + member);
 		}
 		if (ids.length && search)
 			fetchInto('byId', 'task.list', { ids, fields: request.fields, count: PER_SECTION }, signal);
@@ -183,7 +183,7 @@ export function searchDialog(overview) {
 	}
 	const query = parse(param('q') ?? '');
 	const filters = taskFilters(query);
-	const key = JSON.stringify(filters);
+	const key = JSON.stringify({ ...filters, text: query.text || undefined });
 	if (key !== search.key) lookUpTasks(filters, query.text);
 	search.key = key;
 

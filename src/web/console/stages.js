@@ -2,7 +2,7 @@
 // Interprets the stages in a reply of job.get, for the views of jobs, tasks and workers.
 
 import { h } from './dom.js';
-import { taskAddress } from './page.js';
+import { address, taskAddress } from './page.js';
 import { T } from './strings.js';
 
 const MAX_MACHINES = 240; // each is an element
@@ -11,12 +11,19 @@ const MAX_MACHINES = 240; // each is an element
 export const squareMark = state =>
 	({ d: 'done', f: 'failed', c: 'cancelled', r: 'running', R: 'running' })[state] ?? 'waiting';
 
+export function stageMark({ size, done, failed, skipped, running }) {
+	if (running || failed) return running ? 'running' : 'failed';
+	if (done + skipped < size) return 'waiting';
+	return skipped ? 'cancelled' : 'done';
+}
+
 export const scheduleWatch = task =>
 	task?.schedule && ['schedule.list', { brief: true, name: task.schedule, queue: task.queue }];
 
 export const predecessors = stage => [...(stage.after ?? []), ...(stage.after_any ?? [])];
-export const memberName = (stage, member) =>
-	stage.offset == null ? stage.name : `${stage.name} ${member - stage.offset}`;
+const indexOf = (stage, member) =>
+	stage.offset == null && stage.size === 1 && stage.suffix !== '' ? '' : `[${member - (stage.offset ?? 0)}]`;
+export const memberName = (stage, member) => stage.name + indexOf(stage, member);
 
 /** The member number at a position in a list such as "1,5-9,20-100:5", or the last number. */
 export function memberAt(numbers, position) {
@@ -30,7 +37,17 @@ export function memberAt(numbers, position) {
 	return member;
 }
 
-export const memberAddress = (job, member) => taskAddress(job.kind === 'task' ? job.id : `${job.id}_${member}`);
+/** Only the server knows which try has a member, so the view of a task looks it up by its name. */
+export function memberAddress(job, stage, member) {
+	if (stage.id || stage.suffix == null) return taskAddress(stage.id ?? `${job.id}_${member}`);
+	return address('/task/' + job.id, { member: stage.suffix + indexOf(stage, member) });
+}
+
+/** The only member of a stage, unless it has expired, or else the list of its members. state may filter that list. */
+export function stageAddress(job, stage, state) {
+	if (stage.size === 1) return stage.id && taskAddress(stage.id);
+	return address('/jobs', { job: job.id + (stage.suffix ?? ''), state });
+}
 
 /** The machines of a rolling run, by name. */
 export const machines = (job, stage) =>
@@ -43,7 +60,7 @@ export const machines = (job, stage) =>
 				{
 					class: state,
 					title: `${name}: ${state}`,
-					href: memberAddress(job, memberAt(stage.numbers, i)),
+					href: memberAddress(job, stage, memberAt(stage.numbers, i)),
 				},
 				name,
 			);

@@ -75,7 +75,7 @@ export const T = {
 			'worker.resume': 'Resume',
 		},
 		effects: {
-			'task.retry': 'The work runs again under a new ID. A job keeps its successful members.',
+			'task.retry': 'The unsuccessful work runs again. A job keeps what has succeeded.',
 			'task.dismiss': 'The failures no longer count as problems, for all users. Their results stay.',
 			'task.cancel': 'Running tasks are stopped, and waiting tasks never start.',
 			'task.hold': 'Waiting tasks do not start until they are released.',
@@ -96,8 +96,12 @@ export const T = {
 			scheduled_time: `Run as if scheduled at this time (${zone()}, optional)`,
 		}),
 		retryChoices: {
-			from: ['Continue from', { '': 'The unsuccessful members' }],
-			definition: ['Definition', { '': 'As it was for this run', reread: 'As the schedule has it now' }],
+			again: ['Work that was already retried', { '': 'Leave it out', again: 'Retry it again' }],
+			from: ['Continue from', { '': 'Where it stopped' }],
+			definition: [
+				'Definition',
+				{ '': 'As it was for this run', reread: 'As the schedule has it now' },
+			],
 			changed: [
 				'Successful members whose definition has changed',
 				{ '': 'Choose…', rerun_changed: 'Run them again', keep_results: 'Keep their results' },
@@ -109,6 +113,7 @@ export const T = {
 		states: {
 			running: 'in progress…',
 			done: 'done.',
+			submitted: 'submitted.',
 			pending: 'requested, but not yet in effect.',
 			partial: 'partly failed.',
 			failed: 'failed.',
@@ -138,7 +143,9 @@ export const T = {
 		retryEffect({ existed, superseded, stages = {}, left_out, dependent, changed_schedule, kept }) {
 			if (existed) return 'left out: already retried';
 			if (superseded) return 'left out: a later run has superseded it';
-			const repeated = Object.entries(stages).map(([name, n]) => `${name} (${members(n)})`);
+			const repeated = Object.entries(stages).map(([name, n]) =>
+				n > 1 ? `${name} (${members(n)})` : name,
+			);
 			return list(
 				[
 					`runs ${list(repeated) || 'again'}`,
@@ -152,7 +159,8 @@ export const T = {
 		},
 		retryRefusal({ from, changed, error }) {
 			if (from) return `needs files of ${list(from)} that are lost; continue from there`;
-			if (changed) return `${list(changed.map(({ stage }) => stage))} succeeded with another definition`;
+			if (changed)
+				return `${list(changed.map(({ stage }) => stage))} succeeded with another definition`;
 			return error.message;
 		},
 		error: ({ id, message, hint }) =>
@@ -299,8 +307,8 @@ export const T = {
 
 	column: {
 		...words('done failed now ends why waiting oldest by since time state'),
-		...words('after started'),
-		...words('worker attempt due runs group slots usage tasks error where last problem detail command'),
+		...words('ran started'),
+		...words('due runs group slots usage tasks error where last problem detail command'),
 		running: 'Running',
 		Waiting: 'Waiting',
 		queue: 'Queue',
@@ -310,8 +318,6 @@ export const T = {
 		runningCount: 'running',
 		queueName: 'queue',
 		size: 'members',
-		peak: 'most at once',
-		notable: 'Notable members',
 		schedule: 'Schedule',
 		lastRun: 'Last run',
 		next: 'Next',
@@ -463,6 +469,8 @@ export const T = {
 				? 'No jobs or tasks found.'
 				: capitalize(atLeast(more, count(n, 'job or task', 'jobs and tasks'))) +
 					(filtered ? ' found.' : '.'),
+		state: ({ state, job, retried_as }) =>
+			list([state, job?.try && `try ${job.try}`, retried_as && 'retried']),
 		all: 'all',
 		chooseQueue: 'Choose a queue that you may read:',
 		removeFilter: 'Remove this filter',
@@ -489,6 +497,8 @@ export const T = {
 					failed && `${number(failed)} failed`,
 					skipped && `${number(skipped)} skipped or cancelled`,
 				]),
+				task.scheduled_time && `scheduled for ${when(task.scheduled_time)}`,
+				task.job?.try && `this is try ${task.job.try}`,
 				task.state === 'done' && task.reason,
 				task.orphans_killed && T.orphansKilled,
 				live &&
@@ -498,25 +508,36 @@ export const T = {
 						delay > 5 * MINUTE && `${duration(delay)} later than usual`,
 					]),
 			]),
-		stage({ size, done, failed, skipped, running, final }, after, form) {
-			if (size === 1 && done + failed + skipped + running)
-				return Object.entries({ done, failed, skipped, running }).find(([, n]) => n)[0];
-			if (form === 'short' && size > 1 && done < size) return T.doneOf(done, size);
-			const isList = form === 'list';
-			const state =
-				done === size
-					? `${number(done)} done`
-					: list([
-							size > 1 && T.doneOf(done, size),
-							running && `${number(running)} running`,
-							failed && `${number(failed)} failed`,
-							skipped && `${number(skipped)} skipped`,
-						]);
-			const order = final
-				? 'always runs'
-				: after.length > 0 && `after ${isList ? list(after) : count(after.length, 'stage')}`;
-			return (isList ? list([state, order], '; ') : state || order) || 'waiting';
+		stage({ size, done, failed, skipped, running, kept, states }, jobState) {
+			const counts = {
+				running,
+				failed,
+				[jobState === 'cancelled' ? 'cancelled' : 'skipped']: skipped,
+			};
+			const others = Object.entries(counts).filter(([, n]) => n);
+			if (kept === size) return 'done in an earlier try';
+			if (size > 1)
+				return list([
+					T.doneOf(done, size),
+					...others.map(([state, n]) => `${number(n)} ${state}`),
+				]);
+			return done
+				? 'done'
+				: (others[0]?.[0] ??
+						{ h: 'held', W: 'waiting to retry', '?': 'unknown' }[states] ??
+						'waiting');
 		},
+		graph: 'Dependencies between the stages',
+		dotted: 'dotted line: also runs after a failure',
+		final: 'final',
+		after: names => ` after ${list(names)}`,
+		andMore: n => `and ${number(n)} more`,
+		listFailed: (n, others) =>
+			list([`List ${count(n, 'failed member')}`, others && `${number(others)} not shown here`], '; '),
+		merged: n => `The last stage includes ${count(n, 'more stage')}.`,
+		tries: 'Tries',
+		try: n => `try ${n}`,
+		latest: state => `Show the latest try (${state})`,
 		legend: {
 			...words('done running waiting'),
 			retried: 'failed before, retried',
@@ -526,8 +547,7 @@ export const T = {
 		perSquare: n => `Each square is ${members(n)}.`,
 		showAll: 'Show the whole job',
 		listTasks: 'list members',
-		lastRuns: 'Durations of the last runs',
-		concurrency: 'Running members, by stage',
+		lastRuns: 'Last runs',
 		job: 'Job',
 		archive: 'Download the files that no later stage receives',
 		returned: n =>
@@ -546,12 +566,6 @@ export const T = {
 				],
 				'; ',
 			),
-		why(task, time, median) {
-			if (task.why === 'slow')
-				return `${number(Math.round(time / median))} times the median (${duration(median)})`;
-			const failure = task.why === 'failed' ? task : (task.attempts?.at(-1) ?? task);
-			return list([task.why === 'retried' && 'retried', T.failure(failure)], ': ');
-		},
 	},
 
 	task: {
@@ -743,7 +757,7 @@ export const T = {
 			tasks: 'Jobs and tasks',
 			commands: 'Commands',
 		},
-		hint: 'Type a name, an ID or its start, an error, or filters such as state:failed queue:etl since:2h.',
+		hint: 'Type a name, JOB/STAGE, an ID or its start, an error, or filters such as state:failed queue:etl since:2h.',
 		keys: { '↑ ↓': 'select', enter: 'open, or copy the command', esc: 'close' },
 		searching: 'searching…',
 		listAll: 'List all matches',

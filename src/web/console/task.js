@@ -8,7 +8,7 @@ import { h } from './dom.js';
 import { SECOND, bytes, duration, ms, stopwatch, when } from './format.js';
 import { outputPane, outputWatch } from './output.js';
 import { address, go, jobAddress, page, param, pathId, queueAddress, routeOf, taskAddress } from './page.js';
-import { memberName, predecessors, scheduleWatch } from './stages.js';
+import { predecessors, scheduleWatch, stageAddress } from './stages.js';
 import { T } from './strings.js';
 import { workerRefusals } from './tasks.js';
 import {
@@ -42,8 +42,8 @@ const shownAttempt = task => Number(param('attempt')) || attemptsOf(task)[0]?.at
 export function watches({ explanation }) {
 	const task = explanation?.items[0];
 	return {
-		explanation: ['task.explain', { ids: [pathId()], compact: true }],
-		job: task?.member != null && ['job.get', { id: task.id }],
+		explanation: ['task.explain', { ids: [pathId() + (param('member') ?? '')], compact: true }],
+		job: task?.member != null && ['job.get', { id: task.id, exact: true }],
 		schedule: scheduleWatch(task),
 		output: task && !task.job && outputWatch(task.id, shownAttempt(task)),
 	};
@@ -179,6 +179,8 @@ export function render({ explanation, job, schedule, output, errors }) {
 	const limit = (task.time_limit_seconds ?? task.task?.time_limit ?? NaN) * SECOND;
 	const attempts = attemptsOf(task);
 	const isRefused = task.workers && markOf(task.state) === 'waiting';
+	// An ended member can be retried only after its job has ended, and only in the latest try.
+	const canChange = task.member == null || isLive(task) || (job && !isLive(job.task) && !job.task.retried_as);
 	const parent = job
 		? link(jobAddress(job.id), job.task.name ?? job.id)
 		: link(address('/jobs', { queue: task.queue }), task.queue);
@@ -192,14 +194,17 @@ export function render({ explanation, job, schedule, output, errors }) {
 					[
 						h('a', { href: address('/jobs') }, T.header.jobs),
 						parent,
-						job?.kind === 'graph' && stage?.name,
+						job?.tries && T.job.try(job.task.job.try ?? 1),
+						stage?.suffix &&
+							stage.size > 1 &&
+							link(stageAddress(job, stage), stage.name),
 					],
 					' / ',
 				),
 			),
-			h('h1', stage ? memberName(stage, task.member) : taskName(task)),
+			h('h1', taskName(task)),
 			stateLine(task),
-			controls(taskSteps([task]), taskName(task)),
+			canChange && controls(taskSteps([task]), taskName(task)),
 			markOf(task.state) === 'running' &&
 				(usual > 0 || limit > 0) &&
 				timeBar(runTime(task), usual, limit),

@@ -8,7 +8,7 @@ import { T } from './strings.js';
 import { link, mark, markOf, nameLink, queueLink, runTime, table, taskName, workerLink } from './widgets.js';
 
 const COUNT = 50;
-const FIELDS = 'id name queue state reason job member worker claimed started'.split(' ');
+const FIELDS = 'id name queue state reason job member member_name job_name worker claimed started'.split(' ');
 const C = T.column;
 
 /** filter is { worker } or { queue }. */

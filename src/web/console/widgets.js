@@ -57,7 +57,13 @@ export const WORKER_MARKS = {
 	absent: 'cancelled',
 };
 export const isLive = task => ['waiting', 'running'].includes(markOf(task.state));
-export const taskName = task => (task.name ?? task.id) + (task.member == null ? '' : `[${task.member}]`);
+
+/** JOB/STAGE[INDEX] or JOB[INDEX] for a member. Only the ID identifies one whose stage has no name. */
+export function taskName({ id, name, member, member_name: memberName, job_name: jobName }) {
+	if (!memberName) return member == null ? (name ?? id) : id;
+	if (memberName.startsWith('[')) return (jobName ?? name ?? '') + memberName;
+	return jobName ? `${jobName}/${memberName}` : memberName;
+}
 
 /** How long a task or an attempt has run, or NaN. */
 export const runTime = task =>
