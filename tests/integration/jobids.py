@@ -188,7 +188,7 @@ class JobIds(unittest.TestCase):
                                    '{"label":"load","after":["split"],"argv":["echo","loaded"]}\n')
         job = self.client.submit("--file=graph")
         self.client.zkq("wait", job)
-        self.assertRegex(self.client.zkq("logs", job).stdout, r"^==> \S+ \(load\) <==\nloaded\n$")
+        self.assertRegex(self.client.zkq("logs", job).stdout, r"^==> \S+/load <==\nloaded\n$")
 
     def test_after_a_list_of_members(self):
         job = self.client.submit("--array=1-4", "--shell", "test {} != 2")
