@@ -56,7 +56,7 @@ def office_views(office):
         "/task/" + ids["send-invoices"]: ["Failed", "sent 118 of 240"],
         "/task/%s%%5B3%%5D" % ids["media-transcode"]: ["Done", "part 3"],
         "/schedules": ["cert-renew", "db-vacuum"],
-        "/schedules?name=db-vacuum&queue=default": ["Overlap", "Command"],
+        "/schedules?name=db-vacuum&queue=default": ["Definition", "db-vacuum:", "Outcome"],
         "/workers": ["hb07", "read-only"],
         "/worker/hb07": ["Unhealthy", "read-only", "Live tasks"],
         "/worker/app01": ["Version", "Live tasks"],
@@ -530,7 +530,7 @@ class Hostile(unittest.TestCase):
             failed, stuck, running, job = content
             page.run("window.pwned = () => window.wasPwned = true")
             views = {"/?all=1": ATTACKS[:3], "/failures": ["error: "], "/workers": ATTACKS[:1], "/schedules": ["s9"],
-                     "/worker/w2": ATTACKS[:1], "/queue/default": ["Live tasks"], "/schedules?name=s9": ["Command"],
+                     "/worker/w2": ATTACKS[:1], "/queue/default": ["Live tasks"], "/schedules?name=s9": ["pause-reason"],
                      "/job/" + job: ATTACKS[2:3], "/task/" + running: [HOSTILE[-1]], "/task/%s#L1" % running: ATTACKS[:1],
                      "/task/" + stuck[0]: ATTACKS[:1], "/?q=pwned": ["found"],
                      **{"/jobs?from=%d" % start: ["pwned"] for start in (0, 100, 200, 300)}}

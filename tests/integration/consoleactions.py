@@ -149,7 +149,7 @@ class Actions(unittest.TestCase):
         page.wait_for_text("REGION=south", "Download")
         downloads = pathlib.Path(cluster.folder, "downloads")
         page.devtools("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(downloads))
-        page.click('[download$="_1.tar"]')
+        page.click('[download="report.tar"]')
         page.wait(lambda: any(path.stat().st_size for path in downloads.glob("*.tar")), "the archive is downloaded")
         with tarfile.open(next(downloads.glob("*.tar"))) as files:
             self.assertEqual(files.extractfile("out.csv").read(), b"1\n")
@@ -188,7 +188,7 @@ class Actions(unittest.TestCase):
         """The failures of many members are retried and dismissed as one job."""
         with open_console(start, "--allow-actions") as (cluster, _, page):
             zkq(cluster, "cron", "set", "nightly", RARELY, "--array=1-120", "-e", "REGION=west", *FAIL)
-            page.visit("/schedules?name=nightly&queue=default", "1-120", "REGION=west", "disk is full")
+            page.visit("/schedules?name=nightly&queue=default", "1-120", "REGION: west", "disk is full")
             run, = act(page, "Run now")
             cluster.result(run, 120)
             page.visit("/job/" + run, "120 failed", "REGION=west")
@@ -219,7 +219,7 @@ class Actions(unittest.TestCase):
         run, = take_outcome(page, "Run export now: submitted.")
         cluster.result(run)
         self.assertIn("two words/a=b/2024-02-29T03:00", zkq(cluster, "logs", run))
-        page.wait_for_text(run, selector=".runs")
+        page.wait(lambda: page.texts('.whole .done [href*="%s"]' % run), "the grid has the run")
         act(page, "Pause", reason="audit")
         self.assertEqual(items(cluster, "cron", "list")[0]["paused_reason"], "audit")
         page.wait_for_text("Paused by", "audit")
@@ -232,7 +232,7 @@ class Actions(unittest.TestCase):
         zkq(cluster, "cron", "set", "stages", RARELY, "--file=-", text=json_lines([
             {"label": "fetch", "array": "1-3", "argv": ["true"]}, {"label": "check", "argv": ["true"]},
             {"label": "load", "after": ["fetch"], "argv": ["true"]}]))
-        page.visit("/schedules?name=stages&queue=default", "Stage load", "number 5\nAfter\nfetch\n")
+        page.visit("/schedules?name=stages&queue=default", "load:", "after: fetch")
         cluster.store(wait=True)
         script, model = pathlib.Path(cluster.folder, "train.sh"), pathlib.Path(cluster.folder, "model")
         model.write_bytes(os.urandom(200000))

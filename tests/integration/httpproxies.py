@@ -165,9 +165,10 @@ class Nginx(unittest.TestCase):
             page.open("/task/%s#L1" % task["id"])
             page.enter_key(web.token)
             page.wait_for_text("42 rows", "Returned files")
+            page.wait_for_text("report.csv", selector=".files")
             page.devtools("Browser.setDownloadBehavior", behavior="allow", downloadPath=cluster.folder + "/saved")
-            page.click("a[href*='/files']")
-            page.wait(lambda: os.path.exists(cluster.folder + "/saved"), "the download")
+            page.click(".files a")
+            page.wait(lambda: os.path.exists(cluster.folder + "/saved/report.csv"), "the download")
             page.click("nav a[href$='/jobs']")
             page.wait_for_text("frames", selector=".jobs")
             for path, text in ("", "No problems."), ("/task/" + job, "2 of 2"), ("/worker/w1", "Version"):

@@ -35,6 +35,7 @@ EXTRA_DIST += \
 	%D%/consolejobs.py \
 	%D%/consolelimits.py \
 	%D%/consolereading.py \
+	%D%/consoleruns.py \
 	%D%/containers.py \
 	%D%/cookbook.py \
 	%D%/corrections.py \

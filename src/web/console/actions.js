@@ -33,7 +33,7 @@ const verbButton = (action, subject, line) =>
 			'data-command': line,
 			onclick: event => event.detail < 2 && beginAction(action, subject),
 		},
-		S.verbs[action.method],
+		action.request.scheduled_time ? S.runTime : S.verbs[action.method],
 	);
 
 /** The button of a step. A user who may not act gets only the command. */
@@ -49,6 +49,17 @@ export function control({ command: argv, action, canDismiss = true }, subject) {
 			verbButton({ ...action, method: 'task.dismiss' }, subject),
 	);
 }
+
+const RUN_ICON = 'M1 0l7 4l-7 4z';
+
+/** The small button that runs a scheduled time, or false for a user who may not do so. */
+export const iconControl = ({ action }) =>
+	isAllowed(action) &&
+	h(
+		'button.verb.wide',
+		{ title: S.runFor(action.request), onclick: event => event.detail < 2 && beginAction(action) },
+		h('svg', { width: 8, height: 8, 'aria-hidden': true }, h('path', { d: RUN_ICON })),
+	);
 
 export const controls = (steps, subject) =>
 	h(

@@ -65,6 +65,7 @@ function isHarmless({ action: { method, request }, preview: { rows } }) {
 function titleOf(asked) {
 	const { method, request } = asked.action;
 	const rows = asked.preview?.rows && changesTasks(method) ? chosenRows(asked) : [];
+	if (request.scheduled_time) return S.runFor(request);
 	if (rows.length > 0) return S.title(method, rows.length === 1 ? rows[0].name : S.count(rows));
 	return S.title(method, asked.subject ?? S.subject(request));
 }
@@ -223,6 +224,7 @@ export function confirmDialog() {
 	const asked = question;
 	const { method, request } = asked.action;
 	const title = titleOf(asked);
+	const fields = METHOD_FIELDS[method]?.filter(name => name !== 'scheduled_time' || !request[name]);
 	const isReady = asked.preview && (!changesTasks(method) || asked.queues.length > 0);
 	return h(
 		'dialog.confirm',
@@ -231,7 +233,7 @@ export function confirmDialog() {
 		h('p.second', S.effects[method]),
 		asked.preview ? describePreview(asked) : h('p', S.checking),
 		retryChoices(asked),
-		METHOD_FIELDS[method]?.map(name =>
+		fields?.map(name =>
 			h('label.field', S.fields()[name], FIELDS[name].draw({ name, value: request[name] })),
 		),
 		asked.inputError && h('p.red', { role: 'alert' }, asked.inputError),

@@ -3,8 +3,9 @@
 
 import { call } from './api.js';
 import { h } from './dom.js';
-import { SECOND, bytes, shellLine, stopwatch } from './format.js';
-import { downloadAddress, page, taskAddress } from './page.js';
+import { taskFiles } from './files.js';
+import { SECOND, bytes, stopwatch } from './format.js';
+import { page, taskAddress } from './page.js';
 import { T } from './strings.js';
 import { link } from './widgets.js';
 
@@ -14,17 +15,7 @@ const MAX_ARCHIVES = 64; // cached; more than one view shows
 const GZIP_MAGIC = '\x1f\x8b';
 const ALERTS = ['notify', 'on_fail', 'on_done', 'on_end'];
 /** Fields that have a row of their own, or that only zkq uses. */
-const NOT_OPTIONS = [
-	...ALERTS,
-	'description',
-	'expand_variables',
-	'send_each_base64',
-	'intermediate',
-	'shell',
-	...'argv env name label script files_base64 files_digest inputs job_files job_size lineage schedule by at sig v'.split(
-		' ',
-	),
-];
+const NOT_OPTIONS = [...ALERTS, 'by', 'at', 'sig', 'v'];
 const S = T.definition;
 
 const asText = value => (typeof value === 'string' ? value : JSON.stringify(value));
@@ -137,35 +128,12 @@ export const options = (fields, shown = []) =>
 			.map(withUnit),
 	);
 
-function commandText(argv) {
-	const words = argv.map(asText);
-	return words.length === 3 && /^(\/bin\/)?sh$/.test(words[0]) && words[1] === '-c' ? words[2] : shellLine(words);
-}
-
-export const descriptionRow = fields => [S.description, typeof fields?.description === 'string' && fields.description];
-
-export const definitionRows = (definition, queue) => [
-	descriptionRow(definition),
-	[T.task.command, Array.isArray(definition.argv) && block(commandText(definition.argv))],
-	[T.task.command, typeof definition.shell === 'string' && block(definition.shell)],
-	...inputRows(definition, queue),
-	[S.alerts, alerts(definition)],
-	[S.options, options(definition)],
-];
-
-export const filesLink = (task, text) =>
-	h(
-		'a.link',
-		{ href: downloadAddress(task.id, 'files'), download: task.id + '.tar' },
-		text ?? S.download(bytes(task.files_bytes), task.files_incomplete),
-	);
-
 const taskLink = id => typeof id === 'string' && link(taskAddress(id), id);
 
 /** What a task or job has returned, and what users have done to it. */
 export const resultRows = task => [
-	descriptionRow(task),
-	[S.returned, task.files_bytes > 0 && filesLink(task)],
+	[S.description, typeof task.description === 'string' && task.description],
+	[T.files.title, taskFiles(task)],
 	[S.result, block(task.result)],
 	[T.task.heldBy, task.held && T.remark(task.held.by, task.held.reason)],
 	[S.cancelledBy, task.cancelled_by && T.remark(task.cancelled_by, task.reason !== task.state && task.reason)],

@@ -3,8 +3,9 @@
 
 import { controls, taskSteps } from './actions.js';
 import { box, drawing, horizontal } from './charts.js';
-import { alerts, filesLink, inputRows, resultRows } from './definition.js';
+import { alerts, inputRows, resultRows } from './definition.js';
 import { h } from './dom.js';
+import { jobFiles } from './files.js';
 import { SECOND, date, duration, ms, now, when } from './format.js';
 import { graph } from './graph.js';
 import { address, amend, jobAddress, page, param, pathId, queueAddress } from './page.js';
@@ -13,7 +14,6 @@ import { errorLine, stageTable } from './stagetable.js';
 import { T } from './strings.js';
 import { workerRefusals } from './tasks.js';
 import {
-	PAGE_SIZE,
 	factSection,
 	isLive,
 	joined,
@@ -40,25 +40,6 @@ export const watches = ({ job }) => ({
 		job.kind !== 'task' && [
 			'task.list',
 			{ ids: [job.stages[0].errors[0]?.id ?? job.id + '[*]'], count: 1 },
-		],
-	returned: job &&
-		job.kind !== 'task' &&
-		!isLive(job.task) && [
-			'task.list',
-			{
-				ids: [job.id + '[*]'],
-				fields: [
-					'id',
-					'name',
-					'member',
-					'member_name',
-					'files_bytes',
-					'files_incomplete',
-					'return_spec',
-				],
-				earlier_members: true,
-				count: PAGE_SIZE,
-			},
 		],
 	job: [
 		'job.get',
@@ -156,21 +137,6 @@ const memberFacts = member =>
 		...inputRows(member.task, member.queue),
 	]);
 
-function returnedFiles(job, returned = []) {
-	const withFiles = returned.filter(item => item.files_bytes > 0);
-	// The members of the first page say nothing about later ones.
-	const hasArchive =
-		job.task.state === 'done' &&
-		withFiles.some(item => job.size > PAGE_SIZE || !item.return_spec?.intermediate);
-	return (
-		withFiles.length > 0 &&
-		factSection(S.returned(job.size > PAGE_SIZE && PAGE_SIZE), [
-			[S.job, hasArchive && filesLink(job, S.archive)],
-			...withFiles.map(item => [taskName(item), filesLink(item)]),
-		])
-	);
-}
-
 /** The result of a successful job has no definition, so only the run of a schedule can be repeated from a stage. */
 function repeatStep({ id, task, kind, stages }, schedule) {
 	if (task.state !== 'done' || task.retried_as || kind !== 'graph' || !schedule) return null;
@@ -227,7 +193,7 @@ function stageSection(job) {
 	];
 }
 
-export function render({ job, schedule: reply, explanation, member, returned }) {
+export function render({ job, schedule: reply, explanation, member }) {
 	if (!job) return null;
 	const schedule = reply?.items[0];
 	const explained = explanation?.items[0];
@@ -242,7 +208,7 @@ export function render({ job, schedule: reply, explanation, member, returned }) 
 			'div.panels',
 			jobFacts(job, schedule, explained),
 			memberFacts(member?.items[0]),
-			returnedFiles(job, returned?.items),
+			job.kind !== 'task' && jobFiles(job),
 		),
 	];
 }

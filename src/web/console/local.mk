@@ -9,8 +9,10 @@ dist_console_DATA = \
 	%D%/definition.js \
 	%D%/dom.js \
 	%D%/failures.js \
+	%D%/files.js \
 	%D%/format.js \
 	%D%/graph.js \
+	%D%/grid.js \
 	%D%/icon.svg \
 	%D%/index.html \
 	%D%/job.js \

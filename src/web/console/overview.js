@@ -13,6 +13,7 @@ import { chart, command, doneOf, headline, link, nameLink, notice, progress, tab
 
 const MAX_PROBLEMS = 6;
 const STEP = 10 * MINUTE; // of cluster.history
+const SHORT_SPAN = 6 * HOUR;
 const S = T.overview;
 const C = T.column;
 
@@ -21,9 +22,7 @@ export const watches = () => OVERVIEW_WATCHES;
 /** The headline and the problems. A state that affects the whole cluster comes first, and replaces its problems. */
 function attention({ summary, problems }, history) {
 	const unreadable = Object.keys(summary.unreadable ?? {});
-	const isEmpty = !['waiting', 'held', 'running', 'inbox', 'results', 'schedules'].some(
-		name => summary[name],
-	);
+	const isEmpty = !['waiting', 'held', 'running', 'inbox', 'results', 'schedules'].some(name => summary[name]);
 	let state, replaced;
 	if (!summary.leader) {
 		replaced = 'NoLeader';
@@ -103,7 +102,7 @@ function dayStrip(history, span) {
 
 function activityChart(history) {
 	// A new cluster would show a day of nothing.
-	const span = age(history.steps[0]?.start) > 2 * HOUR - STEP ? DAY : 2 * HOUR;
+	const span = age(history.steps[0]?.start) > SHORT_SPAN - STEP ? DAY : SHORT_SPAN;
 	const columns = [
 		[C.time, 0, '', row => when(row.start)],
 		[C.done, 0, 'right', row => number(row.done)],

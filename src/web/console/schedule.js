@@ -1,93 +1,80 @@
 // SPDX-License-Identifier: Apache-2.0
-// The heading and the definition on the page of one schedule. schedules.js adds its runs.
+// The page of one schedule: its problem, the grid of its runs, and its definition.
 
 import { controls, scheduleStep } from './actions.js';
-import { alerts, definitionRows, descriptionRow, options } from './definition.js';
+import { alerts, inputRows } from './definition.js';
 import { h } from './dom.js';
 import { when } from './format.js';
-import { address } from './page.js';
+import { gridWatch, scheduleGrid } from './grid.js';
+import { address, param } from './page.js';
+import { problemTable } from './problems.js';
 import { T } from './strings.js';
 import { factSection, link, objectHeading, queueLink, scheduleAddress } from './widgets.js';
 
-const MAX_STAGES = 30;
+const ALL_ROWS = 10000; // of the table of runs, which is one znode
+const MAX_SCRIPTS = 30;
 const S = T.schedulePage;
 
-export const scheduleHeading = schedule =>
-	objectHeading(
-		link(address('/schedules'), T.schedules.all),
-		schedule.name,
-		S.state(schedule),
-		controls([scheduleStep('run', schedule), scheduleStep(schedule.paused ? 'resume' : 'pause', schedule)]),
-	);
-
-/** Converts member numbers such as "1-3,7" to pairs of the first and the last number. */
-const parseRanges = numbers =>
-	typeof numbers === 'string'
-		? [...numbers.matchAll(/(\d+)(?:-(\d+))?[^,]*/g)].map(([, first, last = first]) => [+first, +last])
-		: [];
-
-/** The names of the stages with a member that the definition waits for. */
-function earlierStages({ needs, needs_any }, stages) {
-	const needed = [needs, needs_any].flatMap(parseRanges);
-	const isNeeded = ([first, last]) => needed.some(([from, to]) => from <= last && first <= to);
-	return stages
-		.filter(stage => parseRanges(stage.numbers).some(isNeeded))
-		.map(stage => stage.task?.name)
-		.filter(name => typeof name === 'string');
-}
-
-function stageSection({ task, numbers }, { shared, stages }, queue) {
-	const definition = { ...shared, ...task, env: { ...shared?.env, ...task?.env } };
-	return factSection(
-		[T.column.stage, ' ', definition.name],
-		[
-			[S.members, S.numbers(numbers)],
-			[S.after, earlierStages(definition, stages).join(', ')],
-			...definitionRows(definition, queue),
+export function scheduleWatches({ details }) {
+	const schedule = details?.items[0];
+	return {
+		details: [
+			'schedule.list',
+			{ name: param('name'), queue: param('queue'), history: ALL_ROWS, gaps: true, yaml: true },
 		],
-	);
+		queues: schedule && ['queue.list', { queue: schedule.queue }],
+		runs: schedule && gridWatch(schedule),
+	};
 }
 
-/** schedule is a full item of schedule.list, and queue one of queue.list, if it has arrived. */
-export function scheduleDefinition(schedule, queue) {
-	const { task, job, given, ...settings } = schedule.invalid_reason ? {} : (schedule.schedule ?? {});
-	const stages = job?.stages ?? [];
-	return h(
+/** The scripts that the YAML names. Stages that share a script show it once. */
+function scriptRows({ schedule: { task, job }, queue }) {
+	const tasks = job?.stages.map(stage => ({ ...job.shared, ...stage.task })) ?? [task];
+	const scripts = new Map(
+		tasks.filter(each => each.script).map(each => [each.argv?.[0] + each.files_digest, each]),
+	);
+	return [...scripts.values()].slice(0, MAX_SCRIPTS).map(each => {
+		const [[, text]] = inputRows(each, queue);
+		return [each.argv?.[0], text];
+	});
+}
+
+const definition = (schedule, queue) =>
+	h(
 		'div.panels',
+		schedule.yaml && h('section', h('h2', h('b', S.definition)), h('pre.yaml', schedule.yaml)),
 		factSection(T.column.schedule, [
-			descriptionRow(job),
-			[S.times, schedule.times && [h('code', schedule.times), ' ', schedule.zone]],
 			[T.column.queue, queueLink(schedule.queue)],
-			[S.overlap, schedule.overlap],
 			[
 				S.follows,
-				schedule.follows && link(scheduleAddress(schedule.follows, schedule.queue), schedule.follows),
+				schedule.follows &&
+					link(scheduleAddress(schedule.follows, schedule.queue), schedule.follows),
 			],
-			[S.catchUp, schedule.catch_up],
-			[T.definition.alerts, alerts({ ...settings, ...job })],
 			[S.queueAlerts, alerts(queue?.config)],
-			[
-				T.definition.options,
-				options({ ...settings, ...job }, [
-					'times',
-					'zone',
-					'rule',
-					'overlap',
-					'catch_up',
-					'follows',
-					'stages',
-					'shared',
-				]),
-			],
-			[S.lastDone, when(schedule.last_done)],
+			[S.lastDone, schedule.last_done && when(schedule.last_done)],
 			[T.definition.changed, T.changed(schedule.set, schedule.by)],
 			[
 				S.history,
 				link(address('/jobs', { schedule: schedule.name, queue: schedule.queue }), S.allRuns),
 			],
+			...(schedule.yaml ? scriptRows(schedule) : []),
 		]),
-		task && factSection(T.task.task, definitionRows(task, schedule.queue)),
-		stages.slice(0, MAX_STAGES).map(stage => stageSection(stage, job, schedule.queue)),
-		stages.length > MAX_STAGES && h('p.second', T.more(stages.length - MAX_STAGES)),
 	);
+
+/** The first argument has the replies of scheduleWatches(). */
+export function schedulePage({ details, queues, runs }, problem) {
+	const schedule = details?.items[0];
+	if (!schedule) return null;
+	const steps = ['run', schedule.paused ? 'resume' : 'pause'].map(verb => scheduleStep(verb, schedule));
+	return [
+		objectHeading(
+			link(address('/schedules'), T.schedules.all),
+			schedule.name,
+			S.state(schedule),
+			controls(steps),
+		),
+		problem && problemTable([problem]),
+		scheduleGrid(schedule, runs),
+		definition(schedule, queues?.items[0]),
+	];
 }

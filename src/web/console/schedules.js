@@ -5,8 +5,7 @@ import { box, drawing, horizontal, pointable, timeAxis, vertical } from './chart
 import { h } from './dom.js';
 import { DAY, HOUR, MINUTE, SECOND, UNKNOWN, clock, duration, ms, now, sum, when, zone } from './format.js';
 import { address, page, param, taskAddress } from './page.js';
-import { problemTable } from './problems.js';
-import { scheduleDefinition, scheduleHeading } from './schedule.js';
+import { schedulePage, scheduleWatches } from './schedule.js';
 import { T } from './strings.js';
 import {
 	headline,
@@ -26,7 +25,6 @@ import {
 const COUNT = 50;
 const MIN_COUNT = 20; // schedules on a page; the server returns fewer if they have many runs
 const RUNS_KEPT = 50; // by the cluster, for each schedule
-const TABLE_ROWS = 1000; // on the page of one schedule, which shows its whole table
 const LATE = 5 * MINUTE; // a shorter delay would be less than two pixels
 const BAND = 3; // runs that are closer than this many pixels merge
 const ROW = 33;
@@ -35,20 +33,19 @@ const OTHER_COLUMNS = 150 + 140 + 12 + 180 + 84; // pixels
 const S = T.schedules;
 const C = T.column;
 
-export const watches = () => ({
+export const watches = known => ({
 	schedules: [
 		'schedule.list',
 		{
 			brief: true,
 			count: COUNT,
-			history: param('name') ? TABLE_ROWS : undefined,
+			history: param('name') ? 1 : undefined,
 			offset: Number(param('from')) || 0,
 			name: param('name'),
 			queue: param('queue'),
 		},
 	],
-	details: param('name') && ['schedule.list', { name: param('name'), queue: param('queue') }],
-	queues: param('name') && param('queue') && ['queue.list', { queue: param('queue') }],
+	...(param('name') && scheduleWatches(known)),
 });
 
 function parseRun([seconds, start, end, state, reference]) {
@@ -191,9 +188,7 @@ const runTable = schedules =>
 	table(
 		'runs',
 		[
-			schedules.length > 1
-				? [C.schedule, 0, '', run => run.name]
-				: [T.schedulePage.history, 0, 'second', run => run.id],
+			[C.schedule, 0, '', run => run.name],
 			[C.due, 110, 'right', run => when(run.due)],
 			[C.started, 130, 'right second wide', run => when(run.start, 8)],
 			[
@@ -210,20 +205,11 @@ const runTable = schedules =>
 		run => run.id || run.name + run.due,
 	);
 
-const schedulePage = (row, schedule, queue) => [
-	scheduleHeading(schedule),
-	row.problem && problemTable([row.problem]),
-	calendar([row]),
-	scheduleDefinition(schedule, queue),
-	row.runs.length > 0 && runTable([row]),
-];
-
-export function render({ schedules: reply, details, queues }) {
+export function render({ schedules: reply, ...replies }) {
 	if (!reply) return null;
 	const { items, total, attention } = reply;
 	const name = param('name');
-	if (name && items.length === 1)
-		return details?.items[0] && schedulePage(items[0], details.items[0], queues?.items[0]);
+	if (name && items.length === 1) return schedulePage(replies, items[0].problem);
 	if (!total && !name)
 		return notice(S.none, [S.create, ['zkq', 'cron', 'set', 'hello', '--at', '*/5 * * * *', '--', 'date']]);
 	const recent = sum(items.map(({ runs }) => runs.map(parseRun).filter(run => run.start > now() - DAY).length));

@@ -80,7 +80,8 @@ export const T = {
 			'task.cancel': 'Running tasks are stopped, and waiting tasks never start.',
 			'task.hold': 'Waiting tasks do not start until they are released.',
 			'task.release': 'The tasks start as soon as workers are free.',
-			'schedule.run': 'One additional run is submitted.',
+			'schedule.run':
+				'One run is submitted. It starts from the beginning, with the present definition.',
 			'schedule.pause': 'Runs are skipped until the schedule is resumed. Unfinished runs continue.',
 			'queue.pause': 'No task starts until the queue is resumed. Running tasks continue.',
 			'queue.resume': 'Waiting tasks start as soon as workers are free.',
@@ -121,6 +122,10 @@ export const T = {
 		},
 		title: (method, subject) =>
 			method === 'schedule.run' ? `Run ${subject} now` : `${T.actions.verbs[method]} ${subject}`,
+		runTime: 'Run',
+		runFor: ({ name, scheduled_time }) =>
+			`Run ${name} for ${scheduled_time.slice(0, 16).replace('T', ' ')}` +
+			(scheduled_time.endsWith('Z') ? ' UTC' : ''),
 		subject({ workers, name, schedule, queue }) {
 			if (workers) return workers.length > 3 ? count(workers.length, 'worker') : list(workers);
 			return name ?? schedule ?? (queue ? `queue ${queue}` : 'tasks');
@@ -188,11 +193,18 @@ export const T = {
 		options: 'Options',
 		settings: 'Settings',
 		changed: 'Changed',
-		returned: 'Returned files',
 		result: 'Result',
 		cancelledBy: 'Cancelled by',
 		retryOf: 'Retry of',
-		download: (size, incomplete) => `Download (${list(['tar', size, incomplete && 'incomplete'])})`,
+	},
+
+	files: {
+		title: 'Returned files',
+		all: 'Download all (tar)',
+		partial: 'Download those of the successful members (tar)',
+		intermediate: 'Files that later stages receive',
+		incomplete: 'Some files could not be returned.',
+		others: n => count(n, 'more member'),
 	},
 
 	live: {
@@ -215,23 +227,53 @@ export const T = {
 	},
 
 	schedulePage: {
-		state: ({ invalid_reason, paused, paused_by, paused_at, paused_reason, next }) =>
+		state: ({ description, invalid_reason, paused, paused_by, paused_at, paused_reason, next }) =>
 			sentences([
+				description,
 				invalid_reason && `invalid: ${invalid_reason}`,
 				paused && intervention('paused', paused_by, paused_at, paused_reason),
 				!paused && next && `next run: ${when(next)}`,
 			]),
-		times: 'Times',
-		overlap: 'Overlap',
+		definition: 'Definition',
 		follows: 'Follows',
-		catchUp: 'Catch up',
 		queueAlerts: 'Queue alerts',
 		lastDone: 'Last success',
 		history: 'History',
 		allRuns: 'List all stored runs',
-		members: 'Members',
-		numbers: numbers => (/\D/.test(numbers) ? 'numbers ' : 'number ') + numbers,
-		after: 'After',
+	},
+
+	grid: {
+		title: 'Runs',
+		whole: 'Outcome',
+		open: 'Not succeeded',
+		none: 'This schedule has had no run yet.',
+		manual: 'manual run',
+		manualSign: 'm',
+		removed: 'Of older runs, only the outcome is kept.',
+		legend: {
+			...words('done running waiting failed'),
+			cancelled: 'skipped or cancelled',
+			missed: 'missing',
+		},
+		zone: ({ zone = 'UTC', zone_changed }) =>
+			list(
+				[
+					`times in ${zone}`,
+					zone_changed && `runs before ${when(zone_changed)} had another zone`,
+				],
+				'; ',
+			),
+		counts: ([missing, failed, cancelled]) =>
+			list(Object.entries({ missing, failed, cancelled }).map(([word, n]) => n && `${n} ${word}`)),
+		earlier: counts => '← Earlier' + (counts && ` (${counts})`),
+		later: counts => `Later${counts && ` (${counts})`} →`,
+		failures: n => count(n, 'failure'),
+		stage: ({ name, counts }) =>
+			`${name}: ${list(Object.entries(counts).map(([state, n]) => `${n} ${state}`))}`,
+		run: ({ state, reason_code, detail }, stages, error) =>
+			reason_code && !detail
+				? T.schedules.noRun(state, reason_code)
+				: list([list([state, list(stages)], ' in '), detail, error], ': '),
 	},
 
 	workerPage: {
@@ -549,9 +591,6 @@ export const T = {
 		listTasks: 'list members',
 		lastRuns: 'Last runs',
 		job: 'Job',
-		archive: 'Download the files that no later stage receives',
-		returned: n =>
-			n ? `Returned files of ${members(n)}; the others are on their own pages` : 'Returned files',
 		from: 'From',
 		atOnce: 'At once',
 		onFailure: 'On failure',
