@@ -441,7 +441,7 @@ class Files(unittest.TestCase):
                   "stdout": client.path("%A.out")}, {"noop": True, "array": "1-799"}]
         job = client.zkq("submit", "--file=-", text="\n".join(map(json.dumps, lines))).stdout.strip()
         client.zkq("wait", job, code=1)
-        first = json.loads(client.zkq("show", "--json", job + "[1]").stdout)["items"][0]
+        first = json.loads(client.zkq("show", "--json", job + "/sh").stdout)["items"][0]
         self.assertNotEqual(first["id"].split(".")[1], job.split(".")[1])
         self.assertEqual(client.read(job + ".out"), job + " 800\n")
         self.assertEqual(first["stdout_file"], client.path(job + ".out"))
