@@ -198,7 +198,7 @@ show_selected(const json_t *task)
 
 	state.untitled = NULL;
 	/* The output does not show which member it is from, or that a time limit has ended it, and may be empty. */
-	if (choice.failed && get_string(task, "job_id") && !settings.quiet)
+	if (choice.failed && get_string(task, "job_id") && !settings.quiet && !settings.no_header)
 		follow_report_failure(task);
 	return code;
 }
