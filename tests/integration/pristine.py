@@ -4,6 +4,7 @@
 Each machine is a minimal Debian 12 with systemd, sudo and cgroup v2, where apt installs no recommended packages. The
 packages of etc/package are expected in --build. The test needs root, systemd-nspawn, mmdebstrap and a Debian mirror.
 """
+import itertools
 import shlex
 import tempfile
 import unittest
@@ -15,6 +16,10 @@ import stories
 import units
 
 INSTALL_SECONDS = 1200
+
+
+def is_apt(command):
+    return command.startswith("sudo apt")
 
 
 class Machine(units.Machine):
@@ -36,19 +41,14 @@ class Machine(units.Machine):
 
     def type(self, line):
         """Runs a command line with the real sudo, and returns its output. Only apt can reach the outside."""
-        network = [] if line.startswith("sudo apt") else ["-n"]
+        network = [] if is_apt(line) else ["-n"]
         return images.run("nsenter", "-t", self.first(), *network, "-m", "-u", "-i", "-p", "-r", "-w", "env", "-i", "HOME=/root",
                           "PATH=/usr/sbin:/usr/bin", "bash", "-eo", "pipefail", "-c", "cd\n" + line, input="", timeout=INSTALL_SECONDS)
 
     def follow(self, session):
-        """Types the commands of a display, and returns the output of the last one."""
-        variables = output = ""
-        for command, _ in recipes.split_session(session):
-            if "=" in command.split()[0]:
-                variables += command
-            else:
-                output = self.type(variables + command)
-        return output
+        """Types the commands of a display, and returns their output. Apart from apt, they share one shell."""
+        commands = (command for command, _ in recipes.split_session(session))
+        return "".join(self.type("".join(group)) for _, group in itertools.groupby(commands, is_apt))
 
     def services(self):
         lines = self.run("systemctl list-units --plain --no-legend 'zkq-*.service'").splitlines()
@@ -89,7 +89,7 @@ class Pristine(unittest.TestCase):
             with head, node:    # after a reboot
                 self.assertEqual(head.services(), ["zkq-dispatcher", "zkq-runner", "zkq-store", "zkq-web", "zkq-worker"])
                 self.assertEqual(node.services(), ["zkq-runner", "zkq-worker"])
-                head.run("systemctl stop zkq-worker")
+                head.run("systemctl reload zkq-dispatcher zkq-store zkq-web && systemctl stop zkq-worker")
                 head.save("/root/words.txt", "b\na\n")
                 for check in self.check_script, self.check_python, self.check_https, self.check_containers:
                     with self.subTest(check.__name__):
@@ -131,5 +131,5 @@ class Pristine(unittest.TestCase):
                                                 for text in displays("Moving to another ensemble"))
         task = head.type("zkq submit -qw seq 100000").strip()
         node.follow(workers + change)
-        self.assertEqual(head.follow(workers + others + change + copy + start), "100000\n")
+        self.assertEqual(head.follow(workers + others + change + copy + start).split()[-1], "100000")
         head.type("zkq logs %s | cmp - <(seq 100000)" % task)
