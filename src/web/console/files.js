@@ -12,7 +12,7 @@ const FILES_PER_TASK = 200;
 const FILES_PER_MEMBER = 8;
 const MEMBERS_PER_STAGE = 8; // each costs a request to the file store or to a worker
 const REFRESH_TIME = 5 * SECOND; // the shortest time between two equal calls
-const FIELDS = 'id name member member_name files_bytes files_incomplete return_spec'.split(' ');
+const FIELDS = 'id name state member member_name files_bytes files_incomplete return_spec'.split(' ');
 const S = T.files;
 
 let cache = {}; // for one page
@@ -39,7 +39,7 @@ function cachedCall(method, request, version) {
 }
 
 const archiveLink = (id, name, text, params) =>
-	h('p', h('a.link', { href: downloadAddress(id, 'files', params), download: name + '.tar' }, text));
+	h('a.link', { href: downloadAddress(id, 'files', params), download: name + '.tar' }, text);
 
 const fileLink = (id, { path, size }) =>
 	h(
@@ -59,8 +59,8 @@ export function taskFiles(task, max_files = FILES_PER_TASK) {
 			items.map(file => fileLink(task.id, file)),
 		),
 		omitted > 0 && h('p.second', T.more(omitted)),
-		(items.length !== 1 || omitted > 0) && archiveLink(task.id, taskName(task), S.all),
-		task.files_incomplete && h('p.amber', S.incomplete),
+		(items.length !== 1 || omitted > 0) && archiveLink(task.id, taskName(task), S.these),
+		(task.files_incomplete || task.state !== 'done') && h('p.amber', S.incomplete),
 	];
 }
 
@@ -106,8 +106,8 @@ export function jobFiles(job) {
 		h(
 			'section.returned',
 			h(
-				'div.spread',
-				h('h2', h('b', S.title)),
+				'h2.spread',
+				h('b', S.title),
 				hasArchive &&
 					archiveLink(job.id, taskName(job.task), partial ? S.partial : S.all, {
 						partial,

@@ -201,9 +201,10 @@ export const T = {
 	files: {
 		title: 'Returned files',
 		all: 'Download all (tar)',
+		these: 'Download these files (tar)',
 		partial: 'Download those of the successful members (tar)',
 		intermediate: 'Files that later stages receive',
-		incomplete: 'Some files could not be returned.',
+		incomplete: 'These files may be incomplete.',
 		others: n => count(n, 'more member'),
 	},
 
