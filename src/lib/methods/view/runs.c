@@ -2,8 +2,9 @@
 /*
  * runs.c: the method run.get, which counts the states in each stage of some jobs, for the grid of a schedule.
  *
- * Of the members, only one that has failed is read, for its error. The lineage of a job names all stages, and a member that the job does not
- * list as unfinished or unsuccessful has succeeded, in this try or an earlier one; see "Retries" in PROTOCOL.md.
+ * Of the members, only one that has failed is read, for its error. The lineage of a job names all stages, and a member
+ * that the job does not list as unfinished or unsuccessful has succeeded, in this try or an earlier one; see "Retries"
+ * in PROTOCOL.md.
  */
 #include "config.h"
 
