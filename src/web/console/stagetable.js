@@ -75,19 +75,22 @@ function timeBar(stage, [from, to], start, end) {
 	);
 }
 
+/** The failed members whose errors are rare, have expired, or were not in the sample. */
+const countUnlisted = ({ failed, errors = [] }) => failed - sum(errors.map(error => error.count));
+
 /** An error, with a link to the output of the first member that has it. */
 export const errorLine = (stage, error) =>
 	h(
 		'p.error',
 		link(taskAddress(error.id), memberName(stage, error.member)),
-		error.count > 1 && [' ', second(S.andMore(error.count - 1))],
+		error.count > 1 && [' ', second(S.andMore(error.count - 1, countUnlisted(stage) > 0))],
 		' ',
 		h('span.red', T.failure(error)),
 	);
 
 function errorLines(job, stage) {
 	const { errors = [], failed } = stage;
-	const others = failed - sum(errors.map(error => error.count));
+	const others = countUnlisted(stage);
 	return [
 		errors.map(error => (stage.size > 1 ? errorLine(stage, error) : h('p.red', T.failure(error)))),
 		(others > 0 || failed > errors.length) &&

@@ -574,7 +574,7 @@ export const T = {
 		dotted: 'dotted line: also runs after a failure',
 		final: 'final',
 		after: names => ` after ${list(names)}`,
-		andMore: n => `and ${number(n)} more`,
+		andMore: (n, isLowerBound) => `and ${atLeast(isLowerBound, number(n))} more`,
 		listFailed: (n, others) =>
 			list([`List ${count(n, 'failed member')}`, others && `${number(others)} not shown here`], '; '),
 		merged: n => `The last stage includes ${count(n, 'more stage')}.`,
