@@ -113,6 +113,7 @@ class Jobs(unittest.TestCase):
         take_outcome(page, "Retry warehouse: submitted.")
         page.wait_for_text("Done at", "22 of 22 members done")
         self.assertEqual([row[1] for row in page.rows(".stages")], ["done in an earlier try"] * 8 + ["done"] * 4)
+        page.wait_for_text("orders.csv", "report.csv")
 
     def check_tries(self, cluster, run, page):
         follow(page, ".tries", "try 1", "19 of 22 members done")
