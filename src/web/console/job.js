@@ -29,6 +29,7 @@ import {
 } from './widgets.js';
 
 const MAX_AT_A_GLANCE = 5; // with more stages, the first error is repeated at the top
+const MAX_RUNS = 10; // their bars fit the narrowest panel
 const MIN_TABLE_WIDTH = 800; // pixels
 const GAP = 44;
 const S = T.job;
@@ -55,7 +56,7 @@ export const watches = ({ job }) => ({
 
 /** The durations of the last runs of the job's schedule. The dotted line is their median. */
 function lastRuns({ runs, usual_seconds: usual, name, queue }) {
-	const shown = runs.slice(-14);
+	const shown = runs.slice(-MAX_RUNS);
 	const picture = drawing();
 	const length = ([due, start, end]) => (start == null ? 0 : (end ?? now() / SECOND - due) - start);
 	const scale = 38 / Math.max(1, usual ?? 0, ...shown.map(length));
