@@ -3,7 +3,8 @@
  * The methods that read tasks while these move through the tree. The rules:
  *
  *     - task.get and task.wait find every task whose result is not removed, and report how it has ended.
- *     - task.list has no task twice, and omits none that matched during the whole call.
+ *     - task.list has no task twice, and omits none that matched during the whole call. Without "earlier_tries", it
+ *       omits a job that was retried before the call, and may omit one that is retried during it.
  */
 #include <string.h>
 
@@ -52,10 +53,20 @@ act_get(struct library *library, struct program *program, struct rng *rng)
 		operation_start(library, program, rng, method, make_json("{'ids':['%s']}", task->id), check_get);
 }
 
+/* Returns whether the list leaves the task to its retry, if that was accepted up to this transaction. */
+static bool
+is_replaced(const struct operation *operation, const struct known_task *task, int64_t zxid)
+{
+	return task->is_job && task->retry && task->retry->accepted_zxid <= zxid &&
+	    !get_bool(operation->request, "earlier_tries");
+}
+
 static bool
 must_be_listed(const struct operation *operation, const struct known_task *task)
 {
 	if (!task->is_own || task->job || task->accepted_zxid > operation->common_zxid || tasks_is_removed(task))
+		return false;
+	if (is_replaced(operation, task, INT64_MAX))
 		return false;
 	if (!json_object_get(operation->request, "states"))
 		return true;
@@ -76,6 +87,8 @@ check_list(struct operation *operation, int error, const json_t *reply)
 			continue;
 		if (get_bool(listed, task->id))
 			VIOLATION(library, "L%d lists task %s twice", operation->number, task->id);
+		if (is_replaced(operation, task, operation->common_zxid))
+			VIOLATION(library, "L%d lists job %s, which was retried", operation->number, task->id);
 		put_bool(listed, task->id, true);
 		check_end(operation, task, item);
 	}
@@ -90,6 +103,7 @@ act_list(struct library *library, struct program *program, struct rng *rng)
 {
 	json_t *request = make_json("{'count':100000,%s}", odds(rng, 50) ? "'states':['failed']" : "'scope':'all'");
 
+	put_bool(request, "earlier_tries", library->operation_count % 2);
 	operation_start(library, program, rng, "task.list", request, check_list);
 	requests_disturb_read(library, rng);
 }
