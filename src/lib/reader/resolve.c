@@ -393,8 +393,11 @@ resolve_members(struct resolver *resolver, const char *text, const char *job_id)
 	struct task_id id;
 	int error = ZKQ_OK;
 
-	if (!*job_id || strcmp(job->name, job_id) != 0)
-		error = id_parse(job_id, &id) ? job_read(resolver->call, &id, job) : ZKQ_ENOENT;
+	/* A text such as "backup/db" may have been meant as the name of a task. */
+	if (!id_parse(job_id, &id))
+		return pass_problem(resolver, text, NO_TASK_MESSAGE);
+	if (strcmp(job->name, job_id) != 0)
+		error = job_read(resolver->call, &id, job);
 	if (error == ZKQ_ENOENT)
 		return pass_problem(resolver, text, describe_absence(resolver->call, job_id, NO_JOB_MESSAGE, NULL));
 	if (error != ZKQ_OK || (error = names_load(resolver->call, job, &stages)) != ZKQ_OK)
