@@ -52,7 +52,7 @@ class Cron(unittest.TestCase):
             self.assertIn("there is no leader", zkq("remove", "yearly").stderr)
             cluster.dispatcher("d2")
             cluster.wait(lambda: "yearly" not in zkq("list").stdout, 30, "the new leader has removed the schedule")
-            self.assertIn("echo hello", zkq("show", "nightly").stdout)
+            self.assertIn("    command: [echo, hello]\n", zkq("show", "nightly").stdout)
             task = zkq("run", "--wait", "nightly").stdout.strip()
             self.assertEqual(cluster.result(task)["state"], "done")
             self.assertEqual(cluster.zkq("logs", "nightly").stdout, "hello\n")
@@ -60,7 +60,7 @@ class Cron(unittest.TestCase):
             zkq("set", "broken", "--at=@yearly", "--retries=1", "--retry-delay=10ms", "--shell=echo no disk; exit 3")
             failed = zkq("run", "--wait", "broken", code=3).stdout.strip()
             self.assertEqual(cluster.zkq("logs", "--failed", "nightly").returncode, 1)
-            advice = zkq("show", "broken").stdout.splitlines()[-1]
+            advice = zkq("show", "broken").stdout.partition("See also")[2]
             self.assertIn(failed, cluster.zkq(*advice.split("'")[1].split()[1:]).stdout)
             # The name stands for the latest run that has the wanted output.
             zkq("set", "broken", "--shell=echo fixed")

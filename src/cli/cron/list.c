@@ -257,7 +257,7 @@ print_schedule(const json_t *schedule)
 	if (cron_clock(get_string(schedule, "zone_changed"), time))
 		printf("          the time zone was changed on %s; earlier times may have run for other dates\n", time);
 	print_missing(schedule);
-	printf("See also  'zkq status -Q %s --schedule %s', which lists every try\n", get_string(schedule, "queue"),
+	printf("See also  'zkq status -Q %s --schedule %s', which lists its runs\n", get_string(schedule, "queue"),
 	    get_string(schedule, "name"));
 	if (get_string(schedule, "yaml")) {
 		putchar('\n');
