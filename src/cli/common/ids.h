@@ -7,8 +7,8 @@
 #include "cli/common/call.h"
 
 /*
- * Sets "ids" in request from words, an array of ids, prefixes, names and "last", each optionally with "/STAGE"
- * or brackets. The request's "queue" and "submitter" narrow the search for a name. A word that matches nothing is passed
+ * Sets "ids" in request from words, an array of ids, prefixes, names and "last", each optionally with "/STAGE" or
+ * brackets. The request's "queue" and "submitter" narrow the search for a name. A word that matches nothing is passed
  * on, so that the method reports it along with the other tasks.
  *
  * states lists, with commas, the states of the tasks that the caller acts on; an ambiguous name then needs the user's

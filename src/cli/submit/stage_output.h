@@ -12,8 +12,8 @@ void stage_output_follow(const json_t *member, const char *label);
 /* Prints data of a member that is not followed. stream is 0 for standard output and 1 for standard error. */
 void stage_output_write(const json_t *member, const char *label, int stream, const char *data, size_t len);
 /*
- * Prints the rest of the output of an ended member. If it was followed, blocks, and returns the new reply of task.output.
- * Otherwise returns NULL.
+ * Prints the rest of the output of an ended member. If it was followed, blocks, and returns the new reply of
+ * task.output. Otherwise returns NULL.
  */
 json_t *stage_output_finish(const json_t *member);
 /* Returns a new array of the lines that have no end yet, with their labels and without colors. */

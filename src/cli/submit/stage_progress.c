@@ -79,9 +79,9 @@ static struct {
 static struct stage *
 find_stage(int64_t number)
 {
-	EACH_STAGE(stage)
-	if (number <= stage->last)
-		return stage;
+	EACH_STAGE (stage)
+		if (number <= stage->last)
+			return stage;
 	return NULL;
 }
 
@@ -203,25 +203,25 @@ stage_progress_begin(const json_t *stages, json_t *repeated)
 	state.has_table = state.count && can_draw();
 	if (state.has_table)
 		catch_suspend();
-	EACH_STAGE(stage)
-	report_if_ended(stage);
+	EACH_STAGE (stage)
+		report_if_ended(stage);
 	return state.has_table;
 }
 
 bool
 stage_progress_needs_running(void)
 {
-	EACH_STAGE(stage)
-	if (get_phase(stage) <= WAITING && (state.has_table || !stage->has_started))
-		return true;
+	EACH_STAGE (stage)
+		if (get_phase(stage) <= WAITING && (state.has_table || !stage->has_started))
+			return true;
 	return false;
 }
 
 void
 stage_progress_set_running(const json_t *members)
 {
-	EACH_STAGE(stage)
-	move_members(stage, RUNNING, WAITING, stage->size);
+	EACH_STAGE (stage)
+		move_members(stage, RUNNING, WAITING, stage->size);
 	EACH_ITEM (member, members) {
 		struct stage *stage = find_stage(get_count(member, "member"));
 
@@ -319,14 +319,14 @@ print_table(FILE *out, int rows)
 	char text[TEXT_SIZE] = "";
 
 	for (int rank = 0; rank < RANKS; rank++)
-		EACH_STAGE(stage)
-	if (phases[get_phase(stage)].rank == rank && room-- > 0)
-		quotas[rank]++;
-	EACH_STAGE(stage)
-	if (quotas[phases[get_phase(stage)].rank]-- > 0)
-		print_stage(out, stage);
-	else
-		hidden[get_phase(stage)]++;
+		EACH_STAGE (stage)
+			if (phases[get_phase(stage)].rank == rank && room-- > 0)
+				quotas[rank]++;
+	EACH_STAGE (stage)
+		if (quotas[phases[get_phase(stage)].rank]-- > 0)
+			print_stage(out, stage);
+		else
+			hidden[get_phase(stage)]++;
 	for (enum phase phase = 0; phase < PHASES; phase++)
 		if (hidden[phase])
 			append_format(text, sizeof text, ", ", "%s%d %s", *text ? "" : "other stages: ", hidden[phase],

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * stage_progress.h: shows the stages of a running pipeline on standard error: on a terminal as a table below the output,
- * and otherwise as a line when a stage starts or ends. Without a pipeline, the functions do nothing.
+ * stage_progress.h: shows the stages of a running pipeline on standard error: on a terminal as a table below the
+ * output, and otherwise as a line when a stage starts or ends. Without a pipeline, the functions do nothing.
  */
 #pragma once
 

@@ -36,7 +36,7 @@ int resolve_ids(struct zkq_call *call, const struct filter *filter, selected_fn 
  */
 int resolve_member_ids(struct zkq_call *call, const char *text, size_t max, json_t *ids);
 /*
- * Sets *id to the one task that text names, after completing a unique prefix. Returns ZKQ_EAMBIGUOUS if several ids have
- * the prefix, ZKQ_EINVAL for several members, or ZKQ_ENOENT.
+ * Sets *id to the one task that text names, after completing a unique prefix. Returns ZKQ_EAMBIGUOUS if several ids
+ * have the prefix, ZKQ_EINVAL for several members, or ZKQ_ENOENT.
  */
 int resolve_prefix(struct zkq_call *call, const char *text, struct task_id *id);

@@ -30,8 +30,8 @@
 #define ERRORS_MAX 5
 #define STAGES_MAX 100
 #define TASK_MEMBERS \
-	"id member name queue state reason reason_code submitter schedule scheduled_time submitted claimed started ended " \
-	"delayed_until worker attempt exit signal run_seconds error_line message retried_as orphans_killed job"
+	"id member name queue state reason reason_code submitter schedule scheduled_time submitted claimed started " \
+	"ended delayed_until worker attempt exit signal run_seconds error_line message retried_as orphans_killed job"
 
 struct sample {
 	json_t *stage;
