@@ -12,8 +12,6 @@
 #include <sys/param.h>
 
 #include "core/tree/claim.h"
-#include "core/tree/job.h"
-#include "core/tree/waiting.h"
 #include "core/util/alloc.h"
 #include "core/util/array.h"
 #include "lib/methods/view/progress.h"
@@ -199,22 +197,18 @@ look_up_member(const struct job_view *view, uint32_t number, struct node *node)
 {
 	const struct job *live = view->live;
 	const struct task *task = live ? job_member(live, number) : NULL;
-	const uint32_t block = number / MULTI_TASKS_MAX;
-	unsigned end = live ? MEMBER_DONE : view->ends[number];
+	const enum task_state state = job_member_state(live, view->ends, number);
 	struct task_id id;
 
 	if (task && node && task->phase == TASK_CLAIMED)
 		*node = claim_node(task->aux.claim);
 	if (task)
-		return mark_of(waiting_state(task),
-		    task->phase == TASK_CLAIMED ? task->aux.claim->run > 1 : task->runs);
-	if (live && block < live->block_count && live->blocks[block])
-		end = live->blocks[block]->ends[number % MULTI_TASKS_MAX];
+		return mark_of(state, task->phase == TASK_CLAIMED ? task->aux.claim->run > 1 : task->runs);
 	if (node && job_tries_find_member(&view->tries, number, &id))
 		*node = node_of_token(NODE_RESULT, id.queue, id.seg, id.token);
 	if (!live && !(view->job.summary && view->job.summary->has_members) && !is_kept(view, number))
 		return '?';
-	return mark_of(end < STATE_DONE ? STATE_DONE : end, false);
+	return mark_of(state, false);
 }
 
 static void

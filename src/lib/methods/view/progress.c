@@ -7,6 +7,7 @@
 #include "lib/methods/view/progress.h"
 
 #include "core/model/numbers.h"
+#include "core/tree/waiting.h"
 #include "lib/methods/view/row.h"
 
 /* The expected end is rounded up to this, so that it does not change with every member. */
@@ -25,6 +26,20 @@ job_stages(const struct job_info *job)
 		return stages;
 	json_decref(stages);
 	return json_array();
+}
+
+enum task_state
+job_member_state(const struct job *live, const uint8_t *ends, uint32_t number)
+{
+	const struct task *task = live ? job_member(live, number) : NULL;
+	const uint32_t block = number / MULTI_TASKS_MAX;
+	unsigned end = live ? MEMBER_DONE : ends[number];
+
+	if (task)
+		return waiting_state(task);
+	if (live && block < live->block_count && live->blocks[block])
+		end = live->blocks[block]->ends[number % MULTI_TASKS_MAX];
+	return end < STATE_DONE ? STATE_DONE : end;
 }
 
 static const char *

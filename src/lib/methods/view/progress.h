@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include "core/tree/job.h"
 #include "lib/reader/members.h"
 
 /*
@@ -17,3 +18,8 @@ int put_progress(struct zkq_call *call, json_t *row, const json_t *task, struct 
  * of a retry include the members that it has kept, unless the job is very large.
  */
 json_t *job_stages(const struct job_info *job);
+/*
+ * Returns the state of a member of a job that is live in a snapshot, or else has these ends, as of job_member_states().
+ * A member that the job does not have is done, because a retry omits only successful members.
+ */
+enum task_state job_member_state(const struct job *live, const uint8_t *ends, uint32_t number);

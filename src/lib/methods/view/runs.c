@@ -10,31 +10,14 @@
 
 #include <stdlib.h>
 
-#include "core/tree/job.h"
-#include "core/tree/waiting.h"
 #include "core/util/alloc.h"
 #include "lib/handle/method.h"
+#include "lib/methods/view/progress.h"
 #include "lib/reader/get.h"
-#include "lib/reader/members.h"
 
 #define RUNS_MAX 100
 /* Far more than a schedule can create. It bounds the work for a forged lineage. */
 #define NUMBERS_MAX 65536
-
-/* ends has the state of each unsuccessful member of an ended job, and otherwise 0. */
-static enum task_state
-find_state(const struct job *live, const uint8_t *ends, uint32_t number)
-{
-	const struct task *task = live ? job_member(live, number) : NULL;
-	const uint32_t block = number / MULTI_TASKS_MAX;
-	unsigned end = ends[number];
-
-	if (task)
-		return waiting_state(task);
-	if (live && block < live->block_count && live->blocks[block])
-		end = live->blocks[block]->ends[number % MULTI_TASKS_MAX];
-	return end < STATE_DONE ? STATE_DONE : end;
-}
 
 /* Stages without labels can have the same name, and then count as one. */
 static json_t *
@@ -64,7 +47,7 @@ count_states(json_t *stages, const json_t *rows, const struct job *live, const j
 			break;
 		json_t *counts = find_counts(stages, get_string_or(row, "stage", numbers));
 		EACH_NUMBER (number, numbers)
-			add_int(counts, task_state_word(find_state(live, ends, number)), 1);
+			add_int(counts, task_state_word(job_member_state(live, ends, number)), 1);
 	}
 	free(ends);
 }
