@@ -148,8 +148,10 @@ class Depth:
         pause = stories.QUEUE + "/pause"
         (folder,) = (arena.root + "/assign/" + name for name in arena.children(arena.root + "/assign"))
         for _ in range(7):
-            self.fill(self.waiting)
+            # The worker may have prefetched every task, so refill the queue only when it is idle.
+            arena.zkq("queue", "pause", "default")
             arena.wait(lambda: not arena.claims(), 60, "the worker is idle")
+            self.ask("fill", self.waiting)
             given = threading.Event()
             arena.client.get_children(folder, lambda _, given=given: given.set())
             paused, start = arena.client.get(pause)[0], time.monotonic()
