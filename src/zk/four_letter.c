@@ -279,7 +279,8 @@ store_answer(struct four_letter_server *server, struct exchange *exchange)
 	}
 	/* The tunnel accepts connections even if it cannot reach the server. */
 	if (exchange->command == FOUR_LETTER_SRVR && !exchange->len && hosts_use_tls(server->name))
-		server->why = FOUR_LETTER_TUNNEL_CLOSED;
+		server->why =
+		    exchange->closed || exchange->error ? FOUR_LETTER_TUNNEL_CLOSED : FOUR_LETTER_TUNNEL_TIMEOUT;
 	if (!exchange->len)
 		return;
 	if (strstr(exchange->text, "not in the whitelist")) {

@@ -22,6 +22,9 @@
 #define FOUR_LETTER_TUNNEL_CLOSED \
 	"the TLS tunnel closes connections: the server is down or has no quorum, or a certificate was rejected; see " \
 	"journalctl -u zkq-tunnel"
+#define FOUR_LETTER_TUNNEL_TIMEOUT \
+	"no reply through the TLS tunnel in time: the server may be overloaded, down or behind a firewall; see " \
+	"journalctl -u zkq-tunnel"
 
 enum four_letter_command {
 	FOUR_LETTER_SRVR,

@@ -23,6 +23,7 @@ from stories import OPTIONS
 from zkserver import wait_until
 
 TUNNEL = units.SOURCE + "/etc/zkq-tunnel"
+TUNNEL_TIMEOUT = "no reply through the TLS tunnel in time"
 TICKET_S = 10       # lifetime of the daemons' tickets
 
 
@@ -129,6 +130,10 @@ class SecuredCluster(stories.Cluster):
         print(report)
         return re.search(r"(?m)^.*%s.*(\n .*)*" % re.escape(subject), report)[0]
 
+    def finding_without_timeout(self, subject):
+        """Like finding(), but repeats zkq doctor while the TLS handshake is too slow for it, as on a busy machine."""
+        return self.wait(lambda: TUNNEL_TIMEOUT not in (text := self.finding(subject)) and text, 120, "a reply about " + subject)
+
 
 @stories.slow
 class Tls(unittest.TestCase):
@@ -139,7 +144,7 @@ class Tls(unittest.TestCase):
             self.assertIn("hello", cluster.expect(0, "run", "echo", "hello"))
             self.assertRegex(cluster.expect(0, "ping", "--json"), r"tls:zk\d\.zkq\.test")
             for server in cluster.ensemble.servers:
-                self.assertRegex(cluster.finding(cluster.name_of(server)), "^ok .*(leader|follower)")
+                self.assertRegex(cluster.finding_without_timeout(cluster.name_of(server)), "^ok .*(leader|follower)")
             self.assertNotRegex(read("/proc/%d/status" % cluster.tunnel.pid), r"Uid:\s+0\s")
             # The worker connects over loopback, but must serve output as if it connected to the servers directly.
             if subprocess.check_output(["hostname", "-I"]).strip():
@@ -171,7 +176,7 @@ class Tls(unittest.TestCase):
                 said = cluster.expect(69, "status", "--timeout=3s", "--zk=" + cluster.name_of(server))
                 self.assertIn("a certificate was rejected; see journalctl -u zkq-tunnel", said)
                 self.assertRegex(cluster.tunnel.log(), reason)
-                self.assertIn("a certificate was rejected", cluster.finding(cluster.name_of(server) + ":"))
+                self.assertIn("a certificate was rejected", cluster.finding_without_timeout(cluster.name_of(server) + ":"))
 
             os.remove(cluster.folder + "/tls/client.pem")
             os.remove(cluster.folder + "/tls/client.key")
@@ -187,6 +192,9 @@ class Tls(unittest.TestCase):
             self.assertIn("write tls:HOST:PORT", cluster.zkq("doctor", "--timeout=3s", "--zk=" + server.endpoint).stdout)
             self.assertIn("no TLS tunnel to this server", cluster.expect(69, "status", "--zk=tls:other.zkq.test:2281"))
             self.assertIn("write every server as tls:", cluster.expect(78, "status", "--zk=%s,zk2:2281" % cluster.hosts))
+            cluster.ensemble.pause_server(server)
+            self.assertIn(TUNNEL_TIMEOUT, cluster.finding(cluster.name_of(server) + ":"))
+            cluster.ensemble.resume_server(server)
 
             def tunnel_error():
                 done = subprocess.run([TUNNEL, cluster.folder], env=cluster.environment, capture_output=True, text=True, check=False)
