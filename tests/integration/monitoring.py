@@ -172,7 +172,7 @@ class Monitoring(unittest.TestCase):
             cluster.wait(lambda: prometheus.firing() & STORE_ALERTS == {"ZkqStoreDiskLow"}, 60, "only one alert fires")
             client.put(b"data")
             cluster.objects.write(cluster.objects.names()[0], b"damaged")
-            self.assertFalse(client.has(b"data"))
+            self.assertEqual(client.request("HEAD", client.path(b"data") + "?verify=1")[0], 404)
             cluster.zkq("queue", "create", "small")
             cluster.zkq("queue", "set", "small", "--max-stored=1M")
             cluster.worker("w1", queues="small", extra=[prometheus.option("w1")])
