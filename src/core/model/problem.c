@@ -235,9 +235,12 @@ is_reported(const struct problem_list *list, const struct cause *cause)
 	return false;
 }
 
-/* Removes the problems of the schedules whose last run failed for this cause. Returns one of them, or NULL. */
+/*
+ * Removes the problems of the schedules whose last run failed for this cause. Returns one of them, or NULL. The example
+ * of the cause is then from that run, because its error may name a stage.
+ */
 static const struct problem *
-remove_schedules(struct problem_list *list, const struct cause *cause)
+remove_schedules(struct problem_list *list, struct cause *cause)
 {
 	struct problem *known, *next, *removed = NULL;
 
@@ -249,6 +252,8 @@ remove_schedules(struct problem_list *list, const struct cause *cause)
 				continue;
 			DL_DELETE(list->first, known);
 			removed = known;
+			if (!cause->one_job)
+				cause->example = failure;
 		}
 	return removed;
 }
@@ -305,13 +310,13 @@ add_cause(struct problem_list *found, struct problem_list *list, struct cause *c
 			return;
 		}
 	choose_example(cause, end);
+	const struct problem *schedule = remove_schedules(list, cause);
 	struct problem problem = { .code = is_job ? PROBLEM_JOB_FAILED : PROBLEM_TASK_FAILED,
 		.subject = listed_name(newest),
 		.queue = cause->one_queue ? newest->id.queue : NULL,
 		.id = is_job ? newest->job : newest->id,
 		.invalid = newest->invalid,
 		.cause = problem_error_text(list->arena, cause->example->line, cause->example->exit_code) };
-	const struct problem *schedule = remove_schedules(list, cause);
 
 	/* The common problem is as severe as those that it replaces. */
 	if (schedule) {
