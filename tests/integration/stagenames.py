@@ -82,12 +82,16 @@ class StageNames(unittest.TestCase):
         self.assertEqual(done.stdout, "shard 2\n")
         self.assertIn(job + "/test[2]", done.stderr)
         self.assertIn("stage test[2]: exit 1: shard 2", zkq("status").stdout)
+        self.assertIn("zkq logs '{0}/test[2]'\nRetry     zkq retry '{0}/test[2]'\n".format(job), zkq("explain", "last/test[2]").stdout)
+        self.assertIn(job + "/build: nothing to dismiss", zkq("dismiss", "last/build", code=1).stderr)
         self.cluster.wait(lambda: self.cluster.zkq("wait", "hook").returncode == 0, 60, "the hook has run")
         self.assertEqual(json.loads(zkq("logs", "hook").stdout)["failed_members"][0]["member_name"], "test[2]")
 
         self.client.write("fixed", "")
         zkq("retry", "--wait", "nightly/test")
         self.assertEqual(zkq("logs", "--no-header", "nightly/test").stdout, "shard 1\nshard 2\n")
+        self.assertEqual(re.findall(r"/(\S+)", zkq("status", "--no-header", "-o", "id,state", "nightly[*]").stdout),
+                         ["build", "test[1]", "test[2]", "deploy"])
         self.assertEqual(zkq("get", "--directory={}", "nightly/deploy").stdout, "deploy/out\n")
         zkq("run", "-n", "nightly/other", "--after=nightly/build,nightly/test[1,2]", "echo", "a name")
         self.assertEqual(zkq("logs", "nightly/other").stdout, "a name\n")
@@ -95,6 +99,23 @@ class StageNames(unittest.TestCase):
         for line, wanted in {"show nightly/b": ["nightly/build"], "retry nightly --from ": ["build", "deploy", "test"],
                              "logs nightly/test[": ["nightly/test[1]", "nightly/test[2]"]}.items():
             self.assertEqual(sorted(shells.candidates(environment, "zkq", *line.split(" "))[1]), wanted)
+
+    def test_common_error(self):
+        """Schedules with the same error share a problem, which names a stage of the schedule in its title."""
+        for name, stage in ("sales", "load"), ("billing", "fetch"):
+            self.client.write("p.yaml", "stages: {%s: {shell: 'echo no database; exit 1'}, end: {shell: exit}}" % stage)
+            self.client.zkq("cron", "set", name, "--at=@yearly", "--file=p.yaml")
+            self.client.zkq("cron", "run", "--wait", name, code=1)
+        status = self.cluster.wait(lambda: re.search("run of .* and 1 other.*", self.client.zkq("status").stdout), 60,
+                                   "the problems are merged")
+        self.assertIn("run of sales and 1 other failed: stage load: ", status[0])
+
+    def test_cancelled_stage(self):
+        job = self.client.submit("--file=p.yaml")
+        self.client.zkq("cancel", "last/test")
+        self.client.write("go", "")
+        self.cluster.result(job)
+        self.assertIn("test: 0 of 2 done, 2 skipped or cancelled; after build\n", self.client.zkq("show", job).stdout)
 
     def test_list_without_labels(self):
         self.client.write("list.yaml", "stages: [{name: fetch, shell: echo 1}, {shell: echo 2}, {shell: echo 3, final: true}]")

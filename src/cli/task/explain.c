@@ -279,10 +279,11 @@ print_retry(const char *id)
 static void
 print_explanation(const json_t *task, bool first)
 {
-	const char *id = get_string(task, "id"); /* JOB[N] would need quotes */
+	char *id = shell_quote(TASK_ID(task));
 
 	free(only_failure);
-	only_failure = first && task_has_failed(task) && !get_string(task, "retried_as") ? xstrdup(id) : NULL;
+	only_failure =
+	    first && task_has_failed(task) && !get_string(task, "retried_as") ? xstrdup(TASK_ID(task)) : NULL;
 	if (!first)
 		putchar('\n');
 	if (task_has_ended(task)) {
@@ -293,6 +294,7 @@ print_explanation(const json_t *task, bool first)
 	} else {
 		print_live(task);
 	}
+	free(id);
 	if (settings.verbose)
 		print_znode_paths(json_object_get(task, "paths"));
 	if (json_object_get(task, "next_member")) {

@@ -199,17 +199,22 @@ print_block(const char *heading, const json_t *task, const char *key)
 
 /* Prints a line such as "load: 0 of 2 done, 2 skipped; after transform". */
 static void
-print_stage(const char *label, const json_t *stages, const json_t *stage)
+print_stage(const char *label, const json_t *job, const json_t *stage)
 {
 	static const char *const states[] = { "running", "failed", "skipped", "kept" },
 				 *const dependencies[] = { "after", "after_any" };
+	const json_t *stages = json_object_get(job, "stages"),
+		     *progress = json_object_get(json_object_get(job, "task"), "job");
+	/* A stage has one count for both states. */
+	const char *alternative = get_count(json_object_get(progress, "counts"), "cancelled") ? " or cancelled" : "";
 	const char *name = get_string(stage, "name"), *separator = "; after ";
 
 	print_labelled(label, "%s: %lld of %lld done", name ? name : "-", get_count(stage, "done"),
 	    get_count(stage, "size"));
 	for (size_t i = 0; i < sizeof states / sizeof *states; i++)
 		if (get_count(stage, states[i]))
-			printf(", %lld %s", get_count(stage, states[i]), states[i]);
+			printf(", %lld %s%s", get_count(stage, states[i]), states[i],
+			    strcmp(states[i], "skipped") == 0 ? alternative : "");
 	for (size_t i = 0; i < sizeof dependencies / sizeof *dependencies; i++)
 		EACH_ITEM (index, json_object_get(stage, dependencies[i])) {
 			print_optional(separator,
@@ -245,7 +250,7 @@ print_stages(const char *id)
 	json_t *stages = json_object_get(reply, "stages");
 
 	EACH_ITEM (stage, json_array_size(stages) > 1 ? stages : NULL)
-		print_stage(stage_index ? "" : "Stages", stages, stage);
+		print_stage(stage_index ? "" : "Stages", reply, stage);
 	if (get_count(reply, "stages_more"))
 		printf("%-*s(the last line includes %lld more stages)\n", LABEL_WIDTH, "",
 		    get_count(reply, "stages_more"));

@@ -492,6 +492,7 @@ cmd_status(int argc, char **argv)
 	put_string(request, "scope", choose_scope(view.named));
 	put_int(request, "count", max_rows());
 	put_bool(request, "summary", true);
+	put_bool(request, "earlier_members", true);
 	put_bool(request, "problems", wants_problems(view.named));
 	if (settings.fields && (table_has_column(view.table, "cpu") || table_has_column(view.table, "mem")))
 		put_int(request, "totals_up_to", INT32_MAX);

@@ -84,7 +84,7 @@ refuse_task(struct zkq_call *call, json_t *task)
 	}
 	put_bool(item, "requested", false);
 	put_bool(item, "dismissed", false);
-	call_emit(call, copy_members(item, task, "job_id member"));
+	call_emit(call, copy_members(item, task, "job_id job_name member member_name"));
 }
 
 static void
