@@ -125,6 +125,8 @@ class Jobs(unittest.TestCase):
         page.press(Keys.ENTER)
         page.wait_for_text("warehouse/extract_events[3]", selector="h1")
         follow(page, "nav", "Overview", "No problems.")
+        self.assertEqual(page.run("return [...document.querySelectorAll('.columns th')]"
+                                  ".filter(each => each.scrollWidth > each.clientWidth).map(each => each.textContent)"), [])
         self.assertRegex(zkq(cluster, "status", "-a", "--no-header"), r"\A.*DONE.* 2  .* 22 of 22 done\n\Z")
         self.assertRegex(zkq(cluster, "show", "warehouse"), r"(?s)extract_orders: 1 of 1 done, 1 kept.*Tries +1 +%s +FAILED" % run)
 

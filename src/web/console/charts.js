@@ -54,17 +54,18 @@ export function drawing(...order) {
 const letterWidths = new Map();
 let ruler;
 
-/** Measures a letter in the largest style of a label. The font, and so the width, differs between machines. */
-function letterWidth(letter) {
-	ruler ??= Object.assign(new OffscreenCanvas(1, 1).getContext('2d'), {
-		font: '600 13px ' + getComputedStyle(document.body).fontFamily,
-	});
-	if (!letterWidths.has(letter)) letterWidths.set(letter, ruler.measureText(letter).width);
-	return letterWidths.get(letter);
+/** Measures a letter, by default in the largest style of a label. Fonts differ between machines. */
+function letterWidth(letter, style = '600 13px') {
+	if (!letterWidths.has(style + letter)) {
+		ruler ??= new OffscreenCanvas(1, 1).getContext('2d');
+		ruler.font = `${style} ${getComputedStyle(document.body).fontFamily}`;
+		letterWidths.set(style + letter, ruler.measureText(letter).width);
+	}
+	return letterWidths.get(style + letter);
 }
 
-/** The approximate width of a label in pixels. */
-export const textWidth = text => [...text].reduce((width, letter) => width + letterWidth(letter), 0);
+/** The approximate width of a label in pixels. style is its font weight and size. */
+export const textWidth = (text, style) => [...text].reduce((width, letter) => width + letterWidth(letter, style), 0);
 
 /** Cuts a label to about this many pixels. */
 export function fit(text, width) {

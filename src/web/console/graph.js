@@ -23,14 +23,14 @@ const MAX_LANE = 24;
 const MIN_GAP = 44; // between columns
 const MAX_GAP = 88;
 const MAX_HEIGHT = 320; // of columns, which push the table down
-const LABEL_SCALE = 12 / 13; // of the font that textWidth() measures
+const LABEL_STYLE = '500 12px'; // as in style.css
 const SWEEPS = 5;
 
 let pointed; // the position of the stage under the pointer
 
 /** A final stage waits for all ordinary ones. Its edges come from those that no other ordinary stage follows. */
 function connect(stages) {
-	const nodes = stages.map((stage, index) => ({ stage, index, width: LABEL_SCALE * textWidth(stage.name) }));
+	const nodes = stages.map((stage, index) => ({ stage, index, width: textWidth(stage.name, LABEL_STYLE) }));
 	const ordinary = nodes.filter(node => !node.stage.final);
 	const followed = new Set(ordinary.flatMap(node => predecessors(node.stage)));
 	const leaves = ordinary.filter(node => !followed.has(node.index));

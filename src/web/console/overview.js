@@ -161,7 +161,7 @@ const waitingTable = ({ waiting }) =>
 	table(
 		'waiting',
 		[
-			[C.Waiting, 52, 'right', row => h('b', number(row.count))],
+			[C.Waiting, 66, 'right', row => h('b', number(row.count))],
 			[
 				C.why,
 				0,
@@ -180,7 +180,7 @@ const queueTable = ({ queues, queues_more }) =>
 		[
 			[C.queue, 0, '', row => h('a', { href: queueAddress(row.name) }, row.name)],
 			[C.waiting, 62, 'right', row => number(row.unreadable ? null : row.waiting)],
-			[C.runningCount, 62, 'right', row => number(row.unreadable ? null : row.running)],
+			[C.runningCount, 70, 'right', row => number(row.unreadable ? null : row.running)],
 			[C.oldest, 62, 'right second', row => duration(age(row.oldest)).replace(/ h .*/, ' h')],
 		],
 		queues,

@@ -42,7 +42,7 @@ function scriptRows({ schedule: { task, job }, queue }) {
 const definition = (schedule, queue) =>
 	h(
 		'div.panels',
-		schedule.yaml && h('section', h('h2', h('b', S.definition)), h('pre.yaml', schedule.yaml)),
+		schedule.yaml && h('section', h('h2', h('b', S.definition)), h('pre.yaml', { tabindex: 0 }, schedule.yaml)),
 		factSection(T.column.schedule, [
 			[T.column.queue, queueLink(schedule.queue)],
 			[
