@@ -55,6 +55,8 @@ class Grid(unittest.TestCase):
             page.driver.find_element("link text", "← Earlier (2 missing)").click()
             self.wait_for_grid(page, Outcome="dmddm" + "d" * 26, load="d.dd." + "d" * 26, report="d.dd." + "d" * 26)
             self.assertEqual(page.layout_problems((280, 1000)), [])
+            # A wrapped line of YAML would seem to have another indentation.
+            self.assertEqual(page.run("return getComputedStyle(document.querySelector('.yaml')).whiteSpace"), "pre")
 
             press(page, "Run", "Run etl for 2025-11-30", within=".unsuccessful")
             confirm(page)
@@ -73,7 +75,9 @@ class Grid(unittest.TestCase):
 
     @stories.slow
     def test_retries_and_changes(self):
-        with open_console(start) as (cluster, _, page):
+        # The server caches results, so one must be removed before the console has shown it.
+        def fill(cluster):
+            start(cluster)
             bad, hold = (pathlib.Path(cluster.folder, name) for name in ("bad-load-2025-11-02", "hold-load"))
             bad.touch()
             set_pipeline(cluster, daily(2), "fetch", "load", "report")
@@ -81,6 +85,9 @@ class Grid(unittest.TestCase):
             set_pipeline(cluster, daily(3), "fetch", "check", "report")
             backfill(cluster, "2025-11-04..2025-11-04")
             cluster.client.delete("%s/queues/%s/done/%s/%s" % (stories.ROOT, *expired.split(".")))
+            return bad, hold, failed
+
+        with open_console(fill) as (cluster, (bad, hold, failed), page):
             page.visit("/schedules?name=etl", "failed in load", "1 missing, 1 failed")
             self.wait_for_grid(page, Outcome="dfmd", fetch=".d.d", load=".f..", check="...d", report=".c.d")
             zkq(cluster, *page.text(".unsuccessful code").split()[1:])
