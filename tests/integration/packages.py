@@ -119,6 +119,7 @@ class Packages(unittest.TestCase):
         head.run("systemctl stop zkq-worker; mkdir /srv/work")
         head.before = "set -e; cd /srv/work; "
 
+    @stories.slow
     def test_large_files_between_machines(self):
         with units.Machine() as head, units.Machine() as node:
             self.start_two_machines(head, node)
