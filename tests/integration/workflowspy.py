@@ -415,18 +415,30 @@ define("timeout", WAIT, execution_timeout=timedelta(seconds=20))
         self.assertIn('"report for 2020-01-02"', self.log("report", 1))
         self.assertEqual(self.api("report/dagRuns/r1/taskInstances/build/xcomEntries/return_value")["value"], "42")
 
+    def wait_reported(self, tries):
+        """The executor reports the end of a try seconds after its state has changed. A clear at that moment crashes the
+        scheduler (StaleDataError). After a deletion, it would attribute the report to the try with the same number in
+        the new run, and fail it with "state mismatch"."""
+        report = "executor event with state success for task instance TaskInstanceKey(dag_id='flaky'"
+        self.wait(lambda: self.scheduler.log().count(report) == tries, "the executor has reported %d tries" % tries)
+        # The scheduler logs a report before it commits it, and sends its next heartbeat afterwards.
+        heartbeat = self.scheduler_heartbeat()
+        self.wait(lambda: self.scheduler_heartbeat() != heartbeat, "the scheduler has sent a heartbeat")
+
+    def scheduler_heartbeat(self):
+        health = json.loads(web.ask(self.address, "/api/v2/monitor/health", seconds=60)[1])
+        return health["scheduler"]["latest_scheduler_heartbeat"]
+
     def check_retry_and_clear(self):
         """A failure, a clear, and a new run with the id of a deleted one each start a new task."""
         self.trigger("flaky")
         self.wait_state("flaky", "success", 2)
         self.assertIn("exit code 3", self.log("flaky", 1))
+        self.wait_reported(2)
         self.api("flaky/clearTaskInstances", {"dry_run": False, "only_failed": False, "dag_run_id": "r1"})
         self.wait_state("flaky", "success", 3)
         self.assertIn('"try 3"', self.log("flaky", 3))
-        # The executor reports the end of a try seconds after its state has changed. The scheduler would attribute a
-        # late report to the try with the same number in the new run, and fail it with "state mismatch".
-        report = "executor event with state success for task instance TaskInstanceKey(dag_id='flaky'"
-        self.wait(lambda: self.scheduler.log().count(report) == 3, "the executor has reported all three tries")
+        self.wait_reported(3)
         self.api("flaky/dagRuns/r1", method="DELETE")
         self.trigger("flaky")
         self.wait_state("flaky", "success", 2)
