@@ -281,7 +281,8 @@ pack_holder(struct packing *packing, const json_t *holder)
 			json_object_set(task, "files", files);
 	EACH_ITEM (layer, layers)
 		packed = packed && pack_task(packing, layer);
-	json_auto_t *defaults = packing->defaults = request_merge_defaults(holder);
+	json_auto_t *defaults = request_merge_defaults(holder);
+	packing->defaults = defaults;
 	packed = packed && pack_tasks(packing, json_object_get(holder, "tasks"));
 	packing->defaults = NULL;
 	return packed;
