@@ -222,7 +222,9 @@ class Server(unittest.TestCase):
 
     def check_outage(self, cluster, client, problem, repair):
         cluster.wait(lambda: problem in announced_problems(cluster), 60, "the problem is announced")
-        self.assertEqual((client.metric("zkq_store_backend_up"), client.request("GET", "/readyz")[0]), (0, 503))
+        # On a bucket, the other instance may have noticed the problem first.
+        cluster.wait(lambda: client.metric("zkq_store_backend_up") == 0, 60, "this instance has noticed the problem")
+        self.assertEqual(client.request("GET", "/readyz")[0], 503)
         repair()
         cluster.wait(lambda: not announced_problems(cluster), 60, "the problem has ended")
         self.assertEqual(client.put(LARGE), 200)
