@@ -5,8 +5,8 @@ ACLOCAL_AMFLAGS = -I m4
 AM_CFLAGS = $(ZKQ_CFLAGS)
 AM_CPPFLAGS = -I$(top_srcdir)/src -I$(top_srcdir)/include \
 	-DBINDIR='"$(bindir)"' -DSBINDIR='"$(sbindir)"' -DSYSCONFDIR='"$(sysconfdir)"' -DTHREADED \
-	$(ARCHIVE_CFLAGS) $(CHECK_CFLAGS) $(EVENT_CFLAGS) $(INIH_CFLAGS) $(JANSSON_CFLAGS) $(NETTLE_CFLAGS) $(TLS_CFLAGS) \
-	$(YAML_CFLAGS) $(ZLIB_CFLAGS)
+	$(ARCHIVE_CFLAGS) $(CHECK_CFLAGS) $(CURL_CFLAGS) $(EVENT_CFLAGS) $(INIH_CFLAGS) $(JANSSON_CFLAGS) $(NETTLE_CFLAGS) \
+	$(TLS_CFLAGS) $(YAML_CFLAGS) $(ZLIB_CFLAGS)
 # Resolve all symbols at startup. With lazy binding, every child would repeat the lookups between fork and exec.
 AM_LDFLAGS = -Wl,-z,now
 # Append archive members instead of replacing them, because files in different directories can have the same name.

@@ -31,7 +31,7 @@ extern "C" {
 
 enum zkq_error {
 	ZKQ_OK = 0,
-	ZKQ_EUNREACHABLE = -1, /* no ZooKeeper session within the timeout; nothing was sent */
+	ZKQ_EUNREACHABLE = -1, /* ZooKeeper or zkq-web was not reached in time; nothing was changed */
 	ZKQ_EUNKNOWN = -2,     /* the connection broke after a write was sent, which may or may not have been applied */
 	ZKQ_ETIMEOUT = -3,     /* no answer within the timeout; tasks continue */
 	ZKQ_EINVAL = -4,       /* invalid task or other data */
@@ -88,6 +88,8 @@ struct zkq;
 #define ZKQ_PACE_READS 8
 /* Refuse methods that can change the tree with ZKQ_ENOAUTH and the code "ReadOnly". cluster.doctor does not write. */
 #define ZKQ_READ_ONLY 16
+/* For a server: refuse the methods that take local paths or descriptors, with ZKQ_ENOAUTH. */
+#define ZKQ_NO_LOCAL_FILES 32
 
 /* The defaults are found as the zkq command finds them; see zkq.conf(5). */
 struct zkq_options {
@@ -105,7 +107,13 @@ struct zkq_options {
 	const char *kerberos_service; /* the servers' service name or principal; "" = no Kerberos; default: zkq.conf */
 	const char *kerberos_keytab;  /* default: zkq.conf, the ticket cache */
 	size_t call_memory; /* bytes to which one request may expand, see zkq(3); default: all physical memory */
-	void *reserved[5];  /* must be zero */
+	/*
+	 * "https://HOST[:PORT][/PATH]" of zkq-web, which then runs the methods; "" = none. Default: none if hosts is
+	 * set, else ZKQ_URL, and unless ZKQ_ZK is set, zkq.conf. See THROUGH ZKQ WEB in zkq(1).
+	 */
+	const char *url;
+	const char *ca_file; /* the certificates to trust for url; default: zkq.conf, SSL_CERT_FILE, the system's */
+	void *reserved[3];   /* must be zero */
 };
 
 /*
@@ -170,6 +178,11 @@ void zkq_call_cancel(struct zkq_call *call);
  * has started are still delivered. call may be NULL.
  */
 void zkq_call_pause(struct zkq_call *call, int paused);
+/*
+ * For a server that shares a handle among users: replaces zkq_options.by for one call. Returns ZKQ_OK, or
+ * ZKQ_EREQUEST if by is too long or the call has been dispatched. It has no effect with a URL.
+ */
+int zkq_call_set_by(struct zkq_call *call, const char *by);
 
 /*
  * zkq_call() for programs that use Jansson, which saves formatting and parsing. It takes ownership of request. The
@@ -235,8 +248,8 @@ struct zkq_info {
 
 /*
  * Submits one task. ZKQ_OK means that it was accepted and will be run. After ZKQ_EUNKNOWN it may have been accepted:
- * look for its id later, or submit it again if it has an idempotency key. After any other error, it was not accepted
- * and id is "". id has room for ZKQ_ID_SIZE bytes, or is NULL.
+ * look for its id, if there is one, or submit it again if it has an idempotency key. After any other error, it was
+ * not accepted and id is "". id has room for ZKQ_ID_SIZE bytes, or is NULL.
  */
 int zkq_submit(struct zkq *handle, const struct zkq_task *task, char *id);
 /*

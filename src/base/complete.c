@@ -220,7 +220,7 @@ find_option(const struct options *options, const char *word, const char **value)
 static bool
 is_context(const struct option_row *row)
 {
-	return row->kind == OPTION_CONFIG || strcmp(row->name, "queue") == 0 ||
+	return row->kind == OPTION_CONFIG || has_word("ca-file queue url", row->name) ||
 	    (row->section && strcmp(row->section, "zookeeper") == 0);
 }
 

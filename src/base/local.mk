@@ -24,6 +24,7 @@ libbase_a_SOURCES = \
 	%D%/manifest_text.c \
 	%D%/manifest_unpack.c \
 	%D%/members.c %D%/members.h \
+	%D%/message.c %D%/message.h \
 	%D%/notify.c %D%/notify.h \
 	%D%/options.c %D%/options.h \
 	%D%/options_find.c \

@@ -544,10 +544,14 @@ options_each_named(const char *kind, const char *key, void (*visit)(void *contex
 static void
 visit_setting(const struct option_row *row, const struct origin *origin, option_value_fn *visit, void *context)
 {
+	char *text =
+	    origin->text ? xstrndup(origin->text, strcspn(origin->text, row->secret ? row->secret : "")) : NULL;
+
 	if (origin->from == FROM_OPTION)
-		visit(context, row, origin->text ? origin->text : "yes", "option");
+		visit(context, row, text ? text : "yes", "option");
 	else
-		visit(context, row, origin->text, origin->from == FROM_PRESET ? "default" : origin->where);
+		visit(context, row, text, origin->from == FROM_PRESET ? "default" : origin->where);
+	free(text);
 }
 
 void

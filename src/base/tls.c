@@ -15,6 +15,7 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/sha256.h"
 #include "base/words.h"
@@ -99,6 +100,21 @@ tls_load_library(void)
 }
 
 /* ---- keys ---- */
+
+const char *
+tls_find_ca_file(void)
+{
+	static const char *const paths[] = {
+		"/etc/ssl/certs/ca-certificates.crt",                /* Debian */
+		"/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", /* Red Hat */
+		"/etc/ssl/ca-bundle.pem",                            /* SUSE */
+	};
+
+	for (size_t i = 0; i < sizeof paths / sizeof *paths; i++)
+		if (access(paths[i], R_OK) == 0)
+			return paths[i];
+	return NULL;
+}
 
 bool
 tls_pin_ok(const char *text)

@@ -18,6 +18,8 @@ struct tls;
 
 /* Loads OpenSSL, once. Returns NULL or a static error text. For processes that may be unable to load it later. */
 const char *tls_load_library(void);
+/* Returns the system's CA certificates, or NULL. A bundled libcurl does not know where a distribution keeps them. */
+const char *tls_find_ca_file(void);
 /* Returns whether text has the syntax of a pin. */
 bool tls_pin_ok(const char *text);
 

@@ -285,8 +285,8 @@ report_unknown_command(const char *word, const char *next, bool group)
 	group_words(word, words, sizeof words);
 	if (word[0] == '-')
 		fprintf(stderr,
-		    "zkq: '%s': only --help, --help-all and --version may precede the command; put other "
-		    "options after it\n",
+		    "zkq: '%s': only --help, --version and connection options may precede the command; put "
+		    "other options after it\n",
 		    safe);
 	else if (strcmp(text, "cron next") == 0)
 		fputs("zkq: no command 'cron next'; 'zkq cron list' shows the next run of each schedule, and "
@@ -513,13 +513,38 @@ run_completion(int argc, char **argv)
 	return command ? run_command(command, argc - words + 1, argv + words - 1) : EXIT_OK;
 }
 
+/* Returns the number of words with connection options before the command, as in "zkq --url URL status". */
+static int
+count_leading_options(int argc, char **argv)
+{
+	int count = 0;
+
+	while (count < argc && argv[count][0] == '-') {
+		const char *word = argv[count];
+		const size_t len = strcspn(word, "=");
+		const struct option_row *row = connection_options;
+
+		while (row->name &&
+		    !(word[1] == '-' ? len == 2 + strlen(row->name) && has_prefix(word + 2, row->name)
+				     : row->letter && word[1] == row->letter && !word[2]))
+			row++;
+		if (!row->name)
+			return 0;
+		count += word[len] ? 1 : 2;
+	}
+	return count < argc ? count : 0;
+}
+
 /* argv holds the arguments after the program name. */
 static int
 dispatch_command(int argc, char **argv)
 {
 	int words;
 	bool group;
+	const int leading = count_leading_options(argc, argv);
 
+	argc -= leading;
+	argv += leading;
 	if (argc == 0) {
 		print_help(stderr);
 		return EXIT_USAGE;
@@ -550,9 +575,13 @@ dispatch_command(int argc, char **argv)
 	}
 	if (!command)
 		return report_unknown_command(argv[0], argc > 1 ? argv[1] : NULL, group);
-	int code = run_command(command, argc - words + 1, argv + words - 1);
+	const char *name = argv[0];
+	char **rest = argv + words - leading;
+
+	memmove(rest, argv - leading, (size_t)leading * sizeof *argv);
+	const int code = run_command(command, argc - words + leading + 1, rest - 1);
 	if (group && argc == 1)
-		hint_group(argv[0]);
+		hint_group(name);
 	return code;
 }
 

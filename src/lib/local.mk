@@ -3,6 +3,7 @@ noinst_LIBRARIES += libclient.a
 libclient_a_CFLAGS = $(AM_CFLAGS) -Wno-unused-parameter
 libclient_a_SOURCES = \
 	%D%/api/api.h \
+	%D%/api/forward.c \
 	%D%/api/invoke.c \
 	%D%/api/methods.c \
 	%D%/api/typed.c \
@@ -30,11 +31,13 @@ libclient_a_SOURCES = \
 	%D%/handle/ensemble_clock.c %D%/handle/ensemble_clock.h \
 	%D%/handle/error.c %D%/handle/error.h \
 	%D%/handle/handle.h \
+	%D%/handle/https.c %D%/handle/https.h \
 	%D%/handle/loop.c %D%/handle/loop.h \
 	%D%/handle/method.c %D%/handle/method.h \
 	%D%/handle/open.c \
 	%D%/handle/params.c \
 	%D%/handle/pool.c %D%/handle/pool.h \
+	%D%/handle/remote.c %D%/handle/remote.h \
 	%D%/handle/requests.c %D%/handle/requests.h \
 	%D%/handle/snapshot.c %D%/handle/snapshot.h \
 	%D%/handle/submission.c %D%/handle/submission.h \

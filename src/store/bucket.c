@@ -14,6 +14,7 @@
 
 #include "base/conf.h"
 #include "base/sha256.h"
+#include "base/tls.h"
 #include "base/words.h"
 #include "codec/input.h"
 #include "core/util/alloc.h"
@@ -412,22 +413,6 @@ parse_url(const char *url)
 	return true;
 }
 
-/* Returns the system's CA certificates, or NULL. A bundled libcurl does not know where a distribution keeps them. */
-static const char *
-find_ca_file(void)
-{
-	static const char *const paths[] = {
-		"/etc/ssl/certs/ca-certificates.crt",                /* Debian */
-		"/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", /* Red Hat */
-		"/etc/ssl/ca-bundle.pem",                            /* SUSE */
-	};
-
-	for (size_t i = 0; i < sizeof paths / sizeof *paths; i++)
-		if (access(paths[i], R_OK) == 0)
-			return paths[i];
-	return NULL;
-}
-
 bool
 backend_open_bucket(const char *url)
 {
@@ -436,7 +421,7 @@ backend_open_bucket(const char *url)
 	bucket.key_id = get_variable("AWS_ACCESS_KEY_ID", NULL);
 	bucket.secret = get_variable("AWS_SECRET_ACCESS_KEY", NULL);
 	bucket.session_token = get_variable("AWS_SESSION_TOKEN", NULL);
-	bucket.ca_file = get_variable("AWS_CA_BUNDLE", find_ca_file());
+	bucket.ca_file = get_variable("AWS_CA_BUNDLE", tls_find_ca_file());
 	bucket.signing =
 	    xasprintf("aws:amz:%s:s3", get_variable("AWS_REGION", get_variable("AWS_DEFAULT_REGION", "us-east-1")));
 	if (!parse_url(url))

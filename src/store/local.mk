@@ -15,12 +15,12 @@ zkq_store_SOURCES = \
 	%D%/sweep.c %D%/sweep.h \
 	%D%/tokens.c %D%/tokens.h \
 	%D%/usage.c %D%/usage.h
+zkq_store_LDADD = libclient.a $(DAEMON_LIBS)
 if HAVE_S3
 zkq_store_SOURCES += %D%/bucket.c
+zkq_store_LDADD += $(CURL_LIBS)
 else
 zkq_store_SOURCES += %D%/no_bucket.c
 endif
-zkq_store_CPPFLAGS = $(AM_CPPFLAGS) $(CURL_CFLAGS)
-zkq_store_LDADD = libclient.a $(DAEMON_LIBS) $(CURL_LIBS)
 
 EXTRA_DIST += %D%/README

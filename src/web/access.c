@@ -28,6 +28,9 @@
 /* A submitter has at most 256 bytes. */
 #define BY_SIZE 257
 #define KEY_NAME_MAX 64
+/* A user's name has no spaces or parentheses, so it cannot imitate the name of a key. */
+#define USER_MAX 160
+#define USER_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789$+-.@\\_"
 
 /* An access key that has no session and must be compared with the keys of the tree first. */
 struct key_check {
@@ -123,6 +126,18 @@ format_submitter(const struct exchange *exchange, const char *name, char by[BY_S
 	snprintf(by, BY_SIZE, "%.*s@%.64s (HTTP %s%s%.64s)", (int)MIN(strcspn(name, ":"), KEY_NAME_MAX), name,
 	    settings.host, exchange->caller == CALLER_BROWSER ? "console" : "API", user ? ", for " : "",
 	    user ? user : "");
+}
+
+char *
+access_format_user(const struct exchange *exchange)
+{
+	const char *user = http_request_header(exchange->http, "Zkq-User");
+	const char *key = get_string(session_key(exchange->session), "name");
+
+	if (!user || !*user || strlen(user) > USER_MAX || user[strspn(user, USER_CHARACTERS)] ||
+	    find_proxy_user(exchange))
+		return NULL;
+	return xasprintf("%s (HTTP, %s%.*s)", user, key ? "key " : "link key", KEY_NAME_MAX, key ? key : "");
 }
 
 /* Opens the session of the link key. Returns false after ending the exchange. */

@@ -22,5 +22,10 @@ void access_authenticate(struct exchange *exchange, access_granted_fn *on_grante
 void access_authenticate_browser(struct exchange *exchange, const char *key, access_granted_fn *on_granted);
 /* Returns the unverified token in the header Zkq-Session or Authorization, or NULL. */
 const char *access_bearer_token(const struct exchange *exchange);
+/*
+ * Returns a new submitter with the unverified USER@HOST of the header Zkq-User and the name of the verified key, or
+ * NULL if the header is missing or invalid.
+ */
+char *access_format_user(const struct exchange *exchange);
 /* Adds the rights of an authenticated request to an object: allow_actions, and for an access key, key and queue. */
 void access_describe(const struct exchange *exchange, json_t *object);

@@ -21,8 +21,6 @@
 #define DUMP_FLAGS (JSON_COMPACT | JSON_ENCODE_ANY | JSON_REAL_PRECISION(15))
 /* The remaining codes mean that the state of an object does not allow the request. */
 #define STATUS_CONFLICT 409
-/* Half of the shortest idle timeout that proxies and load balancers commonly have. */
-#define HEARTBEAT_MS 15000
 
 static const struct {
 	int status;
@@ -110,6 +108,7 @@ release_exchange(struct exchange *exchange)
 	json_decref(exchange->parameters);
 	json_decref(exchange->warnings);
 	free(exchange->body);
+	free(exchange->by);
 	free(exchange->state);
 	DL_DELETE(exchanges, exchange);
 	free(exchange);
@@ -165,6 +164,7 @@ on_reply(void *context, int error, json_t *reply)
 	struct exchange *exchange = context;
 
 	exchange->call = NULL;
+	exchange->result = error;
 	session_check_reply(exchange->session, reply);
 	if (stopping && error == ZKQ_ECANCELLED)
 		put_string(json_object_get(reply, "error"), "message", "zkq web is stopping");
@@ -180,8 +180,11 @@ exchange_call(struct exchange *exchange, const char *method, json_t *request, ex
 	exchange->next_step = next_step;
 	exchange->call =
 	    session_call(exchange->session, method, request, exchange->on_item ? on_item : NULL, on_reply, exchange);
+	if (exchange->call && exchange->by)
+		zkq_call_set_by(exchange->call, exchange->by);
 	if (exchange->call)
 		return;
+	exchange->result = ZKQ_ECANCELLED;
 	json_auto_t *reply = make_error("Overloaded", "zkq web is stopping");
 	next_step(exchange, reply);
 }
@@ -206,6 +209,12 @@ exchange_cancel_all(void)
 		found = true;
 	}
 	return found;
+}
+
+bool
+exchange_is_stopping(void)
+{
+	return stopping;
 }
 
 void
@@ -307,7 +316,7 @@ exchange_send(struct exchange *exchange, const char *data, size_t len)
 {
 	http_stream_send(exchange->http, data, len);
 	if (exchange->heartbeat && len)
-		timer_set(exchange->heartbeat, HEARTBEAT_MS);
+		timer_set(exchange->heartbeat, exchange->heartbeat_ms);
 }
 
 static void
@@ -321,12 +330,13 @@ on_heartbeat(void *context)
 }
 
 void
-exchange_keep_alive(struct exchange *exchange, void (*on_silence)(struct exchange *exchange))
+exchange_keep_alive(struct exchange *exchange, int silence_ms, void (*on_silence)(struct exchange *exchange))
 {
 	assert(!exchange->heartbeat);
 	exchange->on_silence = on_silence;
+	exchange->heartbeat_ms = silence_ms;
 	exchange->heartbeat = timer_new(settings.base, on_heartbeat, exchange);
-	timer_set(exchange->heartbeat, HEARTBEAT_MS);
+	timer_set(exchange->heartbeat, exchange->heartbeat_ms);
 }
 
 void

@@ -12,6 +12,9 @@
 #include "web/login.h"
 #include "web/session.h"
 
+/* Half of the shortest idle timeout that proxies and load balancers commonly have. */
+#define HEARTBEAT_MS 15000
+
 struct exchange;
 struct route;
 struct timer;
@@ -34,11 +37,13 @@ struct exchange {
 	enum caller caller;        /* set by authentication */
 	char login[LOGIN_ID_SIZE]; /* the id of the browser's login, or "" */
 	json_t *warnings;          /* about the submitted tasks; NULL until the draft is done */
+	int result;                /* the error of the last call, as in zkq.h */
 	bool streaming;
 	int stream_status; /* the status with which a stream begins; 200 by default */
 
 	/* For handlers: */
-	void *state;                                              /* freed with the exchange */
+	char *by;    /* the submitter, freed with the exchange; NULL = that of the session */
+	void *state; /* freed with the exchange */
 	void (*on_free)(struct exchange *exchange);               /* releases what state refers to; may be NULL */
 	void (*on_item)(struct exchange *exchange, json_t *item); /* NULL = items are collected in the reply */
 	void (*on_ready)(struct exchange *exchange);              /* the stream's backlog is written; may be NULL */
@@ -48,6 +53,7 @@ struct exchange {
 	struct zkq_call *call;
 	exchange_step_fn *next_step;
 	struct timer *heartbeat; /* NULL = none */
+	int heartbeat_ms;
 	void (*on_silence)(struct exchange *exchange);
 };
 
@@ -58,6 +64,8 @@ void exchange_call(struct exchange *exchange, const char *method, json_t *reques
 void exchange_cancel(struct exchange *exchange);
 /* Cancels the running calls of all exchanges, because the server is stopping. Returns true if there was one. */
 bool exchange_cancel_all(void);
+/* Returns whether exchange_cancel_all() has been called. */
+bool exchange_is_stopping(void);
 /* Resets the connections of all streams that use the session. Their exchanges end later, in the event loop. */
 void exchange_break_streams(struct session *session);
 /* The same for all requests of the login with this id, including long polls. */
@@ -81,10 +89,10 @@ bool exchange_stream(struct exchange *exchange, const char *type);
 /* Appends data to the stream, and postpones the heartbeat. */
 void exchange_send(struct exchange *exchange, const char *data, size_t len);
 /*
- * Calls on_silence whenever exchange_send() has not been called for 15 seconds. It should send something, so that
+ * Calls on_silence whenever exchange_send() has not been called for silence_ms. It should send something, so that
  * proxies keep the connection open and the client can tell it from a dead one. Call this at most once.
  */
-void exchange_keep_alive(struct exchange *exchange, void (*on_silence)(struct exchange *exchange));
+void exchange_keep_alive(struct exchange *exchange, int silence_ms, void (*on_silence)(struct exchange *exchange));
 /* Ends the stream and the exchange. Unless complete is true, the client sees a transfer error after all the data. */
 void exchange_end(struct exchange *exchange, bool complete);
 

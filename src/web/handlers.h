@@ -21,6 +21,10 @@ void serve_item(struct exchange *exchange);
 /* The last step of serve_item(). */
 void reply_with_item(struct exchange *exchange, json_t *reply);
 
+/* calls.c */
+
+void serve_library_call(struct exchange *exchange);
+
 /* tasks.c */
 
 void serve_task(struct exchange *exchange);

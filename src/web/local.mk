@@ -2,6 +2,7 @@
 bin_PROGRAMS += zkq-web
 zkq_web_SOURCES = \
 	%D%/access.c %D%/access.h \
+	%D%/calls.c \
 	%D%/draft.c %D%/draft.h \
 	%D%/events.c \
 	%D%/exchange.c %D%/exchange.h \

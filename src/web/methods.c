@@ -73,7 +73,7 @@ on_last_line(struct exchange *exchange, json_t *reply)
 static void
 stream_method(struct exchange *exchange, const char *method, json_t *request)
 {
-	exchange_keep_alive(exchange, on_silence);
+	exchange_keep_alive(exchange, HEARTBEAT_MS, on_silence);
 	exchange->on_item = send_line;
 	exchange_call(exchange, method, request, on_last_line);
 }

@@ -425,7 +425,7 @@ follow_submitted(struct exchange *exchange, const char *id, bool existed)
 	struct run *run = exchange->state = xcalloc(1, sizeof *run);
 	snprintf(run->id, sizeof run->id, "%s", id);
 	exchange->on_free = free_run;
-	exchange_keep_alive(exchange, on_silence);
+	exchange_keep_alive(exchange, HEARTBEAT_MS, on_silence);
 	send_line(exchange, existed ? "submitted earlier with this idempotency key" : "submitted");
 	EACH_ITEM (warning, exchange->warnings)
 		send_line(exchange, "warning: %s", get_string(warning, "message"));

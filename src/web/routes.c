@@ -72,6 +72,7 @@ static const struct route routes[] = {
 	{ "POST", API "/workers/{worker}/drain", serve_action, .method = "worker.drain" },
 	{ "POST", API "/workers/{worker}/resume", serve_action, .method = "worker.resume" },
 
+	{ "POST", API "/calls/{method}", serve_library_call, .method = NULL },
 	{ "POST", API "/{method}", serve_method, .method = NULL },
 };
 
@@ -142,11 +143,12 @@ on_body(void *context, enum http_body_status status)
 	}
 }
 
-/* Such a route checks itself that only files make the body larger than --max-body. */
+/* Such a route takes a body that is larger than --max-body, and limits the cost of parsing it. */
 static bool
 takes_files(const struct route *route)
 {
-	return route->serve == serve_submit || route->serve == serve_run || route->serve == serve_piece;
+	return route->serve == serve_submit || route->serve == serve_run || route->serve == serve_piece ||
+	    route->serve == serve_library_call;
 }
 
 static void

@@ -232,7 +232,7 @@ session_open(const struct identity *identity, const char **why)
 		.auth_file = identity->keys ? NULL : settings.auth_file,
 		.by = identity->by,
 		.call_memory = settings.max_expanded,
-		.flags = identity->flags | ZKQ_FAIL_FAST };
+		.flags = identity->flags | ZKQ_FAIL_FAST | ZKQ_NO_LOCAL_FILES };
 	struct session *session = session_find(identity);
 	struct zkq *handle;
 

@@ -53,7 +53,7 @@ await_task(struct exchange *exchange, const char *id, int64_t wait_ms, exchange_
 	strcpy(wait->id, id);
 	put_ms(request, "timeout_seconds", wait_ms);
 	if (http_has_chunks(exchange->http))
-		exchange_keep_alive(exchange, on_silence);
+		exchange_keep_alive(exchange, HEARTBEAT_MS, on_silence);
 	exchange_call(exchange, "task.wait", request, on_waited);
 }
 

@@ -878,6 +878,7 @@ zk_new(const struct zk_conf *conf, const struct zk_callbacks *callbacks, void *c
 	}
 	zk->kerberos = kerberos_new(conf->kerberos_service, conf->kerberos_keytab);
 	zk->phase = PHASE_WAITING; /* the first zk_dispatch() starts connecting */
+	zk->retry_ms = conf->hosts ? 0 : INT64_MAX;
 	mailbox_wake(zk->box);
 	return zk;
 }

@@ -44,7 +44,8 @@ enum zk_accept {
 };
 
 struct zk_conf {
-	const char *hosts; /* "host[:port],..." without a chroot suffix; zk_new() copies all strings */
+	/* "host[:port],..." without a chroot suffix; NULL = never connect. zk_new() copies all strings. */
+	const char *hosts;
 	int session_timeout_ms;
 	/*
 	 * Access keys, one "digest:NAME:SECRET" per line; NULL or "" = none. With access keys, new znodes are

@@ -178,7 +178,8 @@ class Spec(unittest.TestCase):
             for verb, template, operation in served_operations():
                 if "security" in operation:     # these need no key, and httpaccess.py tests them
                     continue
-                path = "/v1" + template.format(id=task_id, queue="default", name="nightly", worker="w1", sha256="0" * 64)
+                path = "/v1" + template.format(id=task_id, queue="default", name="nightly", worker="w1", sha256="0" * 64,
+                                               method="task.list")
                 body = resolve(operation.get("requestBody", {})).get("content", {}).get("application/json")
                 requests = [(path + "?" + query, TASK if path.endswith(("default/tasks", "/run")) else None, name)
                             for query, name in invalid_queries(operation)]

@@ -47,6 +47,21 @@ const struct option_row connection_options[] = {
 	    .env = "ZKQ_ZK",
 	    .section = "zookeeper",
 	    .help = "ZooKeeper servers, HOST[:PORT],...[/CHROOT]" },
+	{ .name = "url",
+	    .argument = "URL",
+	    .kind = OPTION_TEXT,
+	    .into = &settings.url,
+	    .env = "ZKQ_URL",
+	    .env_instead = "ZKQ_ZK",
+	    .secret = "#",
+	    .section = "client",
+	    .help = "work through zkq web at https://HOST[:PORT][/PATH] instead of ZooKeeper" },
+	{ .name = "ca-file",
+	    .argument = "FILE",
+	    .kind = OPTION_TEXT,
+	    .into = &settings.ca_file,
+	    .section = "client",
+	    .help = "certificates to trust for --url (default: $SSL_CERT_FILE, or those of the system)" },
 	{ .name = "root",
 	    .argument = "PATH",
 	    .kind = OPTION_TEXT,
@@ -578,6 +593,43 @@ remember_connection(void)
 	print_set_connection(words);
 }
 
+static void
+note_default_servers(void *is_default, const struct option_row *row, const char *text, const char *from)
+{
+	if (row->into == &settings.zk)
+		*(bool *)is_default = strcmp(from, "default") == 0;
+}
+
+int
+cli_choose_transport(void)
+{
+	static char *address;
+	const bool needs_servers = has_prefix(running->name, "admin") || options_given("unix-group");
+	bool lacks_servers = false;
+
+	if (options_given("url") && *settings.url && options_given("zk"))
+		return cli_usage("--url and --zk cannot be combined; give one of them");
+	if (!settings.url || !*settings.url || options_given("zk"))
+		settings.url = NULL;
+	options_each(&parsed, note_default_servers, &lacks_servers);
+	/* The default servers could belong to another cluster than the URL. */
+	if (settings.url && needs_servers && (lacks_servers || options_given("url")))
+		return cli_usage("this command cannot use a URL; give the ZooKeeper servers with --zk");
+	if (needs_servers)
+		settings.url = NULL;
+	if (!settings.url)
+		return EXIT_OK;
+	if (options_given("root"))
+		return cli_usage(
+		    "--root cannot be used with a URL, whose server has its own root; add --zk, or omit --root");
+	size_t len = strcspn(settings.url, "#");
+
+	while (len > 0 && settings.url[len - 1] == '/')
+		len--;
+	settings.zk = address = xstrndup(settings.url, len);
+	return EXIT_OK;
+}
+
 int
 cli_run(const struct command *command, int argc, char **argv)
 {
@@ -595,6 +647,9 @@ cli_run(const struct command *command, int argc, char **argv)
 		return cli_error_exit_code(EXIT_USAGE);
 	if (first == OPTIONS_CONFIG_ERROR)
 		return cli_error_exit_code(EXIT_CONFIG);
+	const int code = command->local ? EXIT_OK : cli_choose_transport();
+	if (code != EXIT_OK)
+		return code;
 	if (!command->local)
 		remember_connection();
 	as_task = command->as_task;
@@ -624,7 +679,9 @@ on_open_tree(const char *root)
 int
 cli_open_handle(struct zkq **handle)
 {
-	const struct zkq_options options = { .hosts = settings.zk,
+	const struct zkq_options options = { .hosts = settings.url ? NULL : settings.zk,
+		.url = settings.url,
+		.ca_file = settings.ca_file,
 		.root = settings.root,
 		.auth_file = settings.auth_file,
 		.kerberos_service = settings.kerberos_service,
@@ -645,6 +702,8 @@ cli_daemon_options(char *text)
 	const bool other = strcmp(settings.root, "/zkq") != 0;
 	size_t len = (size_t)snprintf(text, CLI_DAEMON_OPTIONS, "--zk ");
 
+	if (settings.url)
+		return strcat(text, "HOSTS");
 	len += terminal_safe(settings.zk, strlen(settings.zk), text + len, CLI_DAEMON_OPTIONS / 2);
 	if (other)
 		len += (size_t)snprintf(text + len, CLI_DAEMON_OPTIONS - len, " --root ");

@@ -50,9 +50,10 @@ struct command {
 /* The values of the options that all commands have. */
 struct settings {
 	const char *zk, *root, *auth_file, *kerberos_service, *kerberos_keytab, *config;
-	int64_t timeout_ms; /* how long to wait for ZooKeeper */
-	bool timeout_given; /* --timeout was given, so it also limits waiting for tasks */
-	int session_ms;     /* the session timeout to request, set by commands; 0 = the library's default */
+	const char *url, *ca_file; /* while url is used, zk is the same URL without a link key, for messages */
+	int64_t timeout_ms;        /* how long to wait for ZooKeeper */
+	bool timeout_given;        /* --timeout was given, so it also limits waiting for tasks */
+	int session_ms;            /* the session timeout to request, set by commands; 0 = the library's default */
 	bool json, no_header, quiet, verbose, utc;
 	bool trust_file;    /* see local_files.h */
 	const char *fields; /* the argument of --output; NULL = the default columns */
@@ -145,6 +146,8 @@ int cli_sync_parent(const char *path);
 
 /* ---- handle ---- */
 
+/* After parsing the options, leaves settings.url set only if it is to be used. Returns the exit code. */
+int cli_choose_transport(void);
 /* Calls zkq_open() with the connection options, and returns its error. */
 int cli_open_handle(struct zkq **handle);
 /* Returns how many milliseconds of --timeout remain since the command started, but at least 1. */

@@ -201,7 +201,8 @@ cli_complete(const struct command *command, const struct completion *completion)
 			complete_offer(command->columns[i].field, NULL);
 		return;
 	}
-	if (options_parse(completion->options, completion->context.count - 1, (char **)completion->context.items) < 0)
+	if (options_parse(completion->options, completion->context.count - 1, (char **)completion->context.items) < 0 ||
+	    cli_choose_transport() != EXIT_OK)
 		return;
 	is_pattern = strcmp(placeholder, "PATTERN") == 0;
 	if (is_pattern || strcmp(placeholder, "ID") == 0)

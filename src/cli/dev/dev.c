@@ -696,6 +696,7 @@ set_environment(void)
 	export_python_path("python");        /* in a build tree */
 	export_python_path("../lib/python"); /* in the binary archive */
 	unsetenv("ZKQ_QUEUE");
+	unsetenv("ZKQ_URL");
 	unsetenv("ZKQ_WEB_LINK");
 	unsetenv("ZKQ_WEB_URL");
 }

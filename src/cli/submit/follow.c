@@ -60,13 +60,18 @@ static struct {
 static void
 request_cancel(const char *reason)
 {
-	/* --config is needed because the key files are found relative to it. */
-	const char *const optional[][2] = { { "--auth-file", settings.auth_file }, { "--config", settings.config },
+	/*
+	 * --config is needed because the key files are found relative to it. A URL can contain a key, so it appears in
+	 * the arguments only if it is in those of this process.
+	 */
+	const char *const optional[][2] = { { "--zk", settings.url ? NULL : settings.zk },
+		{ "--root", settings.url ? NULL : settings.root },
+		{ "--url", options_given("url") ? settings.url : NULL }, { "--ca-file", settings.ca_file },
+		{ "--auth-file", settings.auth_file }, { "--config", settings.config },
 		{ "--kerberos-service", settings.kerberos_service },
 		{ "--kerberos-keytab", settings.kerberos_keytab } };
-	char *argv[20] = { "zkq", "cancel", "--quiet", "--reason", (char *)reason, "-z", (char *)settings.zk, "--root",
-		(char *)settings.root };
-	int count = 9;
+	char *argv[24] = { "zkq", "cancel", "--quiet", "--reason", (char *)reason };
+	int count = 5;
 
 	for (size_t i = 0; i < sizeof optional / sizeof *optional; i++) {
 		if (!optional[i][1])
@@ -388,10 +393,10 @@ follow_end(int error, json_t *reply)
 	if (error == ZKQ_ETIMEOUT)
 		return cli_fail_timeout(id, "%s: timed out waiting; the %s continues", id, state.noun);
 	if (error == ZKQ_EUNREACHABLE && settings.timeout_given)
-		return cli_fail_timeout(id, "%s: timed out, and ZooKeeper is unreachable; the %s continues", id,
+		return cli_fail_timeout(id, "%s: timed out, and the cluster is unreachable; the %s continues", id,
 		    state.noun);
 	/* Replace the standard message, "nothing was sent", because the task has been accepted. */
-	if (error == ZKQ_EUNREACHABLE)
+	if (has_string(json_object_get(reply, "error"), "message", zkq_strerror(ZKQ_EUNREACHABLE)))
 		put_string(json_object_get(reply, "error"), "message", "cannot reach ZooKeeper");
 	put_string(json_object_get(reply, "error"), "id", id);
 	cli_report(reply);

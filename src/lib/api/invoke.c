@@ -26,6 +26,8 @@ zkq_call_json(struct zkq *handle, const char *method, struct json_t *request, zk
 		json_decref(request);
 	else
 		call = method_start(handle, found, request, on_item, on_reply, context);
+	if (call && found && handle->remote && !found->local)
+		call->forward = forward_call;
 	if (call && !found)
 		call_fail(call, ZKQ_EREQUEST, "unknown method '%.80s'; see zkq-api(7)", name);
 	if (started)

@@ -89,18 +89,27 @@ on_round_ended(void *context, int error, json_t *reply)
 	deliver(watch, json_equal(reply, watch->reply) ? NULL : reply);
 }
 
+json_t *
+watch_slide(const json_t *watch, int64_t elapsed_ms)
+{
+	json_t *given = json_object_get(watch, "request");
+	json_t *request = json_is_object(given) ? json_copy(given) : json_object();
+
+	EACH_ITEM (member, json_object_get(watch, "sliding"))
+		if (get_time(given, json_string_value(member)))
+			put_time(request, json_string_value(member),
+			    get_time(given, json_string_value(member)) + elapsed_ms);
+	return request;
+}
+
 static void
 start_round(struct watch *watch)
 {
 	struct zkq_call *call = watch->call;
-	json_t *given = json_object_get(call->request, "request");
-	json_t *request = json_is_object(given) ? json_copy(given) : json_object();
 
 	watch->round_ms = link_now_ms();
-	EACH_ITEM (member, json_object_get(call->request, "sliding"))
-		if (get_time(given, json_string_value(member)))
-			put_time(request, json_string_value(member),
-			    get_time(given, json_string_value(member)) + watch->round_ms - watch->started_ms);
+	json_t *request = watch_slide(call->request, watch->round_ms - watch->started_ms);
+
 	/* The timeout applies to the first reply. Later, the watch waits for the end of any outage. */
 	if (watch->reply)
 		put_int(request, "timeout_seconds", -1);

@@ -207,6 +207,16 @@ zkq_call_pause(struct zkq_call *call, int paused)
 	call_wake(call);
 }
 
+int
+zkq_call_set_by(struct zkq_call *call, const char *by)
+{
+	if (!remark_ok(by) || call->state != CALL_QUEUED)
+		return ZKQ_EREQUEST;
+	free(call->by);
+	call->by = xstrdup(by);
+	return ZKQ_OK;
+}
+
 void
 call_progress(struct zkq_call *call)
 {
@@ -535,6 +545,7 @@ finish(struct zkq_call *call)
 	json_decref(call->items);
 	json_decref(call->jobs);
 	set_pooled(call, 0);
+	free(call->by);
 	free(call);
 }
 

@@ -24,6 +24,7 @@
 struct zkq_call {
 	/* For methods: */
 	struct zkq *handle;
+	char *by;            /* the author that the call writes into records */
 	json_t *request;     /* validated against the parameters of the method */
 	json_t *reply;       /* the method adds its members */
 	json_t *error;       /* members of the error object, if the method fails: "message", "hint", "id" ... */
@@ -64,13 +65,14 @@ struct zkq_call {
 	int listeners; /* submissions and reads from the cache that are passing answers to the method's callbacks */
 	int64_t resumed_ms;      /* when its current time slice began */
 	uint64_t next_cycle;     /* the cycle of the handle in which it may run again */
-	bool submitted;          /* it has passed work to the submitter */
+	bool submitted;          /* it has passed work to the submitter or to zkq-web */
 	uint64_t snapshot_bytes; /* see call_count_snapshot() */
 	uint64_t pooled_bytes;   /* its part of the memory that large calls share */
 	int64_t paused_ms;       /* with paused: since when */
 	struct zkq_call *prev, *next;
 	const struct method *method;
 	int (*run)(struct zkq_call *call);
+	int (*forward)(struct zkq_call *call); /* if set, it runs in place of the method; see api/forward.c */
 	zkq_json_item_fn *on_item;
 	zkq_json_reply_fn *on_reply;
 	void *context;

@@ -111,6 +111,8 @@ call_connect(struct zkq_call *call)
 	bool refused = false;
 
 	assert(call->state == CALL_RUNNING);
+	if (handle->remote)
+		return ZKQ_OK;
 	int error = wait_for_session(call, link_now_ms() + probe_ms);
 	if (error == ZKQ_OK && !handle->ever_connected && handle->flags & (ZKQ_PROBE_SERVERS | ZKQ_FAIL_FAST))
 		refused = probe_servers(call, probe_ms) && handle->flags & ZKQ_FAIL_FAST;

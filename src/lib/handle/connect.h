@@ -8,7 +8,8 @@
 
 /*
  * Blocks until the handle has had a session, and no other call has suspended the trust check with
- * call_accept_any_tree(). After ZKQ_EUNREACHABLE, the call's error gives the reason.
+ * call_accept_any_tree(). After ZKQ_EUNREACHABLE, the call's error gives the reason. A handle with a URL needs no
+ * session.
  */
 int call_connect(struct zkq_call *call);
 /*

@@ -34,6 +34,7 @@ struct zkq {
 	void (*on_open_tree)(const char *root);
 
 	/* The connection: */
+	struct remote *remote; /* with a URL, else NULL. The link then never connects; see remote.h. */
 	struct link *link;
 	bool connected, ever_connected;
 	int64_t session_id;                       /* the session of the last connection */

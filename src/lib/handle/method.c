@@ -71,6 +71,8 @@ run_method(struct zkq_call *call)
 		put_string(call->error, "code", "ReadOnly");
 		return call_fail(call, ZKQ_ENOAUTH, "%s: not allowed with read-only access", method->name);
 	}
+	if (call->handle->flags & ZKQ_NO_LOCAL_FILES && method->local)
+		return call_fail(call, ZKQ_ENOAUTH, "%s: not allowed without access to local files", method->name);
 	int error = call->failure ? call->failure : params_validate(call, method->params);
 	if (error != ZKQ_OK)
 		return error;
@@ -85,6 +87,8 @@ run_method(struct zkq_call *call)
 	call_check_memory(call);
 	/* The method decides what to do about other errors, such as a refused tree. */
 	error = call->failure;
+	if (error == ZKQ_OK && call->forward)
+		return call->forward(call);
 	if (error == ZKQ_OK && !method->offline)
 		error = call_connect(call);
 	if (error != ZKQ_OK)
@@ -144,6 +148,7 @@ method_start(struct zkq *handle, const struct method *method, json_t *request, z
 
 	assert(!handle->closing);
 	*call = (struct zkq_call){ .handle = handle,
+		.by = xstrdup(handle->by),
 		.method = method,
 		.run = run_call,
 		.on_item = on_item,

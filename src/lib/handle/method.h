@@ -46,6 +46,7 @@ struct method {
 	bool reads;     /* changes nothing, so it is always safe to retry */
 	bool items;     /* the method streams items with call_emit() */
 	bool offline;   /* starts without a ZooKeeper session; see call_connect() */
+	bool local;     /* runs in the caller's process even with a URL, as all that use paths or descriptors must */
 	int timeout_ms; /* the default; 0 = that of the handle, -1 = no limit */
 	/*
 	 * Only the web console uses the method, so it can change in any version. console.json describes it instead of

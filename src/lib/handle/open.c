@@ -25,6 +25,7 @@
 #include "lib/handle/error.h"
 #include "lib/handle/loop.h"
 #include "lib/handle/pool.h"
+#include "lib/handle/remote.h"
 #include "lib/handle/requests.h"
 #include "lib/handle/submission.h"
 
@@ -69,6 +70,7 @@ handle_free(struct zkq *handle)
 {
 	if (handle->link)
 		link_free(handle->link);
+	remote_free(handle->remote);
 	requests_free(handle);
 	cache_free(handle);
 	pool_expire(handle, NEVER);
@@ -109,11 +111,10 @@ keys_ok(const char *keys)
 	return true;
 }
 
-/* Returns the first that is set of an option, an environment variable (or NULL) and a key of section [zookeeper]. */
+/* Returns the first that is set of an option, an environment variable (or NULL), a setting and preset. */
 static char *
-choose_setting(const char *option, const char *variable, const struct conf *conf, const char *key, const char *preset)
+choose_setting(const char *option, const char *variable, const struct conf_value *value, const char *preset)
 {
-	const struct conf_value *value = conf_find(conf, "zookeeper", key);
 	const char *text = variable ? getenv(variable) : NULL;
 
 	if (option)
@@ -153,10 +154,28 @@ read_kerberos_settings(struct zkq *handle, const struct zkq_options *options, co
 {
 	if (options->kerberos_service && !*options->kerberos_service)
 		return ZKQ_OK;
-	handle->kerberos_service = choose_setting(options->kerberos_service, NULL, conf, "kerberos-service", NULL);
-	handle->kerberos_keytab = choose_setting(options->kerberos_keytab, NULL, conf, "kerberos-keytab", NULL);
+	handle->kerberos_service =
+	    choose_setting(options->kerberos_service, NULL, conf_find(conf, "zookeeper", "kerberos-service"), NULL);
+	handle->kerberos_keytab =
+	    choose_setting(options->kerberos_keytab, NULL, conf_find(conf, "zookeeper", "kerberos-keytab"), NULL);
 	const char *why = handle->kerberos_service ? kerberos_check_service(handle->kerberos_service) : NULL;
 	return why ? error_remember(ZKQ_ECONFIG, "kerberos-service: %s", why) : ZKQ_OK;
+}
+
+/* Of a URL and ZooKeeper servers, the one from the stronger source is used, and the URL if the source is the same. */
+static int
+read_url(struct zkq *handle, const struct zkq_options *options, const struct conf *conf)
+{
+	const char *hosts = getenv("ZKQ_ZK"), *certificates = getenv("SSL_CERT_FILE");
+	char *url = choose_setting(options->url, options->hosts ? NULL : "ZKQ_URL",
+	    options->hosts || (hosts && *hosts) ? NULL : conf_find(conf, "client", "url"), "");
+	char *ca_file = choose_setting(options->ca_file, NULL, conf_find(conf, "client", "ca-file"),
+	    certificates && *certificates ? certificates : NULL);
+	const int error = *url ? remote_open(handle, url, ca_file) : ZKQ_OK;
+
+	free(ca_file);
+	free(url);
+	return error;
 }
 
 /* Takes each setting from the options, the environment or the configuration files, in this order. */
@@ -171,8 +190,10 @@ configure(struct zkq *handle, const struct zkq_options *options)
 	conf_locate(&handle->location, file, false);
 	if (!conf_read_all(&conf, &handle->location, why, sizeof why))
 		error = error_remember(ZKQ_ECONFIG, "%s", why);
-	handle->connect_string = choose_setting(options->hosts, "ZKQ_ZK", &conf, "zk", "127.0.0.1:2181");
-	handle->relative_root = choose_setting(options->root, "ZKQ_ROOT", &conf, "root", "/zkq");
+	handle->connect_string =
+	    choose_setting(options->hosts, "ZKQ_ZK", conf_find(&conf, "zookeeper", "zk"), "127.0.0.1:2181");
+	handle->relative_root =
+	    choose_setting(options->root, "ZKQ_ROOT", conf_find(&conf, "zookeeper", "root"), "/zkq");
 	const struct conf_value *timeout = conf_find(&conf, "client", "timeout");
 	handle->timeout_ms = options->timeout_ms ? options->timeout_ms : DEFAULT_TIMEOUT_MS;
 	if (!options->timeout_ms && timeout && duration_parse(timeout->text, &handle->timeout_ms) != NULL)
@@ -181,6 +202,8 @@ configure(struct zkq *handle, const struct zkq_options *options)
 		error = read_keys(handle, options, &conf);
 	if (error == ZKQ_OK)
 		error = read_kerberos_settings(handle, options, &conf);
+	if (error == ZKQ_OK)
+		error = read_url(handle, options, &conf);
 	conf_free(&conf);
 	return error;
 }
@@ -209,7 +232,7 @@ open_link(struct zkq *handle)
 	handle->chroot = xasprintf("%.*s", (int)(strlen(root) - strlen(handle->relative_root)), root);
 	handle->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
 	if (handle->epoll_fd >= 0 && getrandom(seeds, sizeof seeds, 0) == sizeof seeds) {
-		const struct zk_conf conf = { .hosts = hosts,
+		const struct zk_conf conf = { .hosts = handle->remote ? NULL : hosts,
 			.auth = handle->auth,
 			.kerberos_service = handle->kerberos_service,
 			.kerberos_keytab = handle->kerberos_keytab,
@@ -233,7 +256,9 @@ zkq_open(const struct zkq_options *given, struct zkq **opened)
 
 	*opened = NULL;
 	if (options.session_timeout_ms < 0 ||
-	    options.flags & ~(ZKQ_ANY_TREE | ZKQ_PROBE_SERVERS | ZKQ_FAIL_FAST | ZKQ_PACE_READS | ZKQ_READ_ONLY))
+	    options.flags &
+		~(ZKQ_ANY_TREE | ZKQ_PROBE_SERVERS | ZKQ_FAIL_FAST | ZKQ_PACE_READS | ZKQ_READ_ONLY |
+		    ZKQ_NO_LOCAL_FILES))
 		return error_remember(ZKQ_ECONFIG, "invalid session_timeout_ms or flags");
 	if (memcmp(options.reserved, (struct zkq_options){ 0 }.reserved, sizeof options.reserved) != 0)
 		return error_remember(ZKQ_ECONFIG, "reserved: must be zero");

@@ -37,7 +37,7 @@ static int
 emit_tree(struct zkq_call *call, const struct tree *tree)
 {
 	const struct dump head = {
-		.kind = DUMP_HEAD, .root = call->handle->root, .by = call->handle->by, .at_wall_ms = link_wall_ms()
+		.kind = DUMP_HEAD, .root = call->handle->root, .by = call->by, .at_wall_ms = link_wall_ms()
 	};
 	struct dump end = { .kind = DUMP_END };
 	int omitted = 0;

@@ -111,7 +111,7 @@ plan_import(struct import *import)
 			    OTHER_FORMAT_MESSAGE("the export of", import->source_root ? import->source_root : "a tree",
 				format));
 	}
-	if (restore_make(&import->restore, import->znodes, import->count, call->handle->by, link_wall_ms()))
+	if (restore_make(&import->restore, import->znodes, import->count, call->by, link_wall_ms()))
 		return ZKQ_OK;
 	return call_fail(call, ZKQ_EINVAL,
 	    "the export is of an incomplete tree: its root is unreadable, or an import had not finished");

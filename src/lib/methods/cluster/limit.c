@@ -110,7 +110,7 @@ static int
 set_limit(struct zkq_call *call, const json_t *request)
 {
 	const struct record record = { .kind = REC_LIMIT,
-		.limit = { .max = get_count(request, "max"), .by = call->handle->by, .at_wall_ms = link_wall_ms() } };
+		.limit = { .max = get_count(request, "max"), .by = call->by, .at_wall_ms = link_wall_ms() } };
 
 	put_string(call->reply, "name", get_string(request, "name"));
 	put_int(call->reply, "max", record.limit.max);

@@ -297,7 +297,7 @@ edit_settings(struct zkq_call *call, const struct config *config)
 		.hooks = requested_hooks(call->request) };
 
 	policy_parse(get_string(call->request, "policy"), &settings.policy);
-	return queue_text_set(&call->arena, config->text, &settings, call->handle->by, link_wall_ms());
+	return queue_text_set(&call->arena, config->text, &settings, call->by, link_wall_ms());
 }
 
 static int
@@ -368,7 +368,7 @@ static int
 pause_queue(struct zkq_call *call, const json_t *request)
 {
 	const struct record record = { .kind = REC_PAUSE,
-		.pause = { get_ms(request, "for_seconds", 0), call->handle->by, get_string(request, "reason") } };
+		.pause = { get_ms(request, "for_seconds", 0), call->by, get_string(request, "reason") } };
 	const int error = write_pause(call, &record);
 
 	copy_members(call->reply, request, "for_seconds");
@@ -429,7 +429,7 @@ edit_deleting(struct zkq_call *call, const struct config *config)
 
 	if (config->record.deleted || (config->record.deleting && (config->record.delete_force || !force)))
 		return config->text;
-	return queue_text_deleting(&call->arena, config->text, force, call->handle->by, link_wall_ms());
+	return queue_text_deleting(&call->arena, config->text, force, call->by, link_wall_ms());
 }
 
 /* Returns ZKQ_ENOQUEUE when the leader has deleted the queue. */

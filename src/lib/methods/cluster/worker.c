@@ -452,7 +452,7 @@ drain_workers(struct zkq_call *call, const json_t *request)
 		.drain = { .deadline_ms = get_ms(request, "deadline_seconds", 0),
 		    .then_exit = has_string(request, "then", "exit"),
 		    .reason = get_string(request, "reason"),
-		    .by = call->handle->by,
+		    .by = call->by,
 		    .at_wall_ms = link_wall_ms() } };
 
 	drain_mode_parse(get_string(request, "mode"), &record.drain.mode);

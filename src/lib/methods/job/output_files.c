@@ -85,9 +85,10 @@ job_check_output_files(struct zkq_call *call, const json_t *job, int *index)
 {
 	const json_t *stages = json_object_get(job, "stages");
 	json_auto_t *names = names_make_stages(job);
-	struct path_check check = {
-		.call = call, .names = names, .writers = json_object(), .current = get_current_dir_name()
-	};
+	struct path_check check = { .call = call,
+		.names = names,
+		.writers = json_object(),
+		.current = call->handle->flags & ZKQ_NO_LOCAL_FILES ? NULL : get_current_dir_name() };
 
 	for (size_t i = 0; !check.why && i < json_array_size(stages); i++) {
 		json_t *stage = json_array_get(stages, i);

@@ -538,7 +538,7 @@ check_kept(const struct rebuild *rebuild)
 
 		if (record) {
 			record = add_value(records, json_copy(record));
-			put_string(record, "by", rebuild->call->handle->by);
+			put_string(record, "by", rebuild->call->by);
 			put_time(record, "at", link_wall_ms());
 		}
 		EACH_ITEM (earlier, kept && !record ? json_object_get(lineage, "kept") : NULL)
@@ -671,7 +671,7 @@ add_remainder(struct rebuild *rebuild, json_t *old, json_t *stages)
 		delete_members(task, "after after_any after_fail");
 	put_string(task, "retry_of", rebuild->job.name);
 	put_time(task, "at", link_wall_ms());
-	put_string(task, "by", rebuild->call->handle->by);
+	put_string(task, "by", rebuild->call->by);
 	return order_follow_retries(rebuild->set, task, "after after_any after_fail receive receive_each");
 }
 

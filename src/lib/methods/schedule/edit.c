@@ -108,8 +108,8 @@ append_change(const struct edit *edit, const char *action)
 
 	for (int i = 0; i < kept; i++)
 		list[i] = old->list[old->count - kept + i];
-	list[kept] = (struct rec_remark){ edit->call->handle->by, arena_printf(arena, "%s %s", edit->name, action),
-		link_wall_ms() };
+	list[kept] =
+	    (struct rec_remark){ edit->call->by, arena_printf(arena, "%s %s", edit->name, action), link_wall_ms() };
 	return (struct record){ .kind = REC_CHANGES, .changes = { list, kept + 1 } };
 }
 
@@ -126,7 +126,7 @@ static struct record
 describe_pause(const struct edit *edit)
 {
 	return (struct record){ .kind = REC_REMARK,
-		.remark = { edit->call->handle->by, get_string(edit->call->request, "reason"), link_wall_ms() } };
+		.remark = { edit->call->by, get_string(edit->call->request, "reason"), link_wall_ms() } };
 }
 
 /*
@@ -500,7 +500,7 @@ set_schedule(struct edit *edit)
 	const bool checks_inputs = get_bool(call->request, "check_inputs") ||
 	    (has_command(call->request) && !get_bool(call->request, "dry_run"));
 	bool changed = false;
-	int error = has_command(call->request) && !get_bool(call->request, "keep") ? ZKQ_OK : inherit_settings(edit);
+	int error = schedule_is_complete(call->request) ? ZKQ_OK : inherit_settings(edit);
 
 	if (error == ZKQ_OK)
 		error = schedule_encode(call, call->request, &text);
@@ -524,7 +524,7 @@ set_schedule(struct edit *edit)
 static int
 run_set(struct zkq_call *call, const json_t *request)
 {
-	if (has_command(request) && !get_bool(request, "keep") && !json_object_get(request, "queue"))
+	if (schedule_is_complete(request) && !json_object_get(request, "queue"))
 		put_string(call->request, "queue", "default");
 	return run_edit(call, set_schedule, false);
 }
@@ -631,7 +631,7 @@ mark_removed(struct edit *edit)
 		if (is_marked_removed(edit, &record))
 			return ZKQ_OK;
 		record.schedule.removed = true;
-		record.schedule.by = edit->call->handle->by;
+		record.schedule.by = edit->call->by;
 		record.schedule.at_wall_ms = link_wall_ms();
 		error = write_znode(edit, "removed", OP_SET, NODE_SCHEDULE, edit->version, &record);
 		if (error != ZKQ_OK || !must_read_again(edit))

@@ -150,18 +150,37 @@ suggest_zone(struct arena *arena, const char *name)
 	return "";
 }
 
-/* Copies the rules of the zone into the record. A NULL name means the zone of this machine. */
-static int
-encode_zone(struct zkq_call *call, const char *name, struct rec_schedule *record)
+bool
+schedule_is_complete(const json_t *request)
 {
-	struct arena *arena = &call->arena;
-	char local[ZONE_NAME_MAX + 1];
-	struct zone zone;
+	return (json_object_get(request, "task") || json_object_get(request, "job")) && !get_bool(request, "keep");
+}
 
-	if (!name && !zones_local(local))
+int
+schedule_add_zone(struct zkq_call *call, json_t *request)
+{
+	char local[ZONE_NAME_MAX + 1];
+
+	if (get_string(request, "zone"))
+		return ZKQ_OK;
+	if (!zones_local(local))
 		return reject(call, "zone",
 		    "required, because /etc/localtime is a copy and does not name this machine's zone");
-	record->zone = arena_string(arena, name ? name : local);
+	put_string(request, "zone", local);
+	return ZKQ_OK;
+}
+
+/* Copies the rules of the request's zone into the record. */
+static int
+encode_zone(struct zkq_call *call, const json_t *request, struct rec_schedule *record)
+{
+	struct arena *arena = &call->arena;
+	json_auto_t *named = copy_members(json_object(), request, "zone");
+	struct zone zone;
+
+	if (schedule_add_zone(call, named) != ZKQ_OK)
+		return ZKQ_EINVAL;
+	record->zone = arena_string(arena, get_string(named, "zone"));
 	const char *problem = zones_read(record->zone, &zone);
 	if (problem)
 		return reject(call, "zone",
@@ -186,7 +205,7 @@ encode_times(struct zkq_call *call, const json_t *request, struct rec_schedule *
 	record->times = get_string(request, "times");
 	if (!record->times)
 		return reject(call, "times", "missing");
-	const int error = encode_zone(call, get_string(request, "zone"), record);
+	const int error = encode_zone(call, request, record);
 	if (error != ZKQ_OK)
 		return error;
 	calendar->times.no_such_date = false;
@@ -397,7 +416,7 @@ schedule_encode(struct zkq_call *call, const json_t *request, const char **text)
 {
 	struct record record = { .kind = REC_SCHEDULE,
 		.schedule = { .start_within_ms = get_ms(request, "start_within_seconds", 0),
-		    .by = call->handle->by,
+		    .by = call->by,
 		    .at_wall_ms = link_wall_ms() } };
 	struct calendar calendar;
 	size_t len;

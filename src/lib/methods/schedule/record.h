@@ -23,6 +23,10 @@
 	{ "zone", .type = PARAM_STRING }
 /* clang-format on */
 
+/* Returns whether a request of schedule.set takes nothing from the existing schedule. */
+bool schedule_is_complete(const json_t *request);
+/* Sets the "zone" of a request to that of this machine, unless it has one. Returns ZKQ_OK or ZKQ_EINVAL. */
+int schedule_add_zone(struct zkq_call *call, json_t *request);
 /*
  * Validates a request with SCHEDULE_PARAMS and returns the JSON of the record in *text, in the arena of the call. Adds
  * "name", "zone", "upcoming" and "schedule" to call->reply. Returns ZKQ_OK, ZKQ_EINVAL or ZKQ_ESIZE.

@@ -344,7 +344,7 @@ prefers_store(struct upload *upload, const json_t *task)
 {
 	return !upload->dry_run && json_object_get(task, "send_each") &&
 	    json_string_length(json_object_get(task, "files_base64")) > INLINE_MEMBERS_MAX &&
-	    (upload->error = call_connect(upload->client.call)) == ZKQ_OK && store_discover(&upload->client) == ZKQ_OK;
+	    (upload->error = call_connect(upload->client.call)) == ZKQ_OK && store_is_available(&upload->client);
 }
 
 /* Returns the name of the input. The command already shows the script, so other paths take precedence. */
@@ -491,7 +491,6 @@ run_attach(struct zkq_call *call, const json_t *request)
 	return error == ZKQ_OK && json_array_size(files) ? attach_files(&upload, files, task) : error;
 }
 
-/* The method reads local files, so zkq-web must never serve it. */
 const struct method method_task_attach = {
 	.name = "task.attach",
 	.params =
@@ -511,4 +510,5 @@ const struct method method_task_attach = {
 	.run = run_attach,
 	.items = true,
 	.offline = true,
+	.local = true,
 };

@@ -13,6 +13,7 @@
 
 #include "core/util/alloc.h"
 #include "lib/handle/error.h"
+#include "lib/handle/remote.h"
 #include "lib/methods/store/records.h"
 
 #define CONNECT_MS 4000   /* allows for two lost packets */
@@ -21,6 +22,7 @@
 #define LAST_DELAY_MS 1000
 #define BUSY_PATIENCE_MS 600000 /* for a store that is overloaded, or whose bucket throttles it */
 #define REUSE_MS 1000 /* a series of calls shares a discovery, and hardly ever tries an instance that has gone */
+#define MISSING_TEXT "missing from the file store"
 #define VERIFY "?verify=1"
 #define PATH_SIZE (sizeof "/in//" VERIFY + QUEUE_NAME_MAX + STORE_DIGEST_SIZE)
 
@@ -43,6 +45,7 @@ fail_plainly(struct store_client *client, int error)
 int
 store_fail(const struct store_client *client, int error, const char *object)
 {
+	put_format(client->call->error, "store_error", "%s", client->why);
 	return call_fail(client->call, error, "%s: %s", object, client->why);
 }
 
@@ -207,7 +210,7 @@ try_instance(struct store_client *client, struct store_request *request, struct 
 		return ZKQ_OK;
 	error = http->state == HTTP_REFUSED ? error_of_status(http->status) : ZKQ_ESTOREDOWN;
 	if (error == ZKQ_ENOENT)
-		return FAIL(client, error, "missing from the file store");
+		return FAIL(client, error, MISSING_TEXT);
 	if (!http->reason[0])
 		snprintf(http->reason, sizeof http->reason, "HTTP status %d", http->status);
 	if (error == ZKQ_ESTOREDOWN)
@@ -291,6 +294,62 @@ store_open(struct store_client *client, const char *path, struct http *http)
 	return run_request(client, &(struct store_request){ .method = "GET", .path = path }, http, NULL);
 }
 
+/* ---- pieces, through zkq-web ---- */
+
+/* Takes ownership of data, which may be NULL. After ZKQ_OK, *reply belongs to the caller. */
+static int
+forward_piece(struct store_client *client, const char *method, const char *sha256, json_t *data, json_t **reply)
+{
+	struct zkq_call *call = client->call;
+	json_auto_t *request = json_pack("{ss ss so*}", "queue", client->queue, "sha256", sha256, "data", data);
+	struct remote_call remote = { .method = method,
+		.request = request,
+		.repeat = REPEAT_WHOLE,
+		.patience_ms = MAX(call->timeout_ms, STORE_PATIENCE_MS) };
+	const int error = remote_run(call, &remote);
+
+	*reply = remote.reply;
+	return FAIL(client, error, "%s",
+	    get_string_or(call->error, "store_error", get_string_or(call->error, "message", zkq_strerror(error))));
+}
+
+static int
+put_remote_piece(struct store_client *client, const char *sha256, json_t *data)
+{
+	json_auto_t *reply = NULL;
+	const int error = forward_piece(client, "input.put", sha256, data, &reply);
+
+	return error != ZKQ_OK || get_bool(reply, "stored") ? error : FAIL(client, ZKQ_ENOENT, MISSING_TEXT);
+}
+
+static int
+get_remote_piece(struct store_client *client, const char *sha256, void *buffer, size_t capacity, size_t *size)
+{
+	char actual[SHA256_HEX_SIZE] = "";
+	json_auto_t *reply = NULL;
+	const int error = forward_piece(client, "input.read", sha256, NULL, &reply);
+	char *data = get_bytes(reply, "data", size);
+
+	if (data && *size <= capacity)
+		sha256_hex(memcpy(buffer, data, *size), *size, actual);
+	free(data);
+	return error != ZKQ_OK || strcmp(actual, sha256) == 0 ? error : fail_plainly(client, ZKQ_EDAMAGED);
+}
+
+bool
+store_is_available(struct store_client *client)
+{
+	char sha256[SHA256_HEX_SIZE];
+
+	if (!client->call->handle->remote)
+		return store_discover(client) == ZKQ_OK;
+	sha256_hex("", 0, sha256);
+	const int error = put_remote_piece(client, sha256, NULL);
+
+	json_object_clear(client->call->error);
+	return error == ZKQ_OK || error == ZKQ_ENOENT;
+}
+
 /* ---- pieces ---- */
 
 static const char *
@@ -306,7 +365,7 @@ store_has_piece(struct store_client *client, const char *sha256)
 	char path[PATH_SIZE];
 	struct store_request request = { .method = "HEAD", .path = format_piece_path(client, sha256, path) };
 
-	return store_send(client, &request);
+	return client->call->handle->remote ? put_remote_piece(client, sha256, NULL) : store_send(client, &request);
 }
 
 int
@@ -317,6 +376,8 @@ store_put_piece(struct store_client *client, const char *sha256, const void *dat
 		.method = "PUT", .path = format_piece_path(client, sha256, path), .body = data, .body_size = size
 	};
 
+	if (client->call->handle->remote)
+		return put_remote_piece(client, sha256, xcheck(json_stringn_nocheck(data, size)));
 	return store_send(client, &request);
 }
 
@@ -343,6 +404,9 @@ int
 store_get_piece(struct store_client *client, const char *sha256, void *buffer, size_t capacity, size_t *size)
 {
 	char path[PATH_SIZE];
+
+	if (client->call->handle->remote)
+		return get_remote_piece(client, sha256, buffer, capacity, size);
 	int error = read_piece(client, sha256, buffer, capacity, size);
 
 	if (error != ZKQ_EDAMAGED)

@@ -72,8 +72,13 @@ int store_send(struct store_client *client, struct store_request *request);
  */
 int store_open(struct store_client *client, const char *path, struct http *http);
 
-/* Pieces of input, which are named by their SHA-256 in hexadecimal: */
+/*
+ * Pieces of input, which are named by their SHA-256 in hexadecimal. With a URL, only these functions may be used; they
+ * go through zkq-web, and can leave its error in call->error.
+ */
 
+/* Returns whether pieces can be uploaded. */
+bool store_is_available(struct store_client *client);
 /* Returns ZKQ_OK if the piece exists. With STORE_INPUT, this also postpones its deletion. */
 int store_has_piece(struct store_client *client, const char *sha256);
 /* Uploads a piece, without asking first whether it exists. */

@@ -448,6 +448,8 @@ run_put(struct zkq_call *call, const json_t *request)
 	put_bool(call->reply, "stored", error == ZKQ_OK);
 	if (error == ZKQ_OK || error == ZKQ_ENOENT)
 		return ZKQ_OK;
+	if (error == ZKQ_ENOQUEUE)
+		return error; /* the standard message suggests a queue with a similar name */
 	return store_fail(&client, error == ZKQ_EDAMAGED ? ZKQ_EINVAL : error, "cannot send input of more than 64 KiB");
 }
 
@@ -499,6 +501,7 @@ const struct method method_input_get = {
 		{ 0 },
 	    },
 	.run = run_get,
+	.local = true,
 	.reads = true,
 };
 
@@ -509,7 +512,7 @@ append_data(void *out, const char *data, size_t len)
 }
 
 static int
-run_read(struct zkq_call *call, const json_t *request)
+read_file(struct zkq_call *call, const json_t *request)
 {
 	char *path = path_normalize(get_string(request, "path")), *data;
 	struct store_client client;
@@ -540,13 +543,32 @@ run_read(struct zkq_call *call, const json_t *request)
 	return error ? store_fail(&client, error, "input") : ZKQ_OK;
 }
 
+static int
+run_read(struct zkq_call *call, const json_t *request)
+{
+	struct store_client client;
+	size_t len;
+
+	if (get_string(request, "path"))
+		return read_file(call, request);
+	char *piece = xmalloc(PIECE_MAX);
+
+	store_client_init(&client, call, get_string(request, "queue"), STORE_READ);
+	const int error = store_get_piece(&client, get_string(request, "sha256"), piece, PIECE_MAX, &len);
+
+	if (error == ZKQ_OK)
+		put_value(call->reply, "data_base64", encode_base64(piece, len));
+	free(piece);
+	return error ? store_fail(&client, error, "input") : ZKQ_OK;
+}
+
 const struct method method_input_read = {
 	.name = "input.read",
 	.params =
 	    (const struct param[]){
 		{ "queue", PARAM_STRING, .required = true, .check = check_queue_name },
 		{ "sha256", PARAM_STRING, .required = true, .check = check_sha256 },
-		{ "path", PARAM_STRING, .required = true },
+		{ "path", .type = PARAM_STRING },
 		{ 0 },
 	    },
 	.run = run_read,

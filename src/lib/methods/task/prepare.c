@@ -147,7 +147,7 @@ normalize(struct zkq_call *call, enum task_source source, struct task_spec spec,
 {
 	task_omit_defaults(&call->arena, &spec);
 	spec.name = task_label(&spec);
-	spec.by = source == TASK_NEW ? call->handle->by : NULL;
+	spec.by = source == TASK_NEW ? call->by : NULL;
 	spec.at_wall_ms = source == TASK_NEW ? link_wall_ms() : 0;
 	/* The priority of a task is in the name of its znode, where an update can change it. */
 	if (source == TASK_NEW)
@@ -178,7 +178,7 @@ add_submitter(struct zkq_call *call, struct submit_task *prepared)
 	json_auto_t *object =
 	    replace ? parse_json_bytes(prepared->text, prepared->len, JSON_ALLOW_NUL, NULL) : json_object();
 
-	put_format(object, "by", "%s", call->handle->by);
+	put_format(object, "by", "%s", call->by);
 	char *dumped = xcheck(json_dumps(object, JSON_COMPACT));
 	const int members_len = (int)(strrchr(prepared->text, '}') - prepared->text);
 

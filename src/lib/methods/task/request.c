@@ -330,7 +330,7 @@ new_change(struct zkq_call *call, const struct request_kind *kind)
 		.scope = kind->scope,
 		.timeout_ms = call->timeout_ms };
 
-	change.wanted.by = call->handle->by;
+	change.wanted.by = call->by;
 	change.wanted.reason = get_string(call->request, "reason");
 	return change;
 }

@@ -92,7 +92,7 @@ submit_tasks(struct zkq_call *call, const char *queue, const struct submit_task 
 		    .tasks = tasks,
 		    .count = count,
 		    .batch = true,
-		    .by = call->handle->by,
+		    .by = call->by,
 		    .at_wall_ms = link_wall_ms() } };
 	json_t *items = json_array();
 	struct outcomes outcomes = { call, queue, tasks, items, errors };

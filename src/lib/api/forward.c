@@ -1,0 +1,447 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * forward.c: passes the calls of a handle with a URL to zkq-web, and decides how each survives a lost connection.
+ *
+ * Reads are repeated, and so are submissions, which get an idempotency key. Waits and downloads continue where they
+ * were. Any other change ends with ZKQ_EUNKNOWN.
+ */
+#include "config.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/random.h>
+#include <zlib.h>
+
+#include "base/conf.h"
+#include "base/words.h"
+#include "core/util/alloc.h"
+#include "lib/api/api.h"
+#include "lib/definition/definition.h"
+#include "lib/handle/loop.h"
+#include "lib/handle/remote.h"
+#include "lib/methods/schedule/record.h"
+#include "lib/methods/task/submit.h"
+
+/* Of the calls that do not wait for tasks, this many are sent at once; zkq-web admits 128 from all of its clients. */
+#define SHORT_CALLS_MAX 16
+#define SUBMISSIONS "task.submit job.submit"
+
+/* How much of a stream has arrived. */
+struct position {
+	uint64_t bytes;
+	unsigned long crc;
+};
+
+struct forward {
+	struct remote_call remote; /* first, so that the callbacks can convert their argument */
+	struct zkq_call *call;
+	int64_t began_ms;
+	bool has_own_key; /* the idempotency key is not the caller's */
+	bool emitted;
+
+	json_t *ends; /* task.wait: for the id of each item, the value of remote.lost when it arrived */
+
+	/* task.output and task.files; the second element of the arrays is for standard error: */
+	struct position delivered[2], repeated[2];
+	int attempt, repeated_attempt; /* of the task, as the items have announced it */
+	int missed;                    /* attempts that ended during an outage */
+
+	bool disconnected; /* cluster.watch: the caller has got an item that reports it */
+};
+
+static bool
+is_method(const struct zkq_call *call, const char *names)
+{
+	return call->method && has_word(names, call->method->name);
+}
+
+static int
+emit_item(struct remote_call *remote, json_t *item)
+{
+	struct forward *forward = (struct forward *)remote;
+
+	forward->emitted = true;
+	call_emit(forward->call, json_incref(item));
+	return forward->call->failure;
+}
+
+/* For the methods whose timeout limits the whole call. Returns false if it has expired. */
+static bool
+shorten_timeout(const struct forward *forward)
+{
+	const int64_t timeout_ms = get_ms(forward->call->request, "timeout_seconds", 0);
+	const int64_t left_ms = forward->began_ms + timeout_ms - link_now_ms();
+
+	if (timeout_ms > 0)
+		put_ms(forward->remote.request, "timeout_seconds", left_ms);
+	return timeout_ms <= 0 || left_ms > 0;
+}
+
+/* ---- task.wait ---- */
+
+static int
+on_wait_item(struct remote_call *remote, json_t *item)
+{
+	struct forward *forward = (struct forward *)remote;
+	/* With "any", all results count as the same one. The announcement has no id. */
+	const char *id = get_string(item, "id"), *key = id && get_bool(remote->request, "any") ? "any" : id;
+
+	if (json_object_get(item, "progress"))
+		return emit_item(remote, item);
+	if (get_int(forward->ends, key ? key : "", remote->lost) < remote->lost)
+		return ZKQ_OK;
+	put_int(forward->ends, key ? key : "", remote->lost);
+	return emit_item(remote, item);
+}
+
+/* A selection of live tasks would lack those that have ended during the outage, and so would hide their failures. */
+static bool
+on_wait_repeat(struct remote_call *remote)
+{
+	const json_t *request = remote->request;
+	const bool selects_live = json_object_get(request, "states") || json_object_get(request, "until") ||
+	    json_object_get(request, "worker") || (get_bool(request, "any") && !json_object_get(request, "ids"));
+
+	return !(selects_live && remote->lost) && shorten_timeout((struct forward *)remote);
+}
+
+/* ---- task.output and task.files ---- */
+
+static void
+advance_position(struct position *position, const char *data, size_t len)
+{
+	position->bytes += len;
+	position->crc = crc32_z(position->crc, (const Bytef *)data, len);
+}
+
+static int
+fail_changed_output(const struct forward *forward)
+{
+	return call_fail(forward->call, ZKQ_EUNREACHABLE,
+	    "the connection to zkq web was lost, and the output has changed since; request it again");
+}
+
+static int
+on_new_attempt(struct forward *forward, json_t *item)
+{
+	forward->repeated_attempt = (int)get_count(item, "attempt");
+	if (forward->repeated_attempt <= forward->attempt)
+		return ZKQ_OK;
+	forward->missed += memcmp(forward->delivered, forward->repeated, sizeof forward->repeated) != 0;
+	forward->attempt = forward->repeated_attempt;
+	memset(forward->delivered, 0, sizeof forward->delivered);
+	memset(forward->repeated, 0, sizeof forward->repeated);
+	return emit_item(&forward->remote, item);
+}
+
+/* A repetition begins with the bytes that have been delivered. They are compared with those, and dropped. */
+static int
+on_output_item(struct remote_call *remote, json_t *item)
+{
+	struct forward *forward = (struct forward *)remote;
+	const int stream = has_string(item, "stream", "stderr");
+	struct position *delivered = &forward->delivered[stream], *repeated = &forward->repeated[stream];
+	size_t len;
+
+	if (json_object_get(item, "attempt"))
+		return on_new_attempt(forward, item);
+	if (forward->repeated_attempt < forward->attempt)
+		return ZKQ_OK;
+	char *data = get_bytes(item, "data", &len);
+	const size_t known = (size_t)MIN(len, delivered->bytes - repeated->bytes);
+	int error = ZKQ_OK;
+
+	if (known)
+		advance_position(repeated, data, known);
+	if (repeated->bytes == delivered->bytes && repeated->crc != delivered->crc) {
+		error = fail_changed_output(forward);
+	} else if (len > known) {
+		advance_position(delivered, data + known, len - known);
+		*repeated = *delivered;
+		/* The items of task.files are not encoded, unless they are collected in the reply. */
+		if (is_method(forward->call, "task.files") && forward->call->on_item) {
+			put_value(item, "data", json_stringn_nocheck(data + known, len - known));
+		} else if (known || is_method(forward->call, "task.files")) {
+			delete_members(item, "data data_base64");
+			put_bytes(item, "data", data + known, len - known);
+		}
+		error = emit_item(remote, item);
+	} else if (len == 0 && !forward->emitted) {
+		error = emit_item(remote, item); /* it announces the size */
+	}
+	free(data);
+	return error;
+}
+
+/* The last lines of growing output begin elsewhere each time. */
+static bool
+on_output_repeat(struct remote_call *remote)
+{
+	struct forward *forward = (struct forward *)remote;
+
+	memset(forward->repeated, 0, sizeof forward->repeated);
+	forward->repeated_attempt = 0;
+	return !(forward->emitted && json_object_get(remote->request, "lines")) && shorten_timeout(forward);
+}
+
+/* Lines are not resumed. */
+static bool
+on_lines_repeat(struct remote_call *remote)
+{
+	return !((struct forward *)remote)->emitted && shorten_timeout((struct forward *)remote);
+}
+
+/* ---- cluster.watch ---- */
+
+static int
+on_watch_item(struct remote_call *remote, json_t *item)
+{
+	struct forward *forward = (struct forward *)remote;
+
+	if (forward->disconnected)
+		call_emit(forward->call, json_pack("{sb}", "connected", true));
+	forward->disconnected = false;
+	return emit_item(remote, item);
+}
+
+static bool
+on_watch_repeat(struct remote_call *remote)
+{
+	struct forward *forward = (struct forward *)remote;
+
+	if (!forward->emitted)
+		return true;
+	if (!forward->disconnected)
+		call_emit(forward->call, json_pack("{sb}", "connected", false));
+	forward->disconnected = true;
+	put_int(remote->request, "timeout_seconds", -1);
+	put_value(remote->request, "request", watch_slide(forward->call->request, link_now_ms() - forward->began_ms));
+	return true;
+}
+
+/* ---- submissions ---- */
+
+/* zkq-web takes no task as text, which could name another submitter. */
+static int
+parse_tasks(struct zkq_call *call, json_t *request)
+{
+	json_t *tasks = put_value(request, "tasks", json_copy(json_object_get(request, "tasks")));
+
+	EACH_ITEM (task, tasks) {
+		json_auto_t *object = json_is_string(task)
+		    ? parse_json_bytes(json_string_value(task), json_string_length(task), JSON_REJECT_DUPLICATES, NULL)
+		    : json_incref(task);
+
+		if (!json_is_object(object)) {
+			const int error = submit_prepare(call, task, TASK_NEW, &(struct submit_task){ 0 });
+
+			put_int(call->error, "index", (int64_t)task_index);
+			return error != ZKQ_OK ? error : submit_reject(call, "not a JSON object with distinct members");
+		}
+		json_array_set(tasks, task_index, object);
+	}
+	return ZKQ_OK;
+}
+
+/* Returns whether the job, or every task, has an idempotency key in one of its layers. */
+static bool
+has_keys(json_t *request)
+{
+	json_t *job = json_object_get(request, "job");
+	json_auto_t *holder = xcheck(json_copy(job ? job : request));
+
+	definition_collect_layers(holder, job != NULL);
+	/* A job for all workers takes the key of its only task. */
+	if (job)
+		return get_string(holder, "idempotency_key") ||
+		    get_string(get_element(job, "tasks", 0), "idempotency_key");
+	EACH_ITEM (task, json_object_get(holder, "tasks")) {
+		json_auto_t *complete = definition_complete(json_object_get(holder, "defaults"), task);
+
+		if (!get_string(complete, "idempotency_key"))
+			return false;
+	}
+	return true;
+}
+
+/* A key is a znode that stays for a week, and tasks with keys cannot share a transaction, so a batch gets none. */
+static void
+add_key(struct forward *forward)
+{
+	json_t *request = forward->remote.request, *tasks = json_object_get(request, "tasks");
+	json_t *original = tasks ? json_array_get(tasks, 0) : json_object_get(request, "job");
+	uint64_t random[2];
+
+	if (!original || json_array_size(tasks) > 1 || getrandom(random, sizeof random, 0) != sizeof random)
+		return;
+	json_t *copy = xcheck(json_copy(original));
+
+	put_format(copy, "idempotency_key", "request %016" PRIx64 "%016" PRIx64, random[0], random[1]);
+	if (tasks)
+		json_array_set_new(tasks, 0, copy);
+	else
+		put_value(request, "job", copy);
+	forward->has_own_key = true;
+}
+
+/* object is an item, a reply or an error. To the caller, the task is new, and a second submission would double it. */
+static void
+hide_own_key(json_t *object)
+{
+	if (get_bool(object, "existed")) {
+		put_bool(object, "existed", false);
+		delete_members(object, "state result");
+	}
+	if (has_string(object, "code", "OutcomeUnknown"))
+		put_bool(object, "retry_safe", false);
+	if (json_object_get(object, "error"))
+		hide_own_key(json_object_get(object, "error"));
+}
+
+static int
+on_submit_item(struct remote_call *remote, json_t *item)
+{
+	/* A repetition may be refused although the first request was accepted. */
+	if (remote->lost && json_object_get(item, "error"))
+		put_value(item, "error", error_object(((struct forward *)remote)->call->handle, ZKQ_EUNKNOWN));
+	if (((struct forward *)remote)->has_own_key)
+		hide_own_key(item);
+	return emit_item(remote, item);
+}
+
+static int
+prepare_submission(struct forward *forward)
+{
+	struct remote_call *remote = &forward->remote;
+	const int error =
+	    is_method(forward->call, "task.submit") ? parse_tasks(forward->call, remote->request) : ZKQ_OK;
+
+	if (error != ZKQ_OK || remote->reads)
+		return error;
+	if (!has_keys(remote->request))
+		add_key(forward);
+	if (has_keys(remote->request))
+		remote->repeat = REPEAT_WHOLE;
+	remote->on_item = on_submit_item;
+	return ZKQ_OK;
+}
+
+/* ---- all methods ---- */
+
+static bool
+is_waiting(const struct zkq_call *call)
+{
+	return is_method(call, "task.wait cluster.watch") || get_bool(call->request, "follow");
+}
+
+/* Tasks run in the order of their submission, which separate connections would not keep. */
+static bool
+has_turn(const struct zkq_call *call)
+{
+	int short_calls = 0;
+
+	for (const struct zkq_call *other = call->handle->running; other != call; other = other->next) {
+		if (is_method(other, SUBMISSIONS) && is_method(call, SUBMISSIONS))
+			return false;
+		short_calls += other->forward && other->submitted && !is_waiting(other);
+	}
+	return short_calls < SHORT_CALLS_MAX || is_waiting(call);
+}
+
+/* Completes the request with what the server cannot know, and selects the callbacks. */
+static int
+prepare(struct forward *forward)
+{
+	struct zkq_call *call = forward->call;
+	struct remote_call *remote = &forward->remote;
+
+	if (has_prefix(remote->method, "admin.") && !is_method(call, "admin.keys"))
+		return call_fail(call, ZKQ_ECONFIG, "%s cannot use a URL; repeat the command with --zk",
+		    remote->method);
+	if (!call->method->timeout_ms && !get_ms(remote->request, "timeout_seconds", 0))
+		put_ms(remote->request, "timeout_seconds", MAX(call->handle->timeout_ms, -1000));
+	if (is_method(call, SUBMISSIONS))
+		return prepare_submission(forward);
+	if (is_method(call, "schedule.check") ||
+	    (is_method(call, "schedule.set") && schedule_is_complete(remote->request)))
+		return schedule_add_zone(call, remote->request);
+	if (is_method(call, "task.wait")) {
+		remote->on_item = on_wait_item;
+		remote->on_repeat = on_wait_repeat;
+	} else if (is_method(call, "cluster.watch")) {
+		remote->on_item = on_watch_item;
+		remote->on_repeat = on_watch_repeat;
+	} else if (is_method(call, "task.files task.output") && !get_bool(remote->request, "numbered")) {
+		remote->on_item = on_output_item;
+		remote->on_repeat = on_output_repeat;
+	} else if (is_method(call, "task.output")) {
+		remote->on_repeat = on_lines_repeat;
+	}
+	if (remote->on_repeat || is_method(call, "cluster.ping"))
+		remote->repeat = REPEAT_STREAM;
+	return ZKQ_OK;
+}
+
+/* Returns the error for a change that has failed after one of its requests was lost. */
+static int
+fail_unknown(const struct forward *forward, int error)
+{
+	struct zkq_call *call = forward->call;
+	const char *why = arena_string(&call->arena, get_string_or(call->error, "message", zkq_strerror(error)));
+	json_auto_t *id = json_incref(json_object_get(call->error, forward->has_own_key ? "existing_id" : "id"));
+
+	if (error == ZKQ_ECANCELLED && !is_method(call, SUBMISSIONS " schedule.run task.retry"))
+		return error;
+	json_object_clear(call->error);
+	json_object_set(call->error, "id", id);
+	put_string(call->error, "hint", "check whether it has taken effect before you repeat it");
+	return call_fail(call, ZKQ_EUNKNOWN, "outcome unknown: %s", why);
+}
+
+static int
+finish(struct forward *forward, int error)
+{
+	struct zkq_call *call = forward->call;
+
+	if (error != ZKQ_OK && forward->remote.lost && !forward->remote.reads)
+		return fail_unknown(forward, error);
+	if (error == ZKQ_OK && memcmp(forward->delivered, forward->repeated, sizeof forward->repeated) != 0)
+		return fail_changed_output(forward);
+	json_object_update(call->reply, forward->remote.reply);
+	if (forward->missed)
+		add_int(call->reply, "missed_attempts", forward->missed);
+	if (forward->has_own_key)
+		hide_own_key(error == ZKQ_OK ? call->reply : call->error);
+	return error;
+}
+
+int
+forward_call(struct zkq_call *call)
+{
+	const bool reads = call->reads || get_bool(call->request, "dry_run");
+	json_auto_t *request = xcheck(json_copy(call->request)), *ends = json_object();
+	struct forward forward = { .call = call,
+		.began_ms = link_now_ms(),
+		.ends = ends,
+		.remote = { .method = call->method->name,
+		    .request = request,
+		    .repeat = reads || is_method(call, "input.put") ? REPEAT_WHOLE : REPEAT_NEVER,
+		    .reads = reads || is_method(call, "input.put"),
+		    .waits = is_waiting(call),
+		    .patience_ms = MAX(call->timeout_ms, get_ms(request, "wait_seconds", 0)),
+		    .on_item = emit_item } };
+	int error = prepare(&forward);
+
+	call_set_timeout(call, -1);
+	while (error == ZKQ_OK && !has_turn(call))
+		error = call_wait(call, NEVER);
+	call->submitted = true;
+	if (error == ZKQ_OK)
+		error = remote_run(call, &forward.remote);
+	error = finish(&forward, error);
+	json_decref(forward.remote.reply);
+	loop_wake_all(call->handle);
+	return error;
+}

@@ -1,0 +1,122 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * calls.c: POST /v1/calls/METHOD, through which libzkq runs its methods if it has a URL; see base/message.h.
+ *
+ * Items and replies are passed on exactly as libzkq delivers them. The client relies on this rule: the method has not
+ * run unless the status is 200.
+ */
+#include "config.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/conf.h"
+#include "base/message.h"
+#include "core/util/alloc.h"
+#include "web/access.h"
+#include "web/handlers.h"
+#include "web/request.h"
+#include "web/settings.h"
+#include "web/spec.h"
+
+/* The methods that commands need besides those of POST /v1/METHOD. */
+#define MORE_METHODS "admin.keys cluster.watch store.prune task.files"
+/* The memory that Jansson needs for a value, and in addition for an array or an object. */
+#define VALUE_BYTES 96
+#define CONTAINER_BYTES 192
+
+/* The body may be far larger than --max-body, so its memory is limited before it is parsed. */
+static size_t
+estimate_parsed_size(const char *text, size_t len)
+{
+	size_t bytes = len;
+	bool quoted = false;
+
+	for (size_t i = 0; i < len; i++) {
+		if (text[i] == '\\')
+			i++;
+		else if (text[i] == '"')
+			quoted = !quoted;
+		else if (!quoted && (text[i] == ',' || text[i] == ':'))
+			bytes += VALUE_BYTES;
+		else if (!quoted && (text[i] == '[' || text[i] == '{'))
+			bytes += CONTAINER_BYTES;
+	}
+	return bytes;
+}
+
+static bool
+build_request(struct draft *draft)
+{
+	struct message message = { 0 };
+
+	draft->method = get_string(draft->parameters, "method");
+	if (!spec_serves_method(draft->method) && !has_word(MORE_METHODS, draft->method))
+		return draft_fail(draft, "NotFound", "%.80s: no such method", draft->method);
+	if (message_find(draft->body, draft->body_len, &message) != draft->body_len || message.kind != MESSAGE_CALL)
+		return draft_fail(draft, "Usage", "this route is for libzkq; use POST /v1/%s", draft->method);
+	if (estimate_parsed_size(message.json, message.json_len) > settings.max_expanded / 2)
+		return draft_fail(draft, "TooLarge",
+		    "the request has too many values for zkq web; split it, or raise the server's --max-body");
+	draft->request = message_parse(&message);
+	return draft->request ? request_prepare(draft) : draft_fail(draft, "Usage", "the request is not a JSON object");
+}
+
+static void
+send_message(struct exchange *exchange, enum message_kind kind, const json_t *object)
+{
+	size_t len;
+	char *text = xcheck(message_format(kind, object, &len));
+
+	if (exchange_stream(exchange, MESSAGES_TYPE))
+		exchange_send(exchange, text, len);
+	free(text);
+}
+
+static void
+on_silence(struct exchange *exchange)
+{
+	if (exchange_stream(exchange, MESSAGES_TYPE))
+		exchange_send(exchange, "\n", 1);
+}
+
+static void
+on_item(struct exchange *exchange, json_t *item)
+{
+	send_message(exchange, MESSAGE_ITEM, item);
+}
+
+/* A call that was cancelled because the server stops gets no reply, so that the client repeats or resumes it. */
+static void
+on_reply(struct exchange *exchange, json_t *reply)
+{
+	json_auto_t *object = json_pack("{si sO}", "result", exchange->result, "reply", reply);
+
+	if (exchange_is_stopping())
+		on_silence(exchange);
+	else
+		send_message(exchange, MESSAGE_REPLY, object);
+	exchange_end(exchange, true);
+}
+
+static void
+start_call(struct exchange *exchange, const char *method, json_t *request, exchange_step_fn *next_step)
+{
+	if (exchange_is_stopping()) {
+		json_decref(request);
+		exchange_fail(exchange, "Overloaded", "zkq web is stopping");
+		return;
+	}
+	if (exchange->caller != CALLER_ACCESS_KEY && strcmp(method, "cluster.doctor") == 0)
+		put_bool(request, "dry_run", true);
+	exchange->by = access_format_user(exchange);
+	exchange->on_item = on_item;
+	exchange_keep_alive(exchange, MESSAGES_HEARTBEAT_MS, on_silence);
+	exchange_call(exchange, method, request, next_step);
+}
+
+void
+serve_library_call(struct exchange *exchange)
+{
+	draft_start(exchange, build_request, start_call, on_reply);
+}
