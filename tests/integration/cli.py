@@ -38,7 +38,8 @@ FAKETIME = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
 
 
 def environment(tree):
-    return dict(cases.environment(stories.OPTIONS.build, CLUSTER.environment), ZKQ_ZK=tree.hosts,
+    url = {"ZKQ_URL": CLUSTER.gateway(tree.hosts)} if stories.OPTIONS.over_http else {}
+    return dict(cases.environment(stories.OPTIONS.build, CLUSTER.environment), **url, ZKQ_ZK=tree.hosts,
                 ZKQ_LAST=CLUSTER.folder + "/last")
 
 
@@ -48,11 +49,16 @@ def run(arguments, inject="", tree=None, env=None, **more):
     In the output, the connect string becomes HOSTS, paths lose the chroot, and the ids of new live tasks become
     default.1.tok000000001 and so on, in the order of their creation.
     """
+    # These cases concern the client's own keys, clock or root, which zkq web replaces.
+    if more.get("locked") or {"ZKQ_AUTH", "FAKETIME"} & set(env or ()) or "--root" in repr(arguments):
+        env = {**(env or {}), "ZKQ_URL": ""}
     options = {name: more.pop(name) for name in ("stdin", "stdout", "redirect", "columns", "until") if name in more}
     if not tree and arguments[0] in READERS:
         tree = shared_trees[repr(more)] = shared_trees.get(repr(more)) or Tree(CLUSTER, **more)
     tree = tree or Tree(CLUSTER, **more)
     done = cases.execute(stories.OPTIONS.build, arguments, {**environment(tree), **(env or {})}, inject, **options)
+    if url := environment(tree).get("ZKQ_URL"):
+        done.stderr = done.stderr.replace(url.partition("/#")[0].encode(), b"HOSTS")
     done.stdout, done.stderr = (re.sub(rb"[/\w-]*/cli-\d{10}(?=/zkq/)", b"", text.replace(tree.hosts.encode(),
         b"HOSTS")) for text in (done.stdout, done.stderr))
     unknown = {token.decode() for token in ID.findall(done.stdout + done.stderr)} - tree.tokens
@@ -436,7 +442,7 @@ def as_task():
            err_has="the task continues")
     for words, method in ((["run"], "task.output"), (["submit", "-w"], "task.wait")):
         expect("%s: time is over in an outage" % words[0], run([*words, "--timeout=60s", "x"], method + "=EUNREACHABLE"), 124,
-               err_has="ZooKeeper is unreachable; the task continues")
+               err_has="the cluster is unreachable; the task continues")
     expect("submit -w: broken", run(["submit", "-w", "x"], "task.wait=ENOAUTH"), 125, out="default.1.tok000000001\n",
            err_has="not allowed")
 

@@ -49,7 +49,8 @@ events {{}}
 http {{
     access_log access.log;
     server {{
-        listen 127.0.0.1:{port};
+        listen 127.0.0.1:{port}{tls};
+        client_max_body_size 36m;
         location /tools/zkq/ {{
             proxy_pass http://127.0.0.1:{upstream}/;
             proxy_http_version 1.1;
@@ -142,8 +143,49 @@ class HAProxy(BehindProxy, unittest.TestCase):
     COMMAND, CONFIG = ["/usr/sbin/haproxy", "-f", "haproxy.cfg"], HAPROXY
 
 
+def start_nginx(cluster, web, tls=""):
+    """Returns its port."""
+    with socket.create_server(("127.0.0.1", 0)) as unused:
+        port = unused.getsockname()[1]
+    write(cluster.folder + "/nginx.conf", NGINX.format(port=port, upstream=web.port, tls=tls))
+    cluster.daemons.append(stories.Daemon("proxy", ["/usr/sbin/nginx", "-p.", "-cnginx.conf", "-estderr"],
+                                          cluster.environment, cluster.folder))
+    cluster.wait(lambda: os.path.exists(cluster.folder + "/nginx.pid"), 60, "nginx listens")
+    return port
+
+
+@unittest.skipUnless(os.path.exists("/usr/sbin/nginx"), "needs the package nginx")
 class Nginx(unittest.TestCase):
-    @unittest.skipUnless(os.path.exists("/usr/sbin/nginx"), "needs the package nginx")
+    def test_commands_below_a_path(self):
+        """With TLS: schedules, a job of 100,000 items, and a pipeline with a large file that is corrected."""
+        with serve("--behind-proxy", "--allow-host=localhost/tools/zkq") as (cluster, web):
+            cluster.store()
+            folder = cluster.folder
+            make_certificate(folder)
+            port = start_nginx(cluster, web, " ssl; ssl_certificate cert.pem; ssl_certificate_key key.pem")
+            cluster.environment.update(ZKQ_URL="https://localhost:%d/tools/zkq" % port, ZKQ_ZK="127.0.0.1:1",
+                                       SSL_CERT_FILE=folder + "/cert.pem", no_proxy="*")
+
+            def zkq(*arguments, status=0):
+                done = cluster.zkq(*arguments, seconds=300)
+                self.assertEqual(done.returncode, status, done.stderr)
+                return done.stdout
+
+            with open(folder + "/data", "wb") as file:
+                file.write(os.urandom(200 << 20))
+            write(folder + "/p.yaml", "stages:\n  a: {shell: tail -c +2 data >b, send: data, return: b}\n"
+                                      "  b: {receive: a, shell: exit 3, return: c}\n")
+            zkq("run", "p.yaml", status=3)
+            write(folder + "/p.yaml", read(folder + "/p.yaml").replace("exit 3", "tail -c +2 b >c"))
+            zkq("retry", "--reread", "--follow", "last")
+            subprocess.run(["cmp", "-i", "2:0", "data", "c"], cwd=folder, check=True)
+            write(folder + "/s.yaml", "queue: default\nschedules: {yearly: {at: 0 0 1 1 *, tz: UTC, command: date}}\n")
+            zkq("cron", "apply", "s.yaml")
+            self.assertIn("yearly", zkq("cron", "list"))
+            write(folder + "/items", "".join("/data/incoming/2026/part-%06d.csv\n" % n for n in range(100000)))
+            zkq("submit", "--hold", "--each=items", "echo", "{}")
+            self.assertIn("part-099999", zkq("show", "last[100000]"))
+
     def test_console_below_a_path(self):
         """Signing in, deep links, events and downloads work, and no request or link leaves the path."""
         with serve() as (cluster, direct), Browser() as page:
@@ -151,12 +193,7 @@ class Nginx(unittest.TestCase):
             write(cluster.folder + "/web.log", "")
             web = Web(cluster, "--behind-proxy", "--allow-host=127.0.0.1/tools/zkq")
             self.assertEqual(web.url, "https://127.0.0.1/tools/zkq")
-            with socket.create_server(("127.0.0.1", 0)) as unused:
-                port = unused.getsockname()[1]
-            write(cluster.folder + "/nginx.conf", NGINX.format(port=port, upstream=web.port))
-            cluster.daemons.append(stories.Daemon("proxy", ["/usr/sbin/nginx", "-p.", "-cnginx.conf", "-estderr"],
-                                                  cluster.environment, cluster.folder))
-            cluster.wait(lambda: os.path.exists(cluster.folder + "/nginx.pid"), 60, "nginx listens")
+            port = start_nginx(cluster, web)
             task = web.submit("#!/bin/sh\necho $((6 * 7)) rows | tee report.csv", "?wait=2m&return=report.csv")
             self.assertEqual(task.headers["Location"], "/tools/zkq/v1/tasks/" + task["id"])
             job, = cluster.submit("--array=1-2", "--name=frames", "true")

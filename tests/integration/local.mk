@@ -110,6 +110,7 @@ EXTRA_DIST += \
 	%D%/randomized.py \
 	%D%/recipes.py \
 	%D%/recovery.py \
+	%D%/remote.py \
 	%D%/resources.py \
 	%D%/restore.py \
 	%D%/resubmit.py \

@@ -44,7 +44,7 @@ SESSION_S, LOST_AFTER_S = 2, 3
 # The defaults: long enough that nothing expires merely because the machine is busy.
 DEFAULT_SESSION_S, DEFAULT_LOST_AFTER_S = 15, 60
 OPTIONS = argparse.Namespace(build=".", all=os.environ.get("ZKQ_TEST_ALL") == "1", wrap="",
-                             create_chroot=None)
+                             create_chroot=None, over_http=False)
 LSAN_OPTIONS = "suppressions=%s/lsan.supp:print_suppressions=0" % os.path.dirname(os.path.dirname(
     os.path.abspath(__file__)))
 ROOT = "/zkq"
@@ -246,6 +246,7 @@ class Cluster:
             self.ensemble.always_quorum = True
         self.daemons = []
         self.objects = backends.Bucket() if backends.BUCKET else backends.Directory(self.folder + "/store")
+        self.gateways = {}      # for --over-http; not in daemons, where tests pick by position
         self.client = None
         self.people = set()     # sessions of clients that are not zkq's
         self.environment = dict(
@@ -254,6 +255,7 @@ class Cluster:
             UBSAN_OPTIONS="print_stacktrace=1:log_path=%s/sanitizer/ubsan" % self.folder,
             LSAN_OPTIONS=LSAN_OPTIONS)
         self.environment.pop("ZKQ_AUTH", None)
+        self.environment.pop("ZKQ_URL", None)
         self.environment["ZKQ_CONFIG"] = "/dev/null"    # nor the keys beside this machine's
 
     def __enter__(self):
@@ -262,7 +264,17 @@ class Cluster:
             self.ensemble.start()
         self.environment["ZKQ_ZK"] = self.ensemble.connect_string
         self.client = self.connect()
+        if OPTIONS.over_http:
+            self.environment["ZKQ_URL"] = self.gateway(self.ensemble.connect_string)
         return self
+
+    def gateway(self, hosts):
+        """Returns the link of a zkq-web for these servers, which the first call starts."""
+        if hosts not in self.gateways:
+            self.gateways[hosts] = Daemon(
+                "gateway", self.program("zkq-web") + ["--zk=" + hosts, "--http-address=127.0.0.1:0", "--allow-actions"],
+                dict(self.environment, XDG_STATE_HOME=self.folder + "/gateway"), self.folder)
+        return self.wait(lambda: re.search(r"(?m)^(http://\S+#key=\S+)\n", self.gateways[hosts].log()), 60, "the link")[1]
 
     def connect(self, session_s=10):
         client = KazooClient(hosts=self.ensemble.connect_string, timeout=session_s, connection_retry=KazooRetry(
@@ -284,6 +296,8 @@ class Cluster:
 
     def stop(self):
         """Ends everything, by process id: the daemons in good order first, so that leak checks can speak."""
+        self.daemons += self.gateways.values()
+        self.gateways.clear()
         for daemon in self.daemons:
             if daemon.alive():
                 daemon.expected = True
@@ -608,6 +622,12 @@ def short(test):
 def slow(test):
     """Decorator for a test or a class: it runs only in the sets "slow" and "all", or when it is named."""
     test.is_slow = True
+    return test
+
+
+def direct(test):
+    """Decorator for a test or a class that concerns the client's own connections: --over-http does not apply to it."""
+    test.is_direct = True
     return test
 
 

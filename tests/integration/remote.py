@@ -1,0 +1,289 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What is particular to "zkq --url": the choice of the server, trust, and lost connections.
+
+The stage "over-http" of tests/run checks that the commands behave as usual, by running their tests through zkq web.
+"""
+import concurrent.futures
+import contextlib
+import ctypes
+import hashlib
+import http.server
+import json
+import os
+import random
+import shutil
+import signal
+import socket
+import subprocess
+import threading
+import unittest
+
+import stories
+from httpaccess import make_certificate
+from httpapi import gated, open_gate
+from httpclient import Web, serve
+from proxy import DOWN, UP, Forwarder
+from recipes import read, write
+from stories import schema
+
+NOWHERE = "127.0.0.1:1"
+PIPELINE = """name: sums
+stages:
+  split: {shell: echo split; echo x >>LEDGER; split -d -a1 -n 3 data part, send: data, return: part?}
+  sum: {array: 0-2, receive: split, shell: "seq 20000; tac part{} >out{}", return: "out{}"}
+"""
+
+
+class Remote:
+    """Runs commands that can reach only zkq web, through a forwarder that survives its restart."""
+
+    def __init__(self, cluster, web):
+        self.cluster, self.web = cluster, web
+        self.forwarder = Forwarder(lambda: ("127.0.0.1", self.web.port))
+        self.environment = dict(cluster.environment, ZKQ_ZK=NOWHERE, ZKQ_URL="http://" + self.forwarder.endpoint)
+
+    def start(self, *arguments, cwd=None, **variables):
+        return subprocess.Popen(self.cluster.program("zkq") + list(arguments), env=dict(self.environment, **variables),
+                                cwd=cwd or self.cluster.folder, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                                stderr=subprocess.PIPE, text=True)
+
+    def __call__(self, *arguments, **more):
+        return finish(self.start(*arguments, **more))
+
+    def restart(self, stop):
+        stop(self.web)
+        self.web = Web(self.cluster)
+        self.forwarder.forward()
+
+
+def finish(process):
+    """Returns the exit status, the rest of standard output, and standard error."""
+    with process, concurrent.futures.ThreadPoolExecutor() as executor:
+        errors = executor.submit(process.stderr.read)
+        output = process.stdout.read()
+        return process.wait(), output, errors.result()
+
+
+@contextlib.contextmanager
+def listen(handler):
+    """Yields the port of an HTTP server with this handler class."""
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        yield server.server_port
+        server.shutdown()
+
+
+class Case(unittest.TestCase):
+    def serve(self, *options, **more):
+        self.cluster, self.web = self.enterContext(serve(*options, **more))
+        self.zkq = Remote(self.cluster, self.web)
+
+    def expect(self, outcome, status, message=""):
+        self.assertEqual(outcome[0], status, outcome)
+        self.assertIn(message, outcome[2])
+        return outcome[1]
+
+    def list_tasks(self, *options):
+        return json.loads(self.cluster.zkq("status", "--all", "--json", *options).stdout)["items"]
+
+
+class Choice(Case):
+    @stories.short
+    def test_commands(self):
+        self.serve()
+        url, folder = self.zkq.environment["ZKQ_URL"], self.cluster.folder
+        write(folder + "/job.sh", "#!/bin/sh\ntac in >out; echo done; exit $1\n", 0o755)
+        write(folder + "/in", "1\n2\n")
+        self.assertEqual(self.expect(self.zkq("run", "--send=in", "--return=out", "./job.sh", "0"), 0), "done\n")
+        self.assertEqual(read(folder + "/out"), "2\n1\n")
+        self.expect(self.zkq("--url", url + "/", "run", "--send=in", "./job.sh", "3", ZKQ_URL=""), 3)
+        self.assertRegex(self.list_tasks()[0]["submitter"], r"^[^ ]+@[^ ]+ \(HTTP, key admin\)$")
+        self.expect(self.zkq("status", ZKQ_AUTH="digest:ci:wrong"), 77, "not an access key of this tree")
+        self.expect(self.zkq("status", ZKQ_AUTH=""), 77, "no key")
+
+    def test_the_stronger_source_wins(self):
+        self.serve(workers=0)
+        url, hosts = self.zkq.environment["ZKQ_URL"], self.cluster.ensemble.connect_string
+        config = self.cluster.folder + "/zkq.conf"
+        write(config, "[client]\nurl = %s\n[zookeeper]\nzk = %s\n" % (url, NOWHERE))
+        self.expect(self.zkq("ping", "-c", config, ZKQ_URL="", ZKQ_ZK=""), 0)
+        self.expect(self.zkq("ping", "-c", config, ZKQ_URL=""), 69, "cannot reach ZooKeeper")
+        self.expect(self.zkq("ping", "--zk", hosts, ZKQ_URL="http://" + NOWHERE), 0)
+        self.expect(self.zkq("ping", "--url=http://" + NOWHERE, ZKQ_ZK=hosts), 69, "cannot reach http://" + NOWHERE)
+        self.expect(self.zkq("ping", "--zk", hosts, "--url", url), 64, "cannot be combined")
+        self.expect(self.zkq("ping", "--root=/other"), 64, "--root cannot be used")
+        self.expect(self.zkq("admin", "fsck", ZKQ_ZK=hosts), 0)
+        self.expect(self.zkq("admin", "fsck", ZKQ_ZK=""), 64, "cannot use a URL")
+        self.assertNotIn("secret", self.expect(self.zkq("--check-config", ZKQ_URL=url + "/#key=secret"), 0))
+        for variables, loaded in ({}, True), ({"ZKQ_URL": "", "ZKQ_ZK": hosts}, False):
+            self.assertEqual("libcurl" in self.zkq("ping", LD_DEBUG="files", **variables)[2], loaded)
+
+    def test_files_cannot_choose_the_url(self):
+        self.serve(workers=0)
+        for name, text in (("a.sh", "#!/bin/sh\n#ZKQ --url=https://%s\n"), ("b.sh", "#!/bin/sh\n#ZKQ --ca-file=%s\n"),
+                           ("a.yaml", "url: https://%s\nstages: {a: {shell: 'true'}}\n"),
+                           ("b.yaml", "stages: {a: {shell: 'true', url: 'https://%s'}}\n")):
+            write(self.cluster.folder + "/" + name, text % NOWHERE, 0o755)
+            self.assertIn(self.zkq("submit", "./" + name)[0], (64, 65), name)
+        self.assertEqual(self.list_tasks(), [])
+
+
+class Trust(Case):
+    def test_certificates_and_proxies(self):
+        self.serve(workers=0)
+        folder, requests = self.cluster.folder, []
+        secure = Web(self.cluster, *make_certificate(folder)[0], "--allow-host=other.localhost")
+        url = "https://localhost:%d" % secure.port
+        self.expect(self.zkq("ping", ZKQ_URL=url), 78, "--ca-file")
+        self.expect(self.zkq("ping", ZKQ_URL=url, SSL_CERT_FILE="cert.pem"), 0)
+        self.expect(self.zkq("ping", "--ca-file=cert.pem", ZKQ_URL=url.replace("//", "//other.")), 78, "other.localhost")
+        self.expect(self.zkq("ping", "--ca-file=missing.pem", ZKQ_URL=url), 78, "missing.pem")
+        for refused in ("http://192.0.2.1", "http://localhost.example.org", "http://127.0.0.1.example.org",
+                        "http://127.0.0.1:1@192.0.2.1", "http://[::1]@192.0.2.1", "ftp://localhost", "localhost", "https://"):
+            self.expect(self.zkq("ping", ZKQ_URL=refused), 78, "cannot use the URL")
+
+        class Proxy(http.server.BaseHTTPRequestHandler):
+            def do_POST(self):
+                requests.append(self.path)
+                self.rfile.read(int(self.headers["Content-Length"]))
+                self.send_response(307)
+                self.send_header("Location", "/elsewhere")
+                self.end_headers()
+
+            def do_CONNECT(self):
+                requests.append(self.path)
+                self.send_response(200)
+                self.end_headers()
+                with socket.create_connection(("127.0.0.1", secure.port)) as server:
+                    threading.Thread(target=relay, args=(server, self.connection), daemon=True).start()
+                    relay(self.connection, server)
+
+        def relay(source, destination):
+            with contextlib.suppress(OSError):
+                while data := source.recv(65536):
+                    destination.sendall(data)
+
+        with listen(Proxy) as port:
+            proxy = "http://127.0.0.1:%d" % port
+            self.expect(self.zkq("ping", ZKQ_URL=proxy), 78, "redirects are not followed")
+            self.expect(self.zkq("ping", "--ca-file=cert.pem", ZKQ_URL=url, https_proxy=proxy, no_proxy="x"), 0)
+            self.expect(self.zkq("ping", http_proxy=proxy, no_proxy="x"), 0)    # it must not see the key
+        self.assertEqual(requests, ["/v1/calls/cluster.ping", "localhost:%d" % secure.port])
+
+    @stories.sanitized
+    def test_no_method_opens_a_local_path(self):
+        """Gives every parameter of every method the path of a file, or a descriptor of the server."""
+        self.serve(workers=0)
+        self.cluster.store()
+        self.cluster.submit("true")     # so that the queue cannot be removed
+        directory, piece = self.cluster.folder + "/private", b"a stored piece"
+        path, sha256 = directory + "/file", hashlib.sha256(piece).hexdigest()
+        write(path, "#!/bin/sh\n", 0o755)
+        self.web("PUT", "/v1/queues/default/pieces/" + sha256, piece, None)
+        libc = ctypes.CDLL(None)
+        events = self.enterContext(open(libc.inotify_init1(os.O_NONBLOCK), "rb", buffering=0))
+        libc.inotify_add_watch(events.fileno(), directory.encode(), 0xfff)
+        task = {"argv": [path], "stdout": path, "cwd": directory, "hold": True}
+        others = [dict(task, **{name: value}) for name in ("send", "files", "script", "stdin", "env_file")
+                  for value in (path, [path])]
+        values = {"string": [path], "integer": [2], "object": [task, {"tasks": [task]}, *others],
+                  "array": [[path], [{"path": path}], [task], *([other] for other in others)]}
+        valid = {"task": task, "sha256": sha256, "fd": 2, "queue": "default", "name": "x", "id": "default.0.aaaaaaaaaaaa",
+                 "job": {"tasks": [task]}, "tasks": [task], "max": 1}
+        requests = {method: schema.schema_of(method, "request") for method in schema.OPERATIONS}
+        self.assertLess({"task.attach", "input.get", "job.submit"}, set(requests))
+
+        def call(method, request):
+            request = dict(request, timeout_seconds=0.05)
+            watch = {"method": method, "request": request}
+            for route, body in ((method, request), ("calls/" + method, "C 0 %s\n" % json.dumps(request)),
+                                ("calls/cluster.watch", "C 0 %s\n" % json.dumps(watch))):
+                with contextlib.closing(self.web.send("POST", "/v1/" + route, body)) as connection:
+                    connection.getresponse().readline()
+
+        for method, request in requests.items():
+            request = schema.resolve(request)
+            required = {name: valid.get(name, path) for name in request.get("required", ())}
+            for name, one in request.get("properties", {}).items():
+                for value in values.get(str(schema.resolve(one).get("type")), ()):
+                    call(method, {**required, name: value})
+        self.assertIsNone(events.read(4096))
+        self.assertNotIn(piece.decode(), self.web.log())
+        self.expect(self.zkq("submit", "--dry-run", "--send", path, "true"), 0)
+        self.assertTrue(events.read(4096))
+
+
+class Outages(Case):
+    def lose_reply(self, arguments, has_run):
+        """Kills the server after it has run a request, whose reply the client does not get."""
+        self.zkq.forwarder.swallow(DOWN)
+        process = self.zkq.start(*arguments, "--timeout=2m")
+        self.cluster.wait(has_run, 60, "the request has run")
+        self.zkq.restart(Web.kill)
+        return finish(process)
+
+    def test_lost_reply(self):
+        self.serve(workers=0)
+        write(self.cluster.folder + "/lines", '{"name":"lines","noop":true}\n' * 2)
+        for name, options in ("task", ()), ("job", ("--array=1-3",)):
+            status, output, errors = self.lose_reply(("submit", "--json", *options, "--name", name, "--shell=true"),
+                                                     lambda: self.list_tasks("-n", name))
+            self.assertEqual((status, len(self.list_tasks("-n", name))), (0, 1), errors)
+            self.assertIn(self.list_tasks("-n", name)[0]["id"], output)
+            self.assertIn('"existed":false', output)
+        self.cluster.zkq("cron", "set", "yearly", "--at=0 0 1 1 *", "--", "true")
+        self.expect(self.lose_reply(("cron", "run", "yearly"), lambda: self.list_tasks("-n", "yearly")), 75, "outcome unknown")
+        self.assertEqual(len(self.list_tasks("-n", "yearly")), 1)
+
+    @stories.sanitized
+    def test_following_across_restarts(self):
+        self.serve()
+        write(self.cluster.folder + "/job.sh", gated(self.cluster, "echo one; echo err >&2", "echo two; exit 3"), 0o755)
+        run = self.zkq.start("run", "-q", "./job.sh")
+        self.assertEqual(run.stdout.readline(), "one\n")
+        task = self.list_tasks()[0]["id"]
+        wait = self.zkq.start("wait", "--timeout=5m", "--json", task)
+        for stop in Web.terminate, Web.kill:
+            self.cluster.wait(lambda: len(self.zkq.forwarder.pairs) >= 2, 60, "both commands are connected")
+            self.zkq.restart(stop)
+        open_gate(self.cluster)
+        self.assertEqual(finish(run), (3, "two\n", "err\n"))
+        self.assertEqual(self.expect(finish(wait), 3).count(task), 1)
+
+    def test_interrupt_cancels_the_task(self):
+        self.serve()
+        run = self.zkq.start("run", "--shell=echo started; sleep 1000")
+        self.assertEqual(run.stdout.readline(), "started\n")
+        run.send_signal(signal.SIGINT)
+        self.assertGreater(finish(run)[0], 128)
+        self.assertEqual(self.list_tasks()[0]["state"], "cancelled")
+
+    def test_connection_breaks_at_any_byte(self):
+        """The reference is a run without a fault. The commands must run once, with the same output and files."""
+        self.serve()
+        self.cluster.store()
+        seed = int(os.environ.get("ZKQ_TEST_SEED", random.getrandbits(32) if stories.OPTIONS.all else 1))
+        generator, folder, forwarder = random.Random(seed), self.cluster.folder + "/case", self.zkq.forwarder
+        data = "".join("%x\n" % generator.getrandbits(64) for _ in range(20000))
+        commands = (("run", "--keep-order", "p.yaml"),
+                    ("run", "--send=data", "--return=out", "--shell=echo x >>%s/ledger; cat data; tac data >out" % folder))
+
+        def run(command, number):
+            shutil.rmtree(folder, ignore_errors=True)
+            write(folder + "/p.yaml", PIPELINE.replace("LEDGER", folder + "/ledger"))
+            write(folder + "/data", data)
+            write(folder + "/new/%d" % number, data[number:])     # the store does not have its piece yet
+            status, output, errors = self.zkq(command[0], "--timeout=2m", "--send=new", *command[1:], cwd=folder)
+            self.assertEqual(status, 0, errors)
+            return output, {name: read(folder + "/" + name) for name in os.listdir(folder) if name != "new"}
+
+        references, breaks = [run(command, 0) for command in commands], 0
+        for number in range(1, int(os.environ.get("ZKQ_TEST_CASES", 200 if stories.OPTIONS.all else 12)) + 1):
+            way = generator.choice((UP, DOWN, DOWN))
+            count = int(generator.choice((700000 ** generator.random(), 700000 * generator.random())))
+            forwarder.reset_after(count, way)
+            self.assertTrue(run(commands[number % 2], number) == references[number % 2], (seed, number, count, way))
+            breaks += forwarder.left[way] is None
+            forwarder.forward()
+        print("  seed %d: %d broken connections" % (seed, breaks))
+        self.assertGreater(breaks, 0)
