@@ -1262,7 +1262,7 @@ def schedules():
            "Last      Fri 2026-11-20 08:11:07  default.1.aaaaaaaaaaaa  DONE\n"
            "          Fri 2026-11-20 08:11  no task: the task before has not ended\n"
            "Missing   1 time: zkq cron run nightly -Q default --date 2026-11-20T08:11..2026-11-20T08:11\n"
-           "See also  'zkq status -Q default --schedule nightly', which lists every try\n\n"
+           "See also  'zkq status -Q default --schedule nightly', which lists its runs\n\n"
            "queue: default\nschedules:\n  nightly:\n    at: 0 0 1 1 *\n    tz: Europe/Berlin\n    start-within: 10m\n"
            "    argv: [./backup.sh, --all]\n    kill-grace: 30s\n    retries: 2\n")
     # The cursor does not know yet that the last task is done.
