@@ -64,7 +64,7 @@ struct option_row {
 	const char *env;    /* environment variable, or NULL */
 	/* If this environment variable is set, the value in configuration files is ignored. May be NULL. */
 	const char *env_instead;
-	const char *secret; /* options_each() omits the value from the first of these characters on; may be NULL */
+	const char *secret; /* messages omit the value from the first of these characters on; may be NULL */
 	int64_t min, max;
 	const char *help;    /* The description for the help, which wraps it and appends the default. */
 	bool once;           /* Repeating the option is an error. Otherwise, the last occurrence wins. */

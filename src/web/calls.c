@@ -57,7 +57,7 @@ build_request(struct draft *draft)
 		return draft_fail(draft, "Usage", "this route is for libzkq; use POST /v1/%s", draft->method);
 	if (estimate_parsed_size(message.json, message.json_len) > settings.max_expanded / 2)
 		return draft_fail(draft, "TooLarge",
-		    "the request has too many values for zkq web; split it, or raise the server's --max-body");
+		    "the request has too many values for zkq-web; split it, or raise the server's --max-body");
 	draft->request = message_parse(&message);
 	return draft->request ? request_prepare(draft) : draft_fail(draft, "Usage", "the request is not a JSON object");
 }
@@ -92,6 +92,8 @@ on_reply(struct exchange *exchange, json_t *reply)
 {
 	json_auto_t *object = json_pack("{si sO}", "result", exchange->result, "reply", reply);
 
+	if (has_string(json_object_get(reply, "error"), "code", "ReadOnly"))
+		put_string(json_object_get(reply, "error"), "hint", "use an access key instead of the link");
 	if (exchange_is_stopping())
 		on_silence(exchange);
 	else

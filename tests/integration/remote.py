@@ -16,6 +16,7 @@ import signal
 import socket
 import subprocess
 import threading
+import time
 import unittest
 
 import stories
@@ -100,6 +101,11 @@ class Choice(Case):
         self.assertRegex(self.list_tasks()[0]["submitter"], r"^[^ ]+@[^ ]+ \(HTTP, key admin\)$")
         self.expect(self.zkq("status", ZKQ_AUTH="digest:ci:wrong"), 77, "not an access key of this tree")
         self.expect(self.zkq("status", ZKQ_AUTH=""), 77, "no key")
+        link = "--url=%s/#key=%s" % (url, self.web.link_key)
+        self.expect(self.zkq("submit", link, "true"), 77, "read-only")
+        self.expect(self.zkq("cron", "show", link, "missing"), 1, "--url=%s/" % url)
+        self.assertNotIn(self.web.link_key, self.zkq("cron", "show", link, "missing")[2])
+        self.expect(self.zkq("ping", "--url="), 69, "cannot reach ZooKeeper")
 
     def test_the_stronger_source_wins(self):
         self.serve(workers=0)
@@ -249,6 +255,17 @@ class Outages(Case):
         open_gate(self.cluster)
         self.assertEqual(finish(run), (3, "two\n", "err\n"))
         self.assertEqual(self.expect(finish(wait), 3).count(task), 1)
+
+    def test_slow_reader(self):
+        """A reader that blocks for longer than the timeout, while the server restarts, gets all output."""
+        self.serve()
+        self.expect(self.zkq("submit", "--wait", "seq", "3000000"), 0)
+        write(self.cluster.folder + "/zkq.conf", "[client]\ntimeout = 5s\n")
+        logs = self.zkq.start("logs", "-c", "zkq.conf", "last")
+        self.assertEqual(logs.stdout.readline(), "1\n")
+        self.zkq.restart(Web.kill)
+        time.sleep(8)   # a lower bound: longer than the timeout and two heartbeats
+        self.assertTrue(self.expect(finish(logs), 0) == "".join("%d\n" % n for n in range(2, 3000001)))
 
     def test_interrupt_cancels_the_task(self):
         self.serve()

@@ -43,7 +43,7 @@ static const struct {
 	{ "System", EXIT_SYSTEM },
 	{ "Damaged IO", EXIT_IO },
 	{ "Contested Deleting NoAnswer NotShown OutcomeUnknown QueueFull Quota", EXIT_TEMPORARY },
-	{ "NotAllowed Untrusted", EXIT_NOT_ALLOWED },
+	{ "NotAllowed ReadOnly Untrusted", EXIT_NOT_ALLOWED },
 	{ "Config ForeignTree NoTree OtherFormat SaslRequired", EXIT_CONFIG },
 };
 

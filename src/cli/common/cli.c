@@ -584,8 +584,11 @@ remember_connection(void)
 	for (const struct option_row *row = connection_options; row->name; row++) {
 		if (row->kind == OPTION_TIME || !options_given(row->name))
 			continue;
-		char *value = shell_quote(*(const char **)row->into), *before = words;
+		const char *given = *(const char **)row->into;
+		char *public = xstrndup(given, strcspn(given, row->secret ? row->secret : ""));
+		char *value = shell_quote(public), *before = words;
 
+		free(public);
 		words = xasprintf("%s --%s=%s", before ? before : "", row->name, value);
 		free(before);
 		free(value);
@@ -647,11 +650,11 @@ cli_run(const struct command *command, int argc, char **argv)
 		return cli_error_exit_code(EXIT_USAGE);
 	if (first == OPTIONS_CONFIG_ERROR)
 		return cli_error_exit_code(EXIT_CONFIG);
+	if (!command->local)
+		remember_connection();
 	const int code = command->local ? EXIT_OK : cli_choose_transport();
 	if (code != EXIT_OK)
 		return code;
-	if (!command->local)
-		remember_connection();
 	as_task = command->as_task;
 	settings.timeout_given = options_given("timeout");
 	if (settings.fields && strcmp(settings.fields, "json") == 0) { /* Accept "-o json", as kubectl does. */

@@ -120,7 +120,7 @@ static int
 fail_changed_output(const struct forward *forward)
 {
 	return call_fail(forward->call, ZKQ_EUNREACHABLE,
-	    "the connection to zkq web was lost, and the output has changed since; request it again");
+	    "the connection to zkq-web was lost, and the output has changed since; request it again");
 }
 
 static int

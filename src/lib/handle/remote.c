@@ -43,8 +43,9 @@ struct exchange {
 		EXCHANGE_LOST,    /* the method may have run */
 	} state;
 	int error;
-	size_t scanned; /* the length of the complete messages at the start of https->data */
-	bool delivered; /* an item has been passed on */
+	int64_t silent_ms; /* if the request has timed out: for how long the server had been silent */
+	size_t scanned;    /* the length of the complete messages at the start of https->data */
+	bool delivered;    /* an item has been passed on */
 	char why[HTTPS_MESSAGE_SIZE];
 };
 
@@ -212,7 +213,7 @@ take_refusal(struct exchange *exchange, json_t *error)
 		end_exchange(exchange, ZKQ_ENOAUTH);
 	} else if (has_string(error, "code", "NotFound")) {
 		fail_configuration(exchange, "the server does not know this request",
-		    "check the path of the URL, and that zkq web has the version of this client");
+		    "check the path of the URL, and that zkq-web has the version of this client");
 	} else if (has_string(error, "code", "Forbidden")) {
 		fail_configuration(exchange, message, NULL);
 	} else {
@@ -230,7 +231,7 @@ read_other_response(struct exchange *exchange)
 	json_t *error = json_object_get(body, "error");
 	char status[64];
 
-	snprintf(status, sizeof status, "HTTP status %ld, which is not from zkq web", https->status);
+	snprintf(status, sizeof status, "HTTP status %ld, which is not from zkq-web", https->status);
 	if (has_string(body, "schema", "zkq.error/1") && get_string(error, "code")) {
 		take_refusal(exchange, error);
 	} else if (https->status >= 500 || https->state == HTTPS_BROKEN) {
@@ -255,6 +256,8 @@ advance_exchange(struct exchange *exchange, int64_t silence_ms)
 	struct https_request *https = exchange->https;
 	const int error = https_advance(exchange->call, https, https->active_ms + silence_ms);
 	const bool has_messages = https->status == 200 && has_prefix(https->type, MESSAGES_TYPE);
+	/* Delivering items can block for any time, as with a pager, so silence is measured before that. */
+	const bool is_silent = link_now_ms() >= https->active_ms + silence_ms;
 
 	if (error != ZKQ_OK) {
 		exchange->remote->lost += https->sent;
@@ -272,12 +275,13 @@ advance_exchange(struct exchange *exchange, int64_t silence_ms)
 		read_other_response(exchange);
 	else if (https->state != HTTPS_RUNNING)
 		lose_exchange(exchange, https->why);
-	else if (link_now_ms() >= https->active_ms + silence_ms)
+	else if (is_silent)
 		lose_exchange(exchange, "no response in time");
+	if (is_silent && https->state == HTTPS_RUNNING)
+		exchange->silent_ms = silence_ms;
 }
 
-/* Returns when the request was last active. */
-static int64_t
+static void
 run_exchange(struct exchange *exchange)
 {
 	struct zkq_call *call = exchange->call;
@@ -287,7 +291,7 @@ run_exchange(struct exchange *exchange)
 
 	if (!body) {
 		end_exchange(exchange, call_fail(call, ZKQ_EINVAL, "the request contains text that is not UTF-8"));
-		return 0;
+		return;
 	}
 	const int64_t silence_ms = MIN(exchange->remote->patience_ms, SILENCE_MAX_MS) + 2 * MESSAGES_HEARTBEAT_MS +
 	    (int64_t)len / BODY_BYTES_PER_MS;
@@ -296,14 +300,11 @@ run_exchange(struct exchange *exchange)
 	exchange->https = https_begin(call->handle->remote->client, path, body, len);
 	while (exchange->state == EXCHANGE_RUNNING)
 		advance_exchange(exchange, silence_ms);
-	const int64_t active_ms = exchange->https->active_ms;
-
 	/* The connection can be reused only after the end of the response, which usually comes with the reply. */
 	if (exchange->remote->reply && exchange->https->state == HTTPS_RUNNING)
 		https_advance(call, exchange->https, link_now_ms() + FIRST_DELAY_MS);
 	https_end(exchange->https);
 	free(body);
-	return active_ms;
 }
 
 /* ---- repetition ---- */
@@ -336,17 +337,18 @@ repeat_exchanges(struct zkq_call *call, struct remote_call *remote)
 
 	for (int64_t delay_ms = FIRST_DELAY_MS;; delay_ms = MIN(2 * delay_ms, LAST_DELAY_MS)) {
 		struct exchange exchange = { .call = call, .remote = remote };
-		const int64_t active_ms = run_exchange(&exchange);
 
+		run_exchange(&exchange);
 		if (exchange.state == EXCHANGE_ENDED)
 			return exchange.error;
 		remote->lost += exchange.state == EXCHANGE_LOST || exchange.delivered;
 		if (outage_ms == NEVER || exchange.delivered)
-			outage_ms = active_ms;
+			outage_ms = link_now_ms() - exchange.silent_ms;
 		const bool is_patient = link_now_ms() + delay_ms - outage_ms < remote->patience_ms ||
 		    (remote->waits && call->handle->remote->reached);
 
-		if (!is_patient || (remote->repeat == REPEAT_NEVER && remote->lost) || fails_fast(call))
+		if (!is_patient || (remote->repeat == REPEAT_NEVER && remote->lost) ||
+		    (!remote->lost && fails_fast(call)))
 			return give_up(&exchange);
 		const int error = call_sleep(call, delay_ms);
 
