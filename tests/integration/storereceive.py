@@ -240,6 +240,7 @@ class Receive(unittest.TestCase):
         self.assertIn("received files are in $ZKQ_SCRATCH", done.stderr)
 
 
+@stories.direct
 class Http(unittest.TestCase):
     def test_query_parameter(self):
         with serve() as (cluster, web):
@@ -267,6 +268,7 @@ class Retention(unittest.TestCase):
             self.assertEqual(cluster.result(merge, 900)["state"], "done")
 
 
+@stories.direct
 class WorkerKeys(teams.TeamCase):
     def test_between_workers_without_a_store(self):
         with self.begin("render.worker") as cluster:

@@ -626,7 +626,7 @@ def slow(test):
 
 
 def direct(test):
-    """Decorator for a test or a class that concerns the client's own connections: --over-http does not apply to it."""
+    """Decorator for a test or a class that concerns the client's own keys or connections: --over-http does not apply to it."""
     test.is_direct = True
     return test
 

@@ -76,6 +76,7 @@ class Terminal(unittest.TestCase):
         self.assertEqual(self.zkq("logs", "nightly").stdout, "run\n")
 
     @stories.sanitized
+    @stories.direct     # zkq web does not let a task name another submitter
     def test_ambiguous_name(self):
         self.submit("-w", "-n", "twin", "true")
         first, second = (self.submit("--hold", "-Q", queue, "-n", "twin", "true") for queue in ("sales", "render"))

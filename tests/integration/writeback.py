@@ -79,13 +79,17 @@ class WriteBack(unittest.TestCase):
                               stdin=subprocess.DEVNULL, stderr=subprocess.PIPE) as process:
             try:
                 task = process.stderr.readline().split()[-1]
-                suspend(process.pid)
+                # With --over-http, zkq web would read the result for the suspended client before it is forged.
+                readers = [process.pid, *(gateway.pid for gateway in self.cluster.gateways.values())]
+                for pid in readers:
+                    suspend(pid)
                 pathlib.Path(gate).touch()
                 self.cluster.result(task)
                 if member:
-                    task = json.loads(client.zkq("show", "--json", task + member).stdout)["items"][0]["id"]
+                    task = json.loads(client.zkq("show", "--url=", "--json", task + member).stdout)["items"][0]["id"]
                 self.forge(task, lines, **fields)
-                process.send_signal(signal.SIGCONT)
+                for pid in readers:
+                    os.kill(pid, signal.SIGCONT)
                 yield process
             finally:
                 process.kill()
