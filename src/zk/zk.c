@@ -14,6 +14,7 @@
 #include "zk/zk.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -63,6 +64,7 @@
 #define TIMEOUT_MAX_MS 3600000 /* keeps the result of zk_timeout() within an int */
 #define RECHECK_PAUSE_MS 1000  /* delay before the root of a refused or unsupported tree is read again */
 #define REFUSE_PAUSE_MS 20     /* delay before reporting RC_NOTSENT while connected; slows down retries */
+#define LAST_REPLIES_MS 500    /* time that zk_free() waits for outstanding replies */
 
 enum phase {
 	PHASE_RESOLVING,
@@ -883,6 +885,29 @@ zk_new(const struct zk_conf *conf, const struct zk_callbacks *callbacks, void *c
 	return zk;
 }
 
+/*
+ * After it has sent the request to close the session, the client library resets the connection as soon as any data
+ * arrives. If that is an earlier reply, the server may never read the request, and the ephemeral znodes stay until the
+ * session expires. So wait until the library has posted all replies.
+ */
+static void
+await_last_replies(struct zk *zk)
+{
+	const int64_t end_ms = zk_now_ms() + LAST_REPLIES_MS;
+	struct pollfd box = { .fd = mailbox_fd(zk->box), .events = POLLIN };
+
+	for (;;) {
+		const int64_t left_ms = end_ms - zk_now_ms();
+		int replies = 0;
+
+		fetch_messages(zk);
+		for (const struct message *message = zk->backlog; message; message = message->next)
+			replies += ((const struct post *)message)->kind == POST_REPLY;
+		if (replies >= zk->out_count || left_ms <= 0 || poll(&box, 1, (int)left_ms) == 0)
+			return;
+	}
+}
+
 void
 zk_free(struct zk *zk)
 {
@@ -890,6 +915,8 @@ zk_free(struct zk *zk)
 		return;
 	zk->freeing = true;
 	zk->phase = PHASE_WAITING; /* makes close_soon() and zk_new_session() no-ops */
+	if (zk->connected)
+		await_last_replies(zk);
 	close_session(zk);
 	report_refused(zk);
 	/* Drop the requests that the callbacks above have sent, without replying. */

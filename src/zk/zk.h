@@ -90,8 +90,8 @@ struct zk_callbacks {
 struct zk *zk_new(const struct zk_conf *conf, const struct zk_callbacks *callbacks, void *context);
 /*
  * Closes the session, which deletes its ephemeral znodes immediately if it is connected. Outstanding requests complete
- * with RC_UNKNOWN through the reply callback; requests sent from those callbacks are dropped. May block for about 3 s
- * if the server does not respond.
+ * through the reply callback, with RC_UNKNOWN unless their replies arrive soon; requests sent from those callbacks are
+ * dropped. May block for about 3 s if the server does not respond.
  */
 void zk_free(struct zk *zk);
 /*

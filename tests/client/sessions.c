@@ -21,6 +21,7 @@
 /* For tests that wait for a timeout. */
 #define SHORT_SESSION_MS 3000
 #define PATIENCE_S 60
+#define CLOSE_PATIENCE_S 0.45 /* just below LAST_REPLIES_MS of zk.c */
 #define ANSWERS_MAX 8192
 
 #define CHECK(condition) ((condition) ? (void)0 : fail(__FILE__, __LINE__, #condition))
@@ -277,6 +278,36 @@ refused_by_ourselves(void)
 }
 
 /* Whether the session goes by itself, by order, or with the handle: everything is answered once. */
+/* Replies that are still on their way must not keep the server from closing the session. */
+static void
+closing_deletes_ephemerals(void)
+{
+	struct client *observer = client_new(server_hosts(server), NULL);
+
+	UNTIL(observer, zk_connected(observer->zk));
+	for (int round = 0; round < 30; round++) {
+		struct client *client = client_new(server_hosts(server), NULL);
+
+		UNTIL(client, zk_connected(client->zk));
+		CHECK(ask_op(client, create("/ephemeral", "", CREATE_EPHEMERAL)) == RC_OK);
+		for (int i = 0; i < round; i++)
+			send_raw(client, &(struct raw_request){ .kind = REQ_GET, .path = "/" });
+		const double start = seconds();
+
+		client_free(client);
+		/* On a busy machine, zk_free() may have given up, and the session then expires. */
+		const bool gave_up = seconds() - start >= CLOSE_PATIENCE_S;
+
+		if (gave_up && ask_read(observer, REQ_EXISTS, "/ephemeral", true) == RC_OK) {
+			observer->watches = 0;
+			UNTIL(observer, observer->watches > 0);
+		}
+		CHECK(ask_read(observer, REQ_SYNC, "/", false) == RC_OK);
+		CHECK(ask_read(observer, REQ_EXISTS, "/ephemeral", false) == RC_NONODE);
+	}
+	client_free(observer);
+}
+
 static void
 closed_with_requests_out(void)
 {
@@ -566,6 +597,7 @@ static const struct {
 	{ "every request", every_request },
 	{ "refused by ourselves", refused_by_ourselves },
 	{ "closed with requests out", closed_with_requests_out },
+	{ "closing deletes ephemerals", closing_deletes_ephemerals },
 	{ "link", link_story },
 	{ "server comes back", server_comes_back },
 	{ "session expires", session_expires },
