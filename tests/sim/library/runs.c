@@ -87,6 +87,14 @@ find_row(const struct rec_cursor *table, int64_t at_ms)
 	return NULL;
 }
 
+/* The tries of a removed schedule do not delay retention, so the leader may find no result for its successor. */
+static bool
+is_outcome_lost(const struct known_schedule *schedule, const struct known_task *try, const struct rec_run *row)
+{
+	return try->accepted_zxid < schedule->exists.changed_zxid && tasks_is_removed(try) && row &&
+	    row->state == STATE_WAITING;
+}
+
 /* The leader notices a dismissal at a time of its own choice. */
 static void
 accept_dismissals(struct known_schedule *schedule, const struct rec_cursor *table)
@@ -252,7 +260,10 @@ runs_on_cursor(struct library *library, const struct txn *txn, const struct chan
 			continue;
 		if (!try->end)
 			VIOLATION(library, "R1: %s is no longer live, but has not ended", try->id);
-		record_outcome(schedule, try, try->is_manual ? live->at_ms : try->at_ms);
+		const int64_t at_ms = try->is_manual ? live->at_ms : try->at_ms;
+
+		if (!is_outcome_lost(schedule, try, find_row(&new, at_ms)))
+			record_outcome(schedule, try, at_ms);
 	}
 	accept_dismissals(schedule, &new);
 	compare_tables(library, schedule, &new);
