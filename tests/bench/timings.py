@@ -38,7 +38,6 @@ def measure_first_text_ms(cluster, page, restart):
         page.open("/")
     elapsed = page.run("return firstText")      # polling would compete with the page for the CPU
     assert "92,800 waiting" in page.text()
-    page.wait_for_text("schedule-")
     page.settle()
     return elapsed
 
