@@ -302,7 +302,8 @@ call_poll(struct zkq_call *call, struct pollfd *fds, int count, int64_t until_ms
 
 	_Static_assert(POLLIN == EPOLLIN && POLLOUT == EPOLLOUT, "poll and epoll use the same bits");
 	for (int i = 0; i < count; i++) {
-		struct epoll_event event = { .events = (uint32_t)fds[i].events, .data.ptr = call };
+		/* A paused call does not read, so its descriptor would otherwise keep zkq_fd() readable. */
+		struct epoll_event event = { .events = (uint32_t)fds[i].events | EPOLLONESHOT, .data.ptr = call };
 
 		if (fds[i].fd >= 0 && epoll_ctl(handle->epoll_fd, EPOLL_CTL_ADD, fds[i].fd, &event) != 0)
 			error = ZKQ_ESYSTEM;
