@@ -12,17 +12,18 @@
 void serve_method(struct exchange *exchange);
 /* Calls the route's method with the parameters and the body, and passes on its reply. */
 void serve_call(struct exchange *exchange);
-/* Stores the body as a piece of input. */
-void serve_piece(struct exchange *exchange);
 /* The same for one object: an error of the first item is the error of the request. */
 void serve_action(struct exchange *exchange);
 /* The same, but the response is the first item. */
 void serve_item(struct exchange *exchange);
+/* Stores the body as a piece of input. */
+void serve_piece(struct exchange *exchange);
 /* The last step of serve_item(). */
 void reply_with_item(struct exchange *exchange, json_t *reply);
 
 /* calls.c */
 
+/* POST /v1/calls/METHOD. */
 void serve_library_call(struct exchange *exchange);
 
 /* tasks.c */

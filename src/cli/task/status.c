@@ -328,7 +328,7 @@ on_update(void *context, json_t *update)
 	if (json_object_get(update, "connected")) {
 		watch->disconnected = !get_bool(update, "connected");
 		if (watch->disconnected)
-			cli_message("the connection to ZooKeeper is lost, so the list is out of date; reconnecting");
+			cli_message("the connection is lost, so the list is out of date; reconnecting");
 		return;
 	}
 	watch->as_of_ms = get_time(update, "as_of");

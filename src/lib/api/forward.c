@@ -24,7 +24,7 @@
 #include "lib/methods/schedule/record.h"
 #include "lib/methods/task/submit.h"
 
-/* Of the calls that do not wait for tasks, this many are sent at once; zkq-web admits 128 from all of its clients. */
+/* The limit of concurrent calls that do not wait for tasks. zkq-web admits 128 requests from all of its clients. */
 #define SHORT_CALLS_MAX 16
 #define SUBMISSIONS "task.submit job.submit"
 

@@ -162,7 +162,7 @@ read_kerberos_settings(struct zkq *handle, const struct zkq_options *options, co
 	return why ? error_remember(ZKQ_ECONFIG, "kerberos-service: %s", why) : ZKQ_OK;
 }
 
-/* Of a URL and ZooKeeper servers, the one from the stronger source is used, and the URL if the source is the same. */
+/* A URL takes precedence over ZooKeeper servers, unless the servers come from a stronger source. */
 static int
 read_url(struct zkq *handle, const struct zkq_options *options, const struct conf *conf)
 {

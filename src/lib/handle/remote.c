@@ -31,7 +31,7 @@ struct remote {
 	bool reached; /* zkq-web has accepted a request */
 };
 
-/* One request of a call. */
+/* The state of one HTTP request. A call may need several. */
 struct exchange {
 	struct zkq_call *call;
 	struct remote_call *remote;
