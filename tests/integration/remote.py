@@ -8,6 +8,7 @@ import contextlib
 import ctypes
 import hashlib
 import http.server
+import importlib.util
 import json
 import os
 import random
@@ -15,6 +16,7 @@ import shutil
 import signal
 import socket
 import subprocess
+import sys
 import threading
 import time
 import unittest
@@ -25,6 +27,7 @@ from httpapi import gated, open_gate
 from httpclient import Web, serve
 from proxy import DOWN, UP, Forwarder
 from recipes import read, write
+from samples import python_environment
 from stories import schema
 
 NOWHERE = "127.0.0.1:1"
@@ -32,6 +35,11 @@ PIPELINE = """name: sums
 stages:
   split: {shell: echo split; echo x >>LEDGER; split -d -a1 -n 3 data part, send: data, return: part?}
   sum: {array: 0-2, receive: split, shell: "seq 20000; tac part{} >out{}", return: "out{}"}
+"""
+PYTHON_PROGRAM = """import os, zkq
+print(len(zkq.Client().run(["seq", "1000000"], check=True).output()))
+with zkq.Executor() as executor:
+    print([len(value) for value in executor.map(lambda data: data[::-1], [b"x", os.urandom(3000000)])])
 """
 
 
@@ -123,6 +131,14 @@ class Choice(Case):
         self.assertNotIn("secret", self.expect(self.zkq("--check-config", ZKQ_URL=url + "/#key=secret"), 0))
         for variables, loaded in ({}, True), ({"ZKQ_URL": "", "ZKQ_ZK": hosts}, False):
             self.assertEqual("libcurl" in self.zkq("ping", LD_DEBUG="files", **variables)[2], loaded)
+
+    @unittest.skipUnless(importlib.util.find_spec("cloudpickle"), "python3-cloudpickle is missing")
+    def test_python_uses_the_url(self):
+        self.serve()
+        self.cluster.store()
+        done = subprocess.run([sys.executable, "-Bc", PYTHON_PROGRAM], env=dict(self.zkq.environment, **python_environment()),
+                              cwd=self.cluster.folder, capture_output=True, text=True, check=False)
+        self.assertEqual((done.returncode, done.stdout), (0, "6888896\n[1, 3000000]\n"), done.stderr)
 
     def test_files_cannot_choose_the_url(self):
         self.serve(workers=0)
@@ -230,7 +246,6 @@ class Outages(Case):
 
     def test_lost_reply(self):
         self.serve(workers=0)
-        write(self.cluster.folder + "/lines", '{"name":"lines","noop":true}\n' * 2)
         for name, options in ("task", ()), ("job", ("--array=1-3",)):
             status, output, errors = self.lose_reply(("submit", "--json", *options, "--name", name, "--shell=true"),
                                                      lambda: self.list_tasks("-n", name))
@@ -240,6 +255,23 @@ class Outages(Case):
         self.cluster.zkq("cron", "set", "yearly", "--at=0 0 1 1 *", "--", "true")
         self.expect(self.lose_reply(("cron", "run", "yearly"), lambda: self.list_tasks("-n", "yearly")), 75, "outcome unknown")
         self.assertEqual(len(self.list_tasks("-n", "yearly")), 1)
+
+    def test_lost_reply_to_a_batch(self):
+        self.serve(workers=0)
+        forwarder, pass_on = self.zkq.forwarder, self.zkq.forwarder.pass_on
+
+        def swallow_after_validation(pair, way, data):
+            if b'"dry_run":false' in data:
+                forwarder.swallow(DOWN)
+            return pass_on(pair, way, data)
+
+        forwarder.pass_on = swallow_after_validation
+        write(self.cluster.folder + "/lines", '{"noop":true}\n' * 2)
+        submit = self.zkq.start("submit", "--timeout=2m", "--stream=lines")
+        self.cluster.wait(self.list_tasks, 60, "the batch is accepted")
+        self.zkq.restart(Web.kill)
+        self.expect(finish(submit), 75, "outcome unknown")
+        self.assertEqual(len(self.list_tasks()), 2)
 
     @stories.sanitized
     def test_following_across_restarts(self):
@@ -255,6 +287,33 @@ class Outages(Case):
         open_gate(self.cluster)
         self.assertEqual(finish(run), (3, "two\n", "err\n"))
         self.assertEqual(self.expect(finish(wait), 3).count(task), 1)
+
+    def test_watch_resumes(self):
+        self.serve(workers=0)
+        before, = self.cluster.submit("true")
+        with self.zkq.start("status", "--watch=100ms", "--json") as watch:
+            self.assertIn(before, watch.stdout.readline())
+            self.zkq.restart(Web.kill)
+            after, = self.cluster.submit("true")
+            self.assertTrue(any(after in line for line in watch.stdout))
+            watch.terminate()
+            self.assertIn("the connection is lost", watch.stderr.read())
+
+    def test_calls_that_cannot_resume(self):
+        """A repetition would show other lines, or would miss a task that has failed during the outage."""
+        self.serve()
+        task, = self.cluster.submit("--shell", gated(self.cluster, "echo one", "echo two; exit 3"))
+        logs = self.zkq.start("logs", "--follow", "--lines=1", task)
+        self.assertEqual(logs.stdout.readline(), "one\n")
+        self.zkq.restart(Web.kill)
+        self.assertEqual(self.expect(finish(logs), 69, "no reply from"), "")
+        self.zkq.forwarder.swallow(DOWN)
+        wait = self.zkq.start("wait", "--state=running", "--timeout=5m")
+        self.cluster.wait(lambda: self.zkq.forwarder.swallowed, 60, "the server has responded")
+        open_gate(self.cluster)
+        self.cluster.result(task)
+        self.zkq.restart(Web.kill)
+        self.expect(finish(wait), 125, "no reply from")
 
     def test_slow_reader(self):
         """A reader that blocks for longer than the timeout, while the server restarts, gets all output."""
