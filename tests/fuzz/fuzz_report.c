@@ -72,7 +72,7 @@ static bool
 names_what(const char *why)
 {
 	return strstr(why, ": ") || strcmp(why, "empty") == 0 || strcmp(why, "not a JSON object") == 0 ||
-	    strstr(why, "a string contains \\u0000 (line ") == why;
+	    strstr(why, "a string contains \\u0000 (line ") == why || strstr(why, "nested more than ") == why;
 }
 
 int
