@@ -43,7 +43,7 @@ def child_with(pid, word):
             with open("/proc/%s/stat" % entry, "rb") as file:
                 parent = int(file.read().rpartition(b")")[2].split()[1])
             with open("/proc/%s/cmdline" % entry, "rb") as file:
-                if parent == pid and word in file.read().decode("utf-8", "replace"):
+                if parent == pid and word.encode() in file.read().split(b"\0"):
                     return int(entry)
         except (OSError, ValueError, IndexError):
             continue
@@ -98,7 +98,7 @@ class Recovery(unittest.TestCase):
         ledger, one = self.beating(cluster)
         cluster.worker("w2", 1)
         cluster.ready(2)
-        pids = [child_with(first.pid, "coordinator"), first.pid]
+        pids = [child_with(first.pid, "--coordinator"), first.pid]
         self.assertTrue(all(pids))
         for pid in pids:
             stories.suspend(pid)
@@ -158,7 +158,7 @@ class Recovery(unittest.TestCase):
             worker = cluster.worker("w1")
             cluster.ready(1)
             ledger, one = self.beating(cluster)
-            pids = [child_with(daemon.pid, "http"), child_with(worker.pid, "http")]
+            pids = [child_with(daemon.pid, "--http-server"), child_with(worker.pid, "--http-server")]
             self.assertTrue(all(pids))
             for pid in pids:
                 stories.suspend(pid)
@@ -286,7 +286,7 @@ class Recovery(unittest.TestCase):
                 self.assertNotIn("maxClientCnxns", daemon.log())
             for daemon in daemons:
                 daemon.suspend()
-            for pid in [child_with(daemons[1].pid, "coordinator")]:
+            for pid in [child_with(daemons[1].pid, "--coordinator")]:
                 stories.suspend(pid)
             cluster.ensemble.start()
             others = [cluster.connect() for _ in range(5)]
