@@ -426,6 +426,15 @@ class Comparison:
         self.client.call("task.cancel", ids=[self.id])
         self.interfaces.wait(self.id)
 
+    def add_correction(self, settings, rereads):
+        """In a definition that is read again, a correction that has been displaced removes only its own field."""
+        def withdraw(old):
+            return (old[0], None) if any(taskfields.contradict(new, old) for new in settings) else old
+
+        if rereads:
+            self.corrections = [layer._replace(settings=list(map(withdraw, layer.settings))) for layer in self.corrections]
+        self.corrections.append(Layer(settings, is_correction=True))
+
     def run(self):
         self.trial.note(self.case["way"])
         try:
@@ -433,7 +442,7 @@ class Comparison:
             for interface, settings in self.case["retries"]:
                 if accepted:
                     self.trial.note("retry by " + interface)
-                    self.corrections.append(Layer(settings, is_correction=True))
+                    self.add_correction(settings, rereads=interface == "zkq --reread")
                     accepted = self.check(lambda: self.retry(interface, settings))
         finally:
             if self.id:
@@ -483,6 +492,10 @@ class Definitions(unittest.TestCase):
             case = {"way": "Pipeline", "here": False, "places": {**dict.fromkeys(WAYS["Pipeline"].places, []), "stage": [("non-exclusive", "")]},
                     "retries": [("zkq", [("at-most-once", "")]), ("zkq --reread", [("retries", "3")])]}
             Comparison(interfaces, randomized.Trial(cluster, 10), case).run()
+            # The file's field applies again once the correction that contradicted it is gone.
+            case = {"way": "Pipeline", "here": False, "places": {**dict.fromkeys(WAYS["Pipeline"].places, []), "top": [("preemptible", "")]},
+                    "retries": [("zkq", [("at-most-once", "")]), ("zkq --reread", [("on-lost", "requeue")])]}
+            Comparison(interfaces, randomized.Trial(cluster, 12), case).run()
             # A default equals an absent field, so it contradicts nothing.
             case = {"way": "Options", "here": False, "places": {"options": [], "script": [("retries", "0")]},
                     "retries": [("http", [("retries", "0")]), ("zkq --reread", [("restart", "always")])]}
