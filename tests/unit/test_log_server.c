@@ -267,8 +267,11 @@ START_TEST(rejects_invalid_requests)
 	char body[256];
 
 	append("1.stdout", "text\n");
+	/* The snapshot could become stale during a slow handshake, so it follows the request. */
+	const int connection = ask("/livez", "");
 	tell(MSG_SNAPSHOT, (char[SNAPSHOT_SIZE]){ 0 });
-	ck_assert_int_eq(get("/livez", "", body, sizeof body), 200);
+	ck_assert_int_eq(answer(connection, NULL, body, sizeof body), 200);
+	close(connection);
 	ck_assert_str_eq(body, "ok\n");
 	ck_assert_int_eq(get("/log/" ID "/1/stdout", "", NULL, 0), 401);
 	ck_assert_int_eq(get("/log/" ID "/1/stdout", "secreT", NULL, 0), 401);
