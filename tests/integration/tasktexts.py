@@ -49,6 +49,8 @@ class Undefined(Exception):
 def expand(text, variables, item, active=()):
     """variables maps each name to its text, and whether that is written in YAML."""
     def replace(match):
+        if match[0] == "$${}":      # the same as ${} in an option, which is no replacement string
+            return "${}"
         if match[0] in ("$$", "{}"):
             return "$" if match[0] == "$$" else "{}" if item is None else item
         name = match[1] or match[2]
@@ -57,7 +59,7 @@ def expand(text, variables, item, active=()):
         value, is_yaml = variables[name]
         return expand(value, variables, item, (*active, name)) if is_yaml else value
 
-    return re.sub(r"\$\$|\{\}|\$([A-Za-z_]\w*)|\$\{(\w+)\}", replace, text, flags=re.ASCII)
+    return re.sub(r"\$\$(?:\{\})?|\{\}|\$([A-Za-z_]\w*)|\$\{(\w+)\}", replace, text, flags=re.ASCII)
 
 
 def draw_variable_case(draw):
