@@ -120,6 +120,7 @@ struct task_spec {
 	const char *schedule, *scheduled_time; /* such as "2026-12-24T01:30:00Z" */
 	const char *date;   /* the day of that time in the schedule's zone, or the day that a user has given */
 	int64_t missed;     /* number of immediately preceding scheduled times that got no task */
+	bool dated;         /* the try is dated although it has no when.turn; see "Runs" in PROTOCOL.md */
 	const char *key;    /* idempotency key, NULL = none; decoded but never encoded */
 	int64_t at_wall_ms; /* time of submission; 0 = unset */
 };

@@ -379,6 +379,8 @@
 	INTERNAL(missed, (BOOKKEEPING, .also_job = true), (MEMBER(FIELD_INT64, missed))) \
 	/* string: In a manual run or the retry of a run, the condition with which it waits for its turn. */ \
 	INTERNAL(turn, (BOOKKEEPING), (MEMBER(FIELD_STRING, when.turn), .ok = turn_ok, .phrase = "invalid")) \
+	/* boolean: Replaces turn in the retry of a backfill or other dated run whose schedule had been removed. */ \
+	INTERNAL(dated, (BOOKKEEPING), (MEMBER(FIELD_BOOL, dated))) \
 	/* string: The signature that zkq adds to the stored task. A submitted value is ignored. */ \
 	INTERNAL(sig, (BOOKKEEPING), (.read = read_signature))
 

@@ -16,10 +16,9 @@ runs_on_created(struct library *library, struct known_task *try, const struct kn
 {
 	const struct operation *call =
 	    operation_of_label(library, get_string(json_object_get(definition, "env"), "CALL"));
-	const bool lacks_origin = old && old->is_own && !old->is_manual && !(old->conditions & 1u << CONDITION_TURN);
 
 	try->at_ms = get_time(definition, "scheduled_time");
-	try->is_dated = old ? old->is_dated || lacks_origin : call != NULL;
+	try->is_dated = old ? old->is_dated : call != NULL;
 	try->is_manual = old ? old->is_manual : try->is_own && !call;
 	try->must_follow = old ? false : !try->is_manual;
 	try->backfill = !old && call && get_string(call->request, "since") ? call : NULL;

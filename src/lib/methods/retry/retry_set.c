@@ -164,6 +164,7 @@ decode_result(const struct retry_set *set, struct retry_task *task, const char *
 	task->result.schedule = spec.schedule; /* unlike that of the result, the signature covers it */
 	task->result.scheduled_time = spec.scheduled_time;
 	task->submitted_ms = spec.at_wall_ms;
+	task->dated = spec.dated;
 	/*
 	 * The class is normally derived from the task. If the stored hash differs, as for a task created by hand, the
 	 * class is read from the tree. The signature does not cover the stored hash, so a signed task never uses it.

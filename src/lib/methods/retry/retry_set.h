@@ -27,6 +27,7 @@ struct retry_task {
 	const char *why; /* details of error, or NULL */
 	struct start_rule when;
 	int64_t submitted_ms;
+	bool dated;             /* as in struct task_spec */
 	const char *class_text; /* set only if the class does not follow from the task */
 	uint64_t class_hash;
 

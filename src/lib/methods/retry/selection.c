@@ -147,11 +147,7 @@ retry_make_turn(const struct retry_task *task, struct turn *turn)
 	if (!name || !worker_name_ok(name))
 		return false;
 	if (!task->when.turn || !turn_parse(task->when.turn, turn)) {
-		/*
-		 * A user's try has no turn if its schedule was missing, so its origin is unknown. No later success ends
-		 * the failure of a dated try, which makes that the safe choice.
-		 */
-		*turn = (struct turn){ .origin = task->submitted_ms ? RUN_DATED : RUN_REGULAR };
+		*turn = (struct turn){ .origin = task->dated ? RUN_DATED : RUN_REGULAR };
 		if (!time || !time_parse_any(time, &turn->at_ms) || turn->at_ms % 1000)
 			*turn = (struct turn){ .at_ms = link_wall_ms() | 1, .origin = RUN_MANUAL };
 	}

@@ -80,7 +80,7 @@ emit_named(struct retry *retry)
 
 /* ---- the new task ---- */
 
-/* Makes the retry of a run wait for its turn, if its schedule still exists. */
+/* Makes the retry of a run wait for its turn, if its schedule still exists. In either case it keeps its origin. */
 static int
 add_turn(struct zkq_call *call, const struct retry_task *task, json_t *definition)
 {
@@ -88,6 +88,7 @@ add_turn(struct zkq_call *call, const struct retry_task *task, json_t *definitio
 	struct turn turn;
 
 	json_object_del(definition, "turn");
+	json_object_del(definition, "dated");
 	if (!retry_make_turn(task, &turn))
 		return ZKQ_OK;
 	const struct zk_reply *schedule = call_exists(call, node_schedule(NODE_SCHEDULE, task->id.queue, name));
@@ -95,6 +96,8 @@ add_turn(struct zkq_call *call, const struct retry_task *task, json_t *definitio
 
 	if (schedule->rc == RC_OK)
 		put_string(definition, "turn", turn_format(&call->arena, &turn));
+	else if (turn.origin == RUN_DATED)
+		put_bool(definition, "dated", true);
 	/* The task of a regular run has no time of submission, but it was not created before its scheduled time. */
 	const int64_t defined_ms = task->submitted_ms ? task->submitted_ms : turn.at_ms;
 
