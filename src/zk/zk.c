@@ -64,7 +64,6 @@
 #define TIMEOUT_MAX_MS 3600000 /* keeps the result of zk_timeout() within an int */
 #define RECHECK_PAUSE_MS 1000  /* delay before the root of a refused or unsupported tree is read again */
 #define REFUSE_PAUSE_MS 20     /* delay before reporting RC_NOTSENT while connected; slows down retries */
-#define LAST_REPLIES_MS 500    /* time that zk_free() waits for outstanding replies */
 
 enum phase {
 	PHASE_RESOLVING,
@@ -893,7 +892,7 @@ zk_new(const struct zk_conf *conf, const struct zk_callbacks *callbacks, void *c
 static void
 await_last_replies(struct zk *zk)
 {
-	const int64_t end_ms = zk_now_ms() + LAST_REPLIES_MS;
+	const int64_t end_ms = zk_now_ms() + ZK_LAST_REPLIES_MS;
 	struct pollfd box = { .fd = mailbox_fd(zk->box), .events = POLLIN };
 
 	for (;;) {

@@ -31,6 +31,9 @@
 	"the tree is not sealed with your access key, so another client may have created it; if it is yours, run " \
 	"\"zkq admin secure\", otherwise delete it and run \"zkq admin init\""
 
+/* How long zk_free() waits for outstanding replies: many round trips, but no noticeable delay of an exit. */
+#define ZK_LAST_REPLIES_MS 500
+
 struct zk;
 
 /*
@@ -90,8 +93,8 @@ struct zk_callbacks {
 struct zk *zk_new(const struct zk_conf *conf, const struct zk_callbacks *callbacks, void *context);
 /*
  * Closes the session, which deletes its ephemeral znodes immediately if it is connected. Outstanding requests complete
- * through the reply callback, with RC_UNKNOWN unless their replies arrive soon; requests sent from those callbacks are
- * dropped. May block for about 3 s if the server does not respond.
+ * through the reply callback, with RC_UNKNOWN unless their replies arrive within ZK_LAST_REPLIES_MS; requests sent from
+ * those callbacks are dropped. May block for about 3 s more if the server does not respond.
  */
 void zk_free(struct zk *zk);
 /*

@@ -21,7 +21,6 @@
 /* For tests that wait for a timeout. */
 #define SHORT_SESSION_MS 3000
 #define PATIENCE_S 60
-#define CLOSE_PATIENCE_S 0.45 /* just below LAST_REPLIES_MS of zk.c */
 #define ANSWERS_MAX 8192
 
 #define CHECK(condition) ((condition) ? (void)0 : fail(__FILE__, __LINE__, #condition))
@@ -277,7 +276,6 @@ refused_by_ourselves(void)
 	client_free(client);
 }
 
-/* Whether the session goes by itself, by order, or with the handle: everything is answered once. */
 /* Replies that are still on their way must not keep the server from closing the session. */
 static void
 closing_deletes_ephemerals(void)
@@ -296,7 +294,7 @@ closing_deletes_ephemerals(void)
 
 		client_free(client);
 		/* On a busy machine, zk_free() may have given up, and the session then expires. */
-		const bool gave_up = seconds() - start >= CLOSE_PATIENCE_S;
+		const bool gave_up = (seconds() - start) * 1000 >= ZK_LAST_REPLIES_MS - 1;
 
 		if (gave_up && ask_read(observer, REQ_EXISTS, "/ephemeral", true) == RC_OK) {
 			observer->watches = 0;
@@ -308,6 +306,7 @@ closing_deletes_ephemerals(void)
 	client_free(observer);
 }
 
+/* Each request gets exactly one reply, whether the session is lost, replaced or closed. */
 static void
 closed_with_requests_out(void)
 {
