@@ -349,9 +349,9 @@ class Step:
             if name not in changed and not is_same(entry, found.get(name)):
                 raise Wrong("a file that the task left alone has changed", name, entry, found.get(name))
             # As with mkdir -p, the first member that creates a directory determines its mode.
-            is_new_directory = entry and entry.type == "directory" and not old
-            versions = [changes[name] for changes in members if changes.get(name)] if is_new_directory else [entry]
-            if name in changed and not any(self.has_arrived(name, one, found.get(name), old) for one in versions):
+            if name in changed and entry and entry.type == "directory" and not old:
+                entry = next(changes[name] for changes in members if changes.get(name))
+            if name in changed and not self.has_arrived(name, entry, found.get(name), old):
                 raise Wrong("a change is missing" if entry else "a deletion is missing", name, entry, found.get(name))
         if len(members) == 1 and self.how != "get":
             self.check_times_and_strays(done, found)
