@@ -106,7 +106,8 @@ account_memory(struct zkq_call *call)
 		set_pooled(call, 0);
 	} else if (expanded > most) {
 		call->failure = call_fail(call, ZKQ_ESIZE,
-		    "the request expands to more than %llu MiB; split it, or use fewer or smaller tasks",
+		    "the request expands to more than %llu MiB; split it, or, if it goes through zkq web, raise the "
+		    "server's --max-body",
 		    (unsigned long long)(most >> 20));
 	} else if (bytes <= call->pooled_bytes || has_room_in_pool(call, bytes)) {
 		set_pooled(call, bytes);
