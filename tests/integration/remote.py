@@ -41,6 +41,24 @@ print(len(zkq.Client().run(["seq", "1000000"], check=True).output()))
 with zkq.Executor() as executor:
     print([len(value) for value in executor.map(lambda data: data[::-1], [b"x", os.urandom(3000000)])])
 """
+# Pauses a call that waits for the server. Its next message, at the latest a heartbeat, may wake the caller only once.
+PAUSING_PROGRAM = """import ctypes, json, select, sys
+from zkq._library import _ItemFunction, _load_library, _Options, _ReplyFunction
+library, handle, call, items = _load_library(), ctypes.c_void_p(), ctypes.c_void_p(), []
+on_item = _ItemFunction(lambda context, item: items.append(item))
+def dispatch_if_readable(seconds):
+    readable = select.select([library.zkq_fd(handle)], [], [], seconds)[0]
+    library.zkq_dispatch(handle)
+    return readable
+assert library.zkq_open(_Options(), handle) == 0
+request = json.dumps({"id": sys.argv[1], "follow": True}).encode()
+library.zkq_call(handle, b"task.output", request, on_item, _ReplyFunction(), None, call)
+while not items or library.zkq_timeout(handle) == 0:
+    dispatch_if_readable(0.01)
+library.zkq_call_pause(call, 1)
+assert dispatch_if_readable(60)
+assert not all(dispatch_if_readable(0) for _ in range(100)), "the caller spins"
+"""
 
 
 class Remote:
@@ -288,6 +306,25 @@ class Outages(Case):
         self.assertEqual(finish(run), (3, "two\n", "err\n"))
         self.assertEqual(self.expect(finish(wait), 3).count(task), 1)
 
+    def test_zookeeper_is_down(self):
+        """The reference is the same command with a direct connection. Commands that wait survive the outage."""
+        self.serve(own_server=True)
+        ensemble = self.cluster.ensemble
+        write(self.cluster.folder + "/job.sh", gated(self.cluster, "echo one", "echo two; exit 3"), 0o755)
+        run = self.zkq.start("run", "-q", "./job.sh")
+        self.assertEqual(run.stdout.readline(), "one\n")
+        ensemble.kill_server(ensemble.servers[0])
+        self.cluster.wait(lambda: self.zkq("status", "--timeout=1s")[0] != 0, 60, "the server notices the outage")
+        for command in "status", "cron list", "submit --name=refused --shell=true":
+            arguments = (*command.split(), "--timeout=2s")
+            self.expect(self.zkq(*arguments), self.cluster.zkq(*arguments).returncode, "ZooKeeper")
+        submit = self.zkq.start("submit", "--timeout=2m", "--name=patient", "true")
+        ensemble.start_server(ensemble.servers[0])
+        self.expect(finish(submit), 0)
+        open_gate(self.cluster)
+        self.assertEqual(self.expect(finish(run), 3), "two\n")
+        self.assertEqual(sorted(task["name"] for task in self.list_tasks()), ["job.sh", "patient"])
+
     def test_watch_resumes(self):
         self.serve(workers=0)
         before, = self.cluster.submit("true")
@@ -325,6 +362,12 @@ class Outages(Case):
         self.zkq.restart(Web.kill)
         time.sleep(8)   # a lower bound: longer than the timeout and two heartbeats
         self.assertTrue(self.expect(finish(logs), 0) == "".join("%d\n" % n for n in range(2, 3000001)))
+
+    def test_paused_call_is_idle(self):
+        self.serve()
+        task, = self.cluster.submit("--shell", gated(self.cluster, "echo one", "true"))
+        subprocess.run([sys.executable, "-Bc", PAUSING_PROGRAM, task], env=dict(self.zkq.environment, **python_environment()),
+                       check=True, timeout=120)
 
     def test_interrupt_cancels_the_task(self):
         self.serve()
