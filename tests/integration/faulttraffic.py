@@ -405,16 +405,20 @@ class Traffic:
             self.answer_of_submit(who, n, done, 1)
 
     def submit_until_swallowed(self, forwarder, name):
-        command = self.arena.program("zkq") + ["submit", "--zk=" + forwarder.endpoint, "--timeout=%ds" % ANSWER_S, "--name=" + name, "--file=-"]
-        text, deadline = json.dumps({"noop": True, "array": "1-%d" % LARGE_JOB}) + "\n", time.monotonic() + PROCESS_MAX_S
-        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
+        # Not through a pipe: communicate() never sends its input if its first call times out before the write.
+        path = "%s/job-%s.jsonl" % (self.arena.folder, name)
+        with open(path, "w", encoding="utf-8") as file:
+            print(json.dumps({"noop": True, "array": "1-%d" % LARGE_JOB}), file=file)
+        command = self.arena.program("zkq") + ["submit", "--zk=" + forwarder.endpoint, "--timeout=%ds" % ANSWER_S, "--name=" + name, "--file=" + path]
+        deadline = time.monotonic() + PROCESS_MAX_S
+        with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
                               env=self.arena.environment, cwd=self.arena.folder) as process:
             while not forwarder.swallowed and time.monotonic() < deadline:
                 try:
-                    out, err = process.communicate(text, timeout=0.05)
+                    out, err = process.communicate(timeout=0.05)
                     return subprocess.CompletedProcess(command, process.returncode, out, err)
                 except subprocess.TimeoutExpired:
-                    text = None
+                    pass
             process.kill()
         assert forwarder.swallowed, "zkq submit hangs"
         return subprocess.CompletedProcess(command, UNKNOWN, "", "killed")
