@@ -10,19 +10,23 @@ import unittest
 import verdict
 from verdict import HIGHER, LOWER, Ratio, Run
 
+MODEL = verdict.read_processor_model()
+
 
 class Verdict(unittest.TestCase):
-    def judge(self, baselines, is_recording=False, **runs):
-        """Each benchmark is a list of its runs, and must use them all. Returns the exit status."""
+    def judge(self, baselines, is_recording=False, own=None, **runs):
+        """baselines are those of another processor, and own those of this one. Each benchmark is a list of its runs, and
+        must use them all. Returns the exit status."""
+        sections = {"other": baselines, MODEL: own} if own else {"other": baselines}
         with tempfile.NamedTemporaryFile("w+", encoding="utf-8") as file:
-            json.dump(baselines, file)
+            json.dump(sections, file)
             file.flush()
             out, left = io.StringIO(), {name: iter(some) for name, some in runs.items()}
             status = verdict.judge({name: some.__next__ for name, some in left.items()}, is_recording, file.name, out)
             file.seek(0)
             self.output, self.recorded = out.getvalue(), json.load(file)
         self.assertEqual([run for some in left.values() for run in some], [])
-        self.assertTrue(is_recording or self.recorded == baselines)
+        self.assertTrue(is_recording or self.recorded == sections)
         return status
 
     @staticmethod
@@ -55,13 +59,19 @@ class Verdict(unittest.TestCase):
         self.assertEqual(self.judge({"a": {"r": 10}}, a=self.runs(10, goals=["r is 10, not 20"])), 0)
         self.assertRegex(self.output, "Goals that are not reached.*\n  a: r is 10, not 20\n")
 
+    def test_baseline_of_this_processor_comes_first(self):
+        for own, values, status in ({"r": 1}, [1], 0), ({"r": 100}, [10] * 3, 1), ({"s": 1}, [1] * 3, 1), ({"s": 1}, [10], 0):
+            self.assertEqual(self.judge({"a": {"r": 10}}, own={"a": own}, a=self.runs(*values)), status)
+
     def test_record_keeps_other_baselines(self):
-        self.assertEqual(self.judge({"a": {"r": 10, "s": 5}, "b": {"r": 7}}, True, a=self.runs(1, 9, 2), c=self.runs(3, 3, 3)), 0)
-        self.assertEqual(self.recorded, {"a": {"r": 2, "s": 5}, "b": {"r": 7}, "c": {"r": 3}})
+        other, own = {"a": {"r": 10, "t": 4}}, {"a": {"r": 10, "s": 5}, "b": {"r": 7}}
+        self.assertEqual(self.judge(other, True, own, a=self.runs(1, 9, 2), c=self.runs(3, 3, 3)), 0)
+        self.assertEqual(self.recorded, {"other": other, MODEL: {"a": {"r": 2, "s": 5}, "b": {"r": 7}, "c": {"r": 3}}})
 
     def test_recorded_baselines_are_positive_numbers(self):
         with open(verdict.BASELINES, encoding="utf-8") as file:
-            self.assertTrue(all(0 < value < math.inf for ratios in json.load(file).values() for value in ratios.values()))
+            benchmarks = [ratios for section in json.load(file).values() for ratios in section.values()]
+        self.assertTrue(all(0 < value < math.inf for ratios in benchmarks for value in ratios.values()))
 
 
 if __name__ == "__main__":
