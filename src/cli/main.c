@@ -535,14 +535,33 @@ count_leading_options(int argc, char **argv)
 	return count < argc ? count : 0;
 }
 
+/* Turns "cron --url URL list" into "--url URL cron list". Returns the number of words that were moved. */
+static int
+move_options_before_group(int argc, char **argv)
+{
+	const int count = count_leading_options(argc - 1, argv + 1);
+	char *name = argv[0];
+	int words;
+	bool group;
+
+	find_command(name, NULL, &words, &group);
+	if (!group || !count || argv[1 + count][0] == '-')
+		return 0;
+	memmove(argv, argv + 1, (size_t)count * sizeof *argv);
+	argv[count] = name;
+	return count;
+}
+
 /* argv holds the arguments after the program name. */
 static int
 dispatch_command(int argc, char **argv)
 {
 	int words;
 	bool group;
-	const int leading = count_leading_options(argc, argv);
+	int leading = count_leading_options(argc, argv);
 
+	if (leading < argc)
+		leading += move_options_before_group(argc - leading, argv + leading);
 	argc -= leading;
 	argv += leading;
 	if (argc == 0) {
