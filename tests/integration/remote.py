@@ -9,6 +9,7 @@ import ctypes
 import hashlib
 import http.server
 import importlib.util
+import itertools
 import json
 import os
 import random
@@ -305,6 +306,48 @@ class Outages(Case):
         open_gate(self.cluster)
         self.assertEqual(finish(run), (3, "two\n", "err\n"))
         self.assertEqual(self.expect(finish(wait), 3).count(task), 1)
+
+    def test_attempts_end_during_an_outage(self):
+        """The outage ends while the last attempt runs, or after it."""
+        self.serve()
+        script = "echo one$ZKQ_ATTEMPT; until [ -e %s/{0} ]; do sleep 0.05; done; echo two$ZKQ_ATTEMPT" % self.cluster.folder
+        for name in "running", "ended":
+            task, = self.cluster.submit("--retries=2", "--retry-delay=1ms", "--shell", "[ $ZKQ_ATTEMPT = 3 ] || { %s; exit 1; }; %s" % (
+                script.format(name + "1"), script.format(name + "3")))
+            logs = self.zkq.start("logs", "--follow", task)
+            self.assertEqual(logs.stdout.readline(), "one1\n")
+            self.zkq.forwarder.cut()
+            write("%s/%s1" % (self.cluster.folder, name), "")
+            self.cluster.wait(lambda: self.cluster.zkq("logs", task).stdout == "one3\n", 60, "the last attempt runs")
+            lines = []
+            if name == "running":
+                self.zkq.forwarder.forward()
+                lines = [*itertools.takewhile("one3\n".__ne__, logs.stdout), "one3\n"]
+            write("%s/%s3" % (self.cluster.folder, name), "")
+            self.cluster.result(task)
+            self.zkq.forwarder.forward()
+            status, output, errors = finish(logs)
+            self.assertEqual((status, "".join(lines) + output), (0, "two1\none2\ntwo2\none3\ntwo3\n"), errors)
+            self.assertEqual(errors, "zkq logs: started again, attempt 2\nzkq logs: started again, attempt 3\n")
+
+    def test_every_response_is_cut(self):
+        """A transfer continues where it was, and fails if it makes no progress."""
+        self.serve()
+        self.cluster.store()
+        forwarder, pass_on, limit = self.zkq.forwarder, self.zkq.forwarder.pass_on, 700000
+
+        def limit_each_response(pair, way, data):
+            if way == UP:
+                forwarder.reset_after(limit, DOWN)
+            return pass_on(pair, way, data)
+
+        forwarder.pass_on = limit_each_response
+        numbers = "".join("%d\n" % n for n in range(1, 300001))
+        status, output, errors = self.zkq("run", "-q", "--return=out", "--shell=seq 300000 | tee out; seq 300000 >&2")
+        self.assertTrue((status, output, errors, read(self.cluster.folder + "/out")) == (0, numbers, numbers, numbers), errors[-300:])
+        limit = 10000
+        write(self.cluster.folder + "/zkq.conf", "[client]\ntimeout = 2s\n")
+        self.expect(self.zkq("get", "-c", "zkq.conf", "--directory=again", "last"), 69, "no reply from")
 
     def test_zookeeper_is_down(self):
         """The reference is the same command with a direct connection. Commands that wait survive the outage."""

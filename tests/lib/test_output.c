@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <sys/socket.h>
 #include <unistd.h>
+#include <zlib.h>
 
 #include "base/tls.h"
 #include "tests/lib/fixture.h"
@@ -445,6 +446,47 @@ START_TEST(follow_across_attempts)
 }
 END_TEST
 
+static const char *
+format_resume(const char *known)
+{
+	static char text[128];
+
+	snprintf(text, sizeof text, "'follow':true,'resume':{'attempt':1,'stdout':{'bytes':%zu,'crc32':%lu}}",
+	    strlen(known), crc32(0, (const Bytef *)known, (uInt)strlen(known)));
+	return text;
+}
+
+START_TEST(resume_requires_the_same_beginning)
+{
+	make_ended(0, 0, 0);
+	ck_assert_str_eq(output(format_resume("")), "worker: a\nb\n");
+	ck_assert_str_eq(output(format_resume("a\nb")), "worker: \n");
+	ck_assert_str_eq(output(format_resume("a\nb\n")), "worker: ");
+	for (const char *const *known = (const char *[]){ "x", "a\nb!", "a\nb\nc", NULL }; *known; known++) {
+		ck_assert_int_eq(invoke("task.output", "{'id':'%s',%s}", id, format_resume(*known)), ZKQ_EUNREACHABLE);
+		ck_assert_uint_eq(item_count(), 0);
+	}
+}
+END_TEST
+
+START_TEST(resume_reports_output_that_is_gone)
+{
+	make_ended(100, 0, 0);
+	ck_assert_str_eq(output(format_resume("x")), "partial OutputIncomplete: ");
+	make_result(STATE_LOST, "w1", 1);
+	ck_assert_str_eq(output(format_resume("x")), "none NotFound: ");
+}
+END_TEST
+
+START_TEST(resume_counts_the_attempts_that_are_gone)
+{
+	submit_one();
+	finish(id, STATE_DONE, 0, "third\n", 3);
+	ck_assert_str_eq(output(format_resume("first")), "worker: <#3>third\n");
+	ck_assert_int_eq(get_int(reply, "missed_attempts", -1), 2);
+}
+END_TEST
+
 static void
 reject_search(const struct zk_request *sent)
 {
@@ -637,7 +679,8 @@ main(void)
 	return RUN_TESTS("output", running_task, unknown_task, short_output, whole_result_ends_the_handshake,
 	    masked_text_is_never_delivered, short_file_is_incomplete, lost_task, cancelled_while_waiting,
 	    only_the_tail_is_left, tail_completes_a_download, worker_dropped_output, follow_across_attempts,
-	    waiting_task_is_not_searched_for, follow_misses_an_attempt, follow_one_attempt, frames_across_connections,
-	    timestamps_across_connections, pieces_end_between_characters, alternating_lines_need_few_items,
-	    raw_pieces_are_not_split, large_output_is_not_buffered);
+	    resume_requires_the_same_beginning, resume_reports_output_that_is_gone,
+	    resume_counts_the_attempts_that_are_gone, waiting_task_is_not_searched_for, follow_misses_an_attempt,
+	    follow_one_attempt, frames_across_connections, timestamps_across_connections, pieces_end_between_characters,
+	    alternating_lines_need_few_items, raw_pieces_are_not_split, large_output_is_not_buffered);
 }

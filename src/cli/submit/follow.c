@@ -187,6 +187,13 @@ follow_warn_of_orphans(const json_t *task)
 		cli_message("to see which members are affected: zkq results %s", TASK_ID(task));
 }
 
+void
+follow_warn_of_missed_attempts(const char *id, const json_t *reply)
+{
+	if (get_count(reply, "missed_attempts") > 0)
+		cli_message("%s: some output could not be fetched from the worker of an earlier attempt", id);
+}
+
 static void
 print_end(const json_t *task, const char *name, bool with_output)
 {
@@ -490,8 +497,8 @@ check_output(const json_t *reply, int code)
 		    "%s: standard output also holds the output of an earlier attempt; 'zkq logs %s' prints only the "
 		    "last attempt, and 'zkq wait %s' returns its exit status",
 		    id, id, id);
-	else if (get_count(reply, "missed_attempts") > 0)
-		cli_message("%s: some output could not be fetched from the worker of an earlier attempt", id);
+	else
+		follow_warn_of_missed_attempts(id, reply);
 	free(missing);
 	return code;
 }

@@ -78,3 +78,5 @@ void follow_report_end(const json_t *task);
 void follow_report_unwritten(const json_t *task);
 /* Warns, even with --quiet, if processes of the task, or of members of the job, were killed as orphans. */
 void follow_warn_of_orphans(const json_t *task);
+/* reply is that of task.output. */
+void follow_warn_of_missed_attempts(const char *id, const json_t *reply);

@@ -167,6 +167,7 @@ show_output(const json_t *task)
 		code = report_output_file(id, reply, "stdout", "stdout_file", true);
 	if (!only_stdout || only_stderr)
 		code |= report_output_file(id, reply, "stderr", "stderr_file", only_stderr);
+	follow_warn_of_missed_attempts(id, reply);
 	if (follow && !attempt && json_object_get(reply, "task"))
 		follow_report_end(copy_members(json_object_get(reply, "task"), task, "job_id member_name"));
 	const json_t *problem = json_object_get(reply, "incomplete");

@@ -12,7 +12,6 @@
 #include <string.h>
 #include <sys/param.h>
 #include <sys/random.h>
-#include <zlib.h>
 
 #include "base/conf.h"
 #include "base/words.h"
@@ -21,18 +20,13 @@
 #include "lib/definition/definition.h"
 #include "lib/handle/loop.h"
 #include "lib/handle/remote.h"
+#include "lib/methods/output/items.h"
 #include "lib/methods/schedule/record.h"
 #include "lib/methods/task/submit.h"
 
 /* The limit of concurrent calls that do not wait for tasks. zkq-web admits 128 requests from all of its clients. */
 #define SHORT_CALLS_MAX 16
 #define SUBMISSIONS "task.submit job.submit"
-
-/* How much of a stream has arrived. */
-struct position {
-	uint64_t bytes;
-	unsigned long crc;
-};
 
 struct forward {
 	struct remote_call remote; /* first, so that the callbacks can convert their argument */
@@ -43,10 +37,9 @@ struct forward {
 
 	json_t *ends; /* task.wait: for the id of each item, the value of remote.lost when it arrived */
 
-	/* task.output and task.files; the second element of the arrays is for standard error: */
-	struct position delivered[2], repeated[2];
-	int attempt, repeated_attempt; /* of the task, as the items have announced it */
-	int missed;                    /* attempts that ended during an outage */
+	/* task.output and task.files: */
+	int attempt;                       /* of the task, as the items have announced it; 0 = none has */
+	struct stream_prefix delivered[2]; /* of that attempt, for standard output and standard error */
 
 	bool disconnected; /* cluster.watch: the caller has got an item that reports it */
 };
@@ -109,80 +102,44 @@ on_wait_repeat(struct remote_call *remote)
 
 /* ---- task.output and task.files ---- */
 
-static void
-advance_position(struct position *position, const char *data, size_t len)
-{
-	position->bytes += len;
-	position->crc = crc32_z(position->crc, (const Bytef *)data, len);
-}
-
-static int
-fail_changed_output(const struct forward *forward)
-{
-	return call_fail(forward->call, ZKQ_EUNREACHABLE,
-	    "the connection to zkq-web was lost, and the output has changed since; request it again");
-}
-
-static int
-on_new_attempt(struct forward *forward, json_t *item)
-{
-	forward->repeated_attempt = (int)get_count(item, "attempt");
-	if (forward->repeated_attempt <= forward->attempt)
-		return ZKQ_OK;
-	forward->missed += memcmp(forward->delivered, forward->repeated, sizeof forward->repeated) != 0;
-	forward->attempt = forward->repeated_attempt;
-	memset(forward->delivered, 0, sizeof forward->delivered);
-	memset(forward->repeated, 0, sizeof forward->repeated);
-	return emit_item(&forward->remote, item);
-}
-
-/* A repetition begins with the bytes that have been delivered. They are compared with those, and dropped. */
 static int
 on_output_item(struct remote_call *remote, json_t *item)
 {
 	struct forward *forward = (struct forward *)remote;
-	const int stream = has_string(item, "stream", "stderr");
-	struct position *delivered = &forward->delivered[stream], *repeated = &forward->repeated[stream];
-	size_t len;
-
-	if (json_object_get(item, "attempt"))
-		return on_new_attempt(forward, item);
-	if (forward->repeated_attempt < forward->attempt)
-		return ZKQ_OK;
+	size_t len = 0;
 	char *data = get_bytes(item, "data", &len);
-	const size_t known = (size_t)MIN(len, delivered->bytes - repeated->bytes);
-	int error = ZKQ_OK;
 
-	if (known)
-		advance_position(repeated, data, known);
-	if (repeated->bytes == delivered->bytes && repeated->crc != delivered->crc) {
-		error = fail_changed_output(forward);
-	} else if (len > known) {
-		advance_position(delivered, data + known, len - known);
-		*repeated = *delivered;
-		/* The items of task.files are not encoded, unless they are collected in the reply. */
-		if (is_method(forward->call, "task.files") && forward->call->on_item) {
-			put_value(item, "data", json_stringn_nocheck(data + known, len - known));
-		} else if (known || is_method(forward->call, "task.files")) {
-			delete_members(item, "data data_base64");
-			put_bytes(item, "data", data + known, len - known);
-		}
-		error = emit_item(remote, item);
-	} else if (len == 0 && !forward->emitted) {
-		error = emit_item(remote, item); /* it announces the size */
+	if (json_object_get(item, "attempt")) {
+		if (forward->delivered[0].bytes || forward->delivered[1].bytes)
+			json_object_del(remote->request, "from"); /* it applies only to the first attempt */
+		forward->attempt = (int)get_count(item, "attempt");
+		memset(forward->delivered, 0, sizeof forward->delivered);
+	}
+	stream_prefix_extend(&forward->delivered[has_string(item, "stream", "stderr")], data, len);
+	/* The items of task.files are not encoded, unless they are collected in the reply. */
+	if (is_method(forward->call, "task.files") && !forward->call->on_item) {
+		delete_members(item, "data data_base64");
+		put_bytes(item, "data", data, len);
 	}
 	free(data);
-	return error;
+	return emit_item(remote, item);
 }
 
-/* The last lines of growing output begin elsewhere each time. */
+/* The server leaves out what has been delivered. The last lines of growing output would begin elsewhere each time. */
 static bool
 on_output_repeat(struct remote_call *remote)
 {
 	struct forward *forward = (struct forward *)remote;
 
-	memset(forward->repeated, 0, sizeof forward->repeated);
-	forward->repeated_attempt = 0;
+	if (forward->emitted) {
+		json_t *resume =
+		    put_value(remote->request, "resume", json_pack("{si}", "attempt", MAX(forward->attempt, 1)));
+
+		for (int i = 0; i < 2; i++)
+			put_value(resume, output_stream_names[i],
+			    json_pack("{sI sI}", "bytes", (json_int_t)forward->delivered[i].bytes, "crc32",
+				(json_int_t)forward->delivered[i].crc));
+	}
 	return !(forward->emitted && json_object_get(remote->request, "lines")) && shorten_timeout(forward);
 }
 
@@ -407,11 +364,7 @@ finish(struct forward *forward, int error)
 
 	if (error != ZKQ_OK && forward->remote.lost && !forward->remote.reads)
 		return fail_unknown(forward, error);
-	if (error == ZKQ_OK && memcmp(forward->delivered, forward->repeated, sizeof forward->repeated) != 0)
-		return fail_changed_output(forward);
 	json_object_update(call->reply, forward->remote.reply);
-	if (forward->missed)
-		add_int(call->reply, "missed_attempts", forward->missed);
 	if (forward->has_own_key)
 		hide_own_key(error == ZKQ_OK ? call->reply : call->error);
 	return error;

@@ -27,7 +27,7 @@ struct param {
 	bool required;
 	/* the member selects tasks, so null is invalid: a variable that was never set must not widen the selection */
 	bool selects;
-	bool console; /* only the web console or shell completion uses this member; see struct method */
+	bool console; /* only the web console, shell completion or libzkq uses this member; see struct method */
 	int64_t min, max;
 	const char *words;                      /* the allowed strings, "finish requeue kill"; NULL = any */
 	const char *(*check)(const char *text); /* returns NULL, or what a valid string looks like */

@@ -15,7 +15,7 @@ enum remote_repeat {
 	REPEAT_NEVER,
 	/* The request is sent again. Items are held back until the reply has arrived, so none is delivered twice. */
 	REPEAT_WHOLE,
-	/* Items are delivered as they arrive, and on_item must drop those that a repetition brings again. */
+	/* Items are delivered as they arrive, and the callbacks must keep a repetition from doubling them. */
 	REPEAT_STREAM,
 };
 

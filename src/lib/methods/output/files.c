@@ -197,7 +197,7 @@ deliver_entries(struct reading *reading, const json_t *entries, const struct ext
 static void
 announce_size(struct reading *reading, uint64_t size)
 {
-	if (size && reading->items->sink)
+	if (size && reading->items->sink && !json_object_get(reading->call->request, "resume"))
 		call_emit(reading->call,
 		    json_pack("{ss ss sI}", "stream", "files", "data", "", "size", (json_int_t)size));
 }

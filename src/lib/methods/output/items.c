@@ -9,6 +9,8 @@
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+#include <zlib.h>
 
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"
@@ -67,9 +69,48 @@ incomplete_length(const char *data, size_t size)
 }
 
 void
+stream_prefix_extend(struct stream_prefix *prefix, const char *data, size_t size)
+{
+	if (size)
+		prefix->crc = (uint32_t)crc32_z(prefix->crc, (const Bytef *)data, size);
+	prefix->bytes += size;
+}
+
+bool
+output_items_have_resumed(const struct output_items *items)
+{
+	for (int i = 0; i < 2; i++)
+		if (items->repeated[i].bytes != items->known[i].bytes || items->repeated[i].crc != items->known[i].crc)
+			return false;
+	return true;
+}
+
+int
+output_items_fail_changed(const struct output_items *items)
+{
+	return call_fail(items->call, ZKQ_EUNREACHABLE,
+	    "the connection to zkq-web was lost, and the output has changed since; request it again");
+}
+
+/* Returns how many bytes at the start of data must not be delivered. */
+static size_t
+skip_known(struct output_items *items, int stream, const char *data, size_t size)
+{
+	const struct stream_prefix *known = &items->known[stream];
+	struct stream_prefix *repeated = &items->repeated[stream];
+	const size_t len = (size_t)MIN(size, known->bytes - repeated->bytes);
+
+	stream_prefix_extend(repeated, data, len);
+	if (repeated->bytes < known->bytes || repeated->crc == known->crc)
+		return len;
+	items->call->failure = output_items_fail_changed(items);
+	return size;
+}
+
+void
 output_items_add(struct output_items *items, int stream, const char *data, size_t size)
 {
-	const size_t skipped = items->skip < size ? (size_t)items->skip : size;
+	size_t skipped = items->skip < size ? (size_t)items->skip : size;
 
 	assert(stream == 0 || stream == 1);
 	items->received |= size > 0;
@@ -77,6 +118,7 @@ output_items_add(struct output_items *items, int stream, const char *data, size_
 	if (items->declared_size && (items->total_size += size) > items->declared_size)
 		return;
 	items->skip -= skipped;
+	skipped += skip_known(items, stream, data + skipped, size - skipped);
 	data += skipped;
 	size -= skipped;
 	if (items->sink) {

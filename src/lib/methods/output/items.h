@@ -12,6 +12,12 @@
 
 extern const char *const output_stream_names[2];
 
+/* The beginning of a stream, as the parameter "resume" describes it. */
+struct stream_prefix {
+	uint64_t bytes;
+	uint32_t crc; /* CRC-32, as zlib computes it */
+};
+
 struct output_items {
 	struct zkq_call *call;
 	const char *file;           /* "files" or "result" for these streams, which require raw; else NULL */
@@ -28,9 +34,17 @@ struct output_items {
 	/* For each stream, the start of a character whose rest has not arrived yet. */
 	char held[2][UTF8_SIZE_MAX];
 	size_t held_len[2];
+	/* For each stream, what the caller has from an earlier call, and how much of that has been read again. */
+	struct stream_prefix known[2], repeated[2];
 };
 
-/* stream is 0 for standard output and 1 for standard error. */
+void stream_prefix_extend(struct stream_prefix *prefix, const char *data, size_t size);
+
+/* stream is 0 for standard output and 1 for standard error. Sets call->failure if the data contradicts items->known. */
 void output_items_add(struct output_items *items, int stream, const char *data, size_t size);
 /* Emits the bytes that are held back. Call it when the output of an attempt ends. */
 void output_items_flush(struct output_items *items);
+/* Returns whether the data so far has begun with all of items->known. */
+bool output_items_have_resumed(const struct output_items *items);
+/* Returns the error for output that does not begin with items->known, after call_fail(). */
+int output_items_fail_changed(const struct output_items *items);

@@ -65,15 +65,16 @@ struct output {
 	struct zkq_call *call;
 	struct task_id id;
 	struct fetch_options options;
-	int wanted_attempt; /* 0 = the last one, or with follow all of them */
-	bool may_restart;   /* the task may be a service */
+	int wanted_attempt;  /* 0 = the last one, or with follow all of them */
+	int resumed_attempt; /* when following all attempts: the one that an earlier call was reading; else 0 */
+	bool may_restart;    /* the task may be a service */
 	struct fetch fetch;
 	struct output_items items;
 	struct claim_place claim;
 	struct search search;
 	json_t *task; /* owned; NULL until it has been read or has ended */
 	bool final;   /* no output is expected beyond what the worker has now */
-	int missed;   /* earlier attempts whose worker could not be reached */
+	int missed;   /* earlier attempts whose output could not be fetched */
 	int error;    /* ends the method */
 };
 
@@ -226,8 +227,11 @@ select_attempt(struct output *output, const char *worker, int attempt)
 	if (fetch->attempt == attempt && strcmp(fetch->worker, worker) == 0)
 		return;
 	output_items_flush(&output->items);
-	if (follows_all_attempts(output) && attempt > 1 && attempt != fetch->attempt)
-		call_emit(output->call, json_pack("{si}", "attempt", attempt));
+	if (follows_all_attempts(output) && attempt != fetch->attempt && attempt != output->resumed_attempt) {
+		if (attempt > 1)
+			call_emit(output->call, json_pack("{si}", "attempt", attempt));
+		memcpy(output->items.known, output->items.repeated, sizeof output->items.known);
+	}
 	/*
 	 * The options "lines" and "from" apply only to the first attempt that is read; later attempts are delivered in
 	 * full.
@@ -471,6 +475,8 @@ deliver_last_attempt(struct output *output, const char *tail, size_t len)
 		return SOURCE_DROPPED;
 	if (fetch->delivered)
 		return deliver_rest(output, tail, len) ? SOURCE_WORKER : SOURCE_PARTIAL;
+	if (!tail_is_all && (output->items.known[0].bytes || output->items.known[1].bytes))
+		return SOURCE_PARTIAL; /* the tail does not continue what the caller has */
 	output->items.tail = !tail_is_all;
 	deliver_tail(output, tail, len);
 	if (tail_is_all || (!(wanted[0] && sizes[0]) && !(wanted[1] && sizes[1])))
@@ -643,11 +649,35 @@ follow_claims(struct output *output)
 	}
 }
 
+/* Delivers the attempts that have ended while the caller was disconnected, from the one that it was reading. */
+static void
+resume_attempts(struct output *output)
+{
+	read_task(output);
+	output->final = true;
+	for (int attempt = output->resumed_attempt; output->error == ZKQ_OK && attempt <= last_attempt(output);
+	     attempt++) {
+		const char *worker = attempt == last_attempt(output) ? get_string(output->task, "worker") : NULL;
+
+		/* select_attempt() counts an attempt whose worker has not been reached. */
+		if (worker)
+			select_attempt(output, worker, attempt);
+		else if (!find_attempt_record(output, attempt) ||
+		    (read_attempt(output, NULL, attempt) != SOURCE_WORKER && output->fetch.reached))
+			output->missed++;
+	}
+	json_decref(output->task);
+	output->task = NULL;
+	output->final = false;
+}
+
 static enum source
 follow_all_attempts(struct output *output)
 {
 	struct submission waiting;
 
+	if (output->resumed_attempt)
+		resume_attempts(output);
 	submission_start(output->call, &waiting,
 	    (struct call){ .kind = CALL_WAIT, .ids = { .ids = &output->id, .count = 1 } }, on_result, output);
 	follow_claims(output);
@@ -932,6 +962,18 @@ emit_unencoded(void *call, const char *data, size_t size)
 		call_emit(call, json_pack("{ss so}", "stream", "files", "data", json_stringn_nocheck(data, size)));
 }
 
+static void
+read_resume(struct output *output, const json_t *resume)
+{
+	output->resumed_attempt = (int)MIN(MAX(get_int(resume, "attempt", 0), 0), INT32_MAX);
+	for (int i = 0; i < 2; i++) {
+		const json_t *known = json_object_get(resume, output_stream_names[i]);
+
+		output->items.known[i] =
+		    (struct stream_prefix){ (uint64_t)get_count(known, "bytes"), (uint32_t)get_count(known, "crc32") };
+	}
+}
+
 static int
 deliver_output(struct zkq_call *call, const json_t *request, bool unencoded)
 {
@@ -961,9 +1003,10 @@ deliver_output(struct zkq_call *call, const json_t *request, bool unencoded)
 	enum source source = SOURCE_NONE;
 	char complete_id[ID_MAX + 1];
 
-	if (numbered && (is_file || output.items.skip))
+	read_resume(&output, json_object_get(call->request, "resume"));
+	if (numbered && (is_file || output.items.skip || json_object_get(request, "resume")))
 		return call_fail(call, ZKQ_EINVAL,
-		    "numbered: cannot be combined with from or the stream files or result");
+		    "numbered: cannot be combined with from, resume or the stream files or result");
 	if (is_file &&
 	    (output.options.follow || output.options.timestamps || output.options.lines || output.wanted_attempt))
 		return call_fail(call, ZKQ_EINVAL,
@@ -998,6 +1041,9 @@ deliver_output(struct zkq_call *call, const json_t *request, bool unencoded)
 		output.error = ZKQ_OK;
 		source = SOURCE_WORKER;
 	}
+	/* Output that is reported as incomplete may well be shorter than before. */
+	if (output.error == ZKQ_OK && source == SOURCE_WORKER && !output_items_have_resumed(&output.items))
+		output.error = output_items_fail_changed(&output.items);
 	if (output.error == ZKQ_ENOENT)
 		fail_no_task(call, output.options.id);
 	if (output.error == ZKQ_OK) {
@@ -1028,8 +1074,8 @@ get_files(struct zkq_call *call, const json_t *request)
 const struct method method_task_files = {
 	.name = "task.files",
 	.params = (const struct param[]){ { "id", PARAM_STRING, .required = true }, { "entries", .type = PARAM_ARRAY },
-	    { "partial", .type = PARAM_BOOLEAN }, { "path", .type = PARAM_STRING }, { "task", .type = PARAM_OBJECT },
-	    { 0 } },
+	    { "partial", .type = PARAM_BOOLEAN }, { "path", .type = PARAM_STRING },
+	    { "resume", PARAM_OBJECT, .console = true }, { "task", .type = PARAM_OBJECT }, { 0 } },
 	.run = get_files,
 	.reads = true,
 	.items = true,
@@ -1056,6 +1102,7 @@ const struct method method_task_output = {
 		{ "lines", PARAM_INTEGER, .min = 1, .max = NUMBER_MAX },
 		{ "numbered", .type = PARAM_BOOLEAN, .console = true },
 		{ "raw", .type = PARAM_BOOLEAN },
+		{ "resume", PARAM_OBJECT, .console = true },
 		{ "service", .type = PARAM_BOOLEAN },
 		{ "stream", PARAM_STRING, .words = "stdout stderr files result" },
 		{ "timestamps", .type = PARAM_BOOLEAN },
