@@ -449,7 +449,7 @@ def as_task():
 
 def interrupted():
     """A task whose cancel nobody fulfils is not waited for without end; a second signal does not even wait so long."""
-    def interrupt(signals, code, err):
+    def interrupt(signals, code):
         with start(["run", "--kill-grace=0", "x"], Tree(CLUSTER)) as one:
             one.stderr.readline()
             CLUSTER.wait(lambda: handles_sigterm(one.pid), 60, "zkq run handles SIGTERM")
@@ -459,11 +459,10 @@ def interrupted():
                 one.terminate()
             rest = one.stderr.read()
             done = subprocess.CompletedProcess([], one.wait(60), b"", first + rest)
-            expect("run, %d signals" % signals, done, code, err_has=["cancelling the task", err])
+            expect("run, %d signals" % signals, done, code, err_has=["cancelling the task", "has not ended", "zkq cancel default."])
 
     with concurrent.futures.ThreadPoolExecutor() as pool:   # Each case waits for the default timeout.
-        list(pool.map(interrupt, (1, 2), (125, 143), ("it will be cancelled when a dispatcher and its worker are available",
-            "the task is being cancelled")))
+        list(pool.map(interrupt, (1, 2), (125, 143)))
 
 
 def waiting():

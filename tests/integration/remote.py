@@ -13,6 +13,8 @@ import itertools
 import json
 import os
 import random
+import re
+import shlex
 import shutil
 import signal
 import socket
@@ -419,6 +421,52 @@ class Outages(Case):
         run.send_signal(signal.SIGINT)
         self.assertGreater(finish(run)[0], 128)
         self.assertEqual(self.list_tasks()[0]["state"], "cancelled")
+
+    def test_lost_cancellation(self):
+        """A proxy accepts the whole request although the server is down. Only a complete id is safe to send again."""
+        self.serve()
+        task, = self.cluster.submit("--name=sleeper", "sleep", "1000")
+        pass_on, losses = self.zkq.forwarder.pass_on, []
+
+        def lose_cancellation(pair, way, data):
+            return losses.pop() if losses and b"the reason" in data else pass_on(pair, way, data)
+
+        self.zkq.forwarder.pass_on = lose_cancellation
+        for target, status in ("--name=sleeper", 75), (task, 0):
+            losses.append((b"", True))
+            self.expect(self.zkq("cancel", "--timeout=2m", "--reason=the reason", target), status)
+            self.assertEqual(losses, [])
+        task, = self.cluster.submit("sleep", "1000")
+        self.expect(self.lose_reply(("cancel", task), lambda: self.cluster.state(task) == "cancelled"), 0)
+
+    def test_interrupt_comes_too_late(self):
+        """The task succeeds while its cancellation cannot be sent, and its file is not written."""
+        self.serve()
+        run = self.zkq.start("run", "--return=out", "--shell", gated(self.cluster, "echo started", "echo >out"))
+        self.assertEqual(run.stdout.readline(), "started\n")
+        self.zkq.forwarder.cut()
+        run.terminate()
+        self.assertTrue(any("cancelling" in line for line in run.stderr))
+        open_gate(self.cluster)
+        self.assertEqual(self.cluster.result(self.list_tasks()[0]["id"])["state"], "done")
+        self.zkq.forwarder.forward()
+        self.expect(finish(run), 143)
+
+    def test_submission_without_a_reply(self):
+        self.serve(workers=0)
+        for name, options in ("task", ()), ("job", ("--array=1-3",)):
+            self.zkq.forwarder.swallow(DOWN)
+            run = self.zkq.start("run", *options, "--name=run-" + name, "--shell=true")
+            self.cluster.wait(lambda: self.list_tasks("-n", "run-" + name), 60, "the request has run")
+            run.terminate()
+            self.expect(finish(run), 143, "the %s may have been accepted" % name)
+            submit = ("submit", *options, "--name=" + name, "--shell=true")
+            status, _, errors = self.zkq(*submit, "--timeout=1s")
+            self.assertEqual(status, 75, errors)
+            self.cluster.wait(lambda: self.list_tasks("-n", name), 60, "the request has run")
+            self.zkq.forwarder.forward()
+            self.expect(self.zkq(*submit, *shlex.split(re.search("--idempotency-key='.*'", errors)[0])), 0, "already exists")
+            self.assertEqual(len(self.list_tasks("-n", name)), 1)
 
     def test_connection_breaks_at_any_byte(self):
         """The reference is a run without a fault. The commands must run once, with the same output and files."""

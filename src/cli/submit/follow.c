@@ -42,6 +42,7 @@ static struct {
 	volatile sig_atomic_t interrupted; /* the signal because of which the task is being cancelled */
 	volatile sig_atomic_t deferred;    /* a signal that arrived during the submission */
 	unsigned cancel_s;                 /* how long a cancel may take */
+	char cancel_timeout[32];           /* the same, as an option */
 	bool failed;                       /* a wait has failed or timed out */
 	bool mixed;                        /* standard output also holds the output of an earlier attempt */
 	json_t *awaited;                   /* the ids for follow_waiting() */
@@ -70,8 +71,8 @@ request_cancel(const char *reason)
 		{ "--auth-file", settings.auth_file }, { "--config", settings.config },
 		{ "--kerberos-service", settings.kerberos_service },
 		{ "--kerberos-keytab", settings.kerberos_keytab } };
-	char *argv[24] = { "zkq", "cancel", "--quiet", "--reason", (char *)reason };
-	int count = 5;
+	char *argv[26] = { "zkq", "cancel", "--quiet", "--no-wait", state.cancel_timeout, "--reason", (char *)reason };
+	int count = 7;
 
 	for (size_t i = 0; i < sizeof optional / sizeof *optional; i++) {
 		if (!optional[i][1])
@@ -95,7 +96,7 @@ request_cancel(const char *reason)
 static void
 write_message(const char *before, const char *after)
 {
-	char text[256];
+	char text[ZKQ_ID_SIZE + 256];
 	char *end = stpcpy(stpcpy(text, cli_program()), ": ");
 
 	end = stpcpy(stpcpy(stpcpy(end, before), state.noun), after);
@@ -104,12 +105,22 @@ write_message(const char *before, const char *after)
 		return; /* there is no other place to report it */
 }
 
-/* Gives up waiting when a cancel has not ended the task in time, because the dispatchers or the worker are down. */
+/* Gives up waiting. The cancel may have failed, or the dispatchers or the worker may be down. */
+static void __attribute__((noreturn)) exit_before_end(int code)
+{
+	char text[ZKQ_ID_SIZE + 96];
+
+	stpcpy(stpcpy(stpcpy(text, " has not ended; to repeat the cancellation and see its state: zkq cancel "),
+		   state.id),
+	    "\n");
+	write_message("the ", text);
+	_exit(code);
+}
+
 static void
 on_alarm(int signal_number)
 {
-	write_message("the ", " has not ended: it will be cancelled when a dispatcher and its worker are available\n");
-	_exit(EXIT_ZKQ_ERROR);
+	exit_before_end(EXIT_ZKQ_ERROR);
 }
 
 static void
@@ -117,9 +128,10 @@ on_signal(int signal_number)
 {
 	const int saved = errno;
 
-	if (!state.options.owner || state.interrupted) {
-		write_message("the ",
-		    state.interrupted ? " is being cancelled; it ends within its kill grace\n" : " continues\n");
+	if (state.interrupted)
+		exit_before_end(EXIT_SIGNAL + signal_number);
+	if (!state.options.owner) {
+		write_message("the ", " continues\n");
 		_exit(EXIT_SIGNAL + signal_number);
 	}
 	state.interrupted = signal_number;
@@ -132,8 +144,10 @@ on_signal(int signal_number)
 static void
 on_early_signal(int signal_number)
 {
-	if (state.deferred)
+	if (state.deferred) {
+		write_message("interrupted; the ", " may have been accepted, so look for it with 'zkq status'\n");
 		_exit(EXIT_SIGNAL + state.deferred);
+	}
 	state.deferred = signal_number;
 	alarm(SUBMIT_GRACE_S);
 }
@@ -153,8 +167,9 @@ catch_signals(void (*on_interrupt)(int), void (*on_timeout)(int))
 }
 
 void
-follow_defer_signals(void)
+follow_defer_signals(const char *noun)
 {
+	state.noun = noun;
 	catch_signals(on_early_signal, on_early_signal);
 }
 
@@ -351,6 +366,7 @@ follow_begin(const char *id, const char *noun, const struct follow_options *opti
 	state.options = *options;
 	state.mixed = false;
 	state.cancel_s = cancel_s < INT_MAX ? (unsigned)cancel_s : INT_MAX;
+	snprintf(state.cancel_timeout, sizeof state.cancel_timeout, "--timeout=%us", state.cancel_s);
 	output_stream_begin(false);
 	output_stream_keep(); /* the output of a task that was followed before */
 	catch_signals(on_signal, on_alarm);

@@ -49,10 +49,10 @@ void follow_waiting(json_t *ids, bool has_progress_line);
 void follow_job_progress(const json_t *progress);
 
 /*
- * Call before submitting a task that Ctrl-C is to cancel. SIGINT and SIGTERM then wait for follow_task(), which knows
- * the id. The process exits on a second signal, or if the submission takes more than a moment.
+ * Call before submitting a "task" or "job" that Ctrl-C is to cancel. SIGINT and SIGTERM then wait for follow_begin(),
+ * which knows the id. The process exits on a second signal, or if the submission takes more than a moment.
  */
-void follow_defer_signals(void);
+void follow_defer_signals(const char *noun);
 
 /* The following functions are the steps of follow_task(), exported for jobs. */
 

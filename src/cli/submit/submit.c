@@ -236,7 +236,10 @@ continue_accepted(const struct definition *definition, json_t *borrowed_reply, c
 		warn_if_job_failed(id);
 	if (then == SUBMIT_ONLY)
 		return EXIT_OK;
-	return view ? follow_job(id, view, watch) : follow_task(id, task, watch);
+	const int code = view ? follow_job(id, view, watch) : follow_task(id, task, watch);
+
+	/* Even if the cancellation came too late, output or returned files may be missing. */
+	return code == EXIT_OK && follow_interrupted() ? EXIT_SIGNAL + follow_interrupted() : code;
 }
 
 static int
@@ -248,7 +251,7 @@ submit_task(const struct definition *definition, enum submit_then then)
 	    "hold", hold, "dry_run", then == SUBMIT_DRY);
 
 	if (then == SUBMIT_RUN)
-		follow_defer_signals();
+		follow_defer_signals("task");
 	if (cli_try("task.submit", request, NULL, NULL, &reply) != ZKQ_OK)
 		return report_failure(definition, reply);
 	submit_print_warnings(reply);
@@ -305,6 +308,8 @@ submit_job(const struct definition *definition, enum submit_then then)
 				 "submit, and then zkq logs -f");
 	json_t *request = json_pack("{ss sO sb sb}", "queue", task_options_queue(), "job", definition->job, "hold",
 	    hold, "members", follow_job_prepare(job, &watch));
+	if (then == SUBMIT_RUN)
+		follow_defer_signals("job");
 	if (cli_try("job.submit", request, follow_job_add_member, NULL, &reply) != ZKQ_OK)
 		return report_failure(definition, reply);
 	submit_print_warnings(reply);

@@ -2,8 +2,8 @@
 /*
  * forward.c: passes the calls of a handle with a URL to zkq-web, and decides how each survives a lost connection.
  *
- * Reads are repeated, and so are submissions, which get an idempotency key. Waits and downloads continue where they
- * were. Any other change ends with ZKQ_EUNKNOWN.
+ * Reads are repeated, and so are submissions, which get an idempotency key, and cancellations by id. Waits and
+ * downloads continue where they were. Any other change ends with ZKQ_EUNKNOWN.
  */
 #include "config.h"
 
@@ -32,7 +32,7 @@ struct forward {
 	struct remote_call remote; /* first, so that the callbacks can convert their argument */
 	struct zkq_call *call;
 	int64_t began_ms;
-	bool has_own_key; /* the idempotency key is not the caller's */
+	const char *own_key; /* the idempotency key, unless it is the caller's */
 	bool emitted;
 
 	json_t *ends; /* task.wait: for the id of each item, the value of remote.lost when it arrived */
@@ -235,12 +235,13 @@ add_key(struct forward *forward)
 		return;
 	json_t *copy = xcheck(json_copy(original));
 
-	put_format(copy, "idempotency_key", "request %016" PRIx64 "%016" PRIx64, random[0], random[1]);
+	forward->own_key =
+	    arena_printf(&forward->call->arena, "request %016" PRIx64 "%016" PRIx64, random[0], random[1]);
+	put_string(copy, "idempotency_key", forward->own_key);
 	if (tasks)
 		json_array_set_new(tasks, 0, copy);
 	else
 		put_value(request, "job", copy);
-	forward->has_own_key = true;
 }
 
 /* object is an item, a reply or an error. To the caller, the task is new, and a second submission would double it. */
@@ -263,7 +264,7 @@ on_submit_item(struct remote_call *remote, json_t *item)
 	/* A repetition may be refused although the first request was accepted. */
 	if (remote->lost && json_object_get(item, "error"))
 		put_value(item, "error", error_object(((struct forward *)remote)->call->handle, ZKQ_EUNKNOWN));
-	if (((struct forward *)remote)->has_own_key)
+	if (((struct forward *)remote)->own_key)
 		hide_own_key(item);
 	return emit_item(remote, item);
 }
@@ -283,6 +284,33 @@ prepare_submission(struct forward *forward)
 		remote->repeat = REPEAT_WHOLE;
 	remote->on_item = on_submit_item;
 	return ZKQ_OK;
+}
+
+/* ---- task.cancel ---- */
+
+/* A name or a prefix could select another task the second time. */
+static bool
+has_only_complete_ids(const json_t *request)
+{
+	struct task_id id;
+
+	EACH_ITEM (text, json_object_get(request, "ids"))
+		if (!json_is_string(text) || !id_parse(json_string_value(text), &id))
+			return false;
+	return get_element(request, "ids", 0) != NULL;
+}
+
+/* A repetition finds the tasks that the lost request has cancelled. */
+static int
+on_cancel_item(struct remote_call *remote, json_t *item)
+{
+	if (remote->lost && has_string(json_object_get(item, "error"), "code", "Ended") &&
+	    has_string(json_object_get(item, "task"), "state", "cancelled")) {
+		json_object_del(item, "error");
+		json_object_update_new(item,
+		    json_pack("{ss sb sb}", "message", "cancelled", "requested", true, "cancelled", true));
+	}
+	return emit_item(remote, item);
 }
 
 /* ---- all methods ---- */
@@ -338,6 +366,10 @@ prepare(struct forward *forward)
 	}
 	if (remote->on_repeat || is_method(call, "cluster.ping"))
 		remote->repeat = REPEAT_STREAM;
+	if (is_method(call, "task.cancel") && !remote->reads && has_only_complete_ids(remote->request)) {
+		remote->on_item = on_cancel_item;
+		remote->repeat = REPEAT_WHOLE;
+	}
 	return ZKQ_OK;
 }
 
@@ -347,13 +379,17 @@ fail_unknown(const struct forward *forward, int error)
 {
 	struct zkq_call *call = forward->call;
 	const char *why = arena_string(&call->arena, get_string_or(call->error, "message", zkq_strerror(error)));
-	json_auto_t *id = json_incref(json_object_get(call->error, forward->has_own_key ? "existing_id" : "id"));
+	json_auto_t *id = json_incref(json_object_get(call->error, forward->own_key ? "existing_id" : "id"));
 
 	if (error == ZKQ_ECANCELLED && !is_method(call, SUBMISSIONS " schedule.run task.retry"))
 		return error;
 	json_object_clear(call->error);
 	json_object_set(call->error, "id", id);
-	put_string(call->error, "hint", "check whether it has taken effect before you repeat it");
+	if (forward->own_key)
+		put_format(call->error, "hint", "submit it again with --idempotency-key='%s': it cannot be added twice",
+		    forward->own_key);
+	else
+		put_string(call->error, "hint", "check whether it has taken effect before you repeat it");
 	return call_fail(call, ZKQ_EUNKNOWN, "outcome unknown: %s", why);
 }
 
@@ -365,7 +401,7 @@ finish(struct forward *forward, int error)
 	if (error != ZKQ_OK && forward->remote.lost && !forward->remote.reads)
 		return fail_unknown(forward, error);
 	json_object_update(call->reply, forward->remote.reply);
-	if (forward->has_own_key)
+	if (forward->own_key)
 		hide_own_key(error == ZKQ_OK ? call->reply : call->error);
 	return error;
 }
