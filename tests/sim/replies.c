@@ -474,6 +474,9 @@ believed(const struct scenario *scenario, const char *why)
 	const struct site *site = scenario->site;
 	enum node_kind node = scenario->pair >= 0 ? site->pairs[scenario->pair].node : site->node;
 
+	/* The retried result seems to have been removed with its segment, so its label is omitted. */
+	if (scenario->fate->rc == RC_NONODE && node == NODE_LABEL)
+		return strstr(why, "is retried, and its result has no label") != NULL;
 	for (size_t i = 0; i < sizeof lies / sizeof *lies; i++)
 		if (lies[i].rc == scenario->fate->rc && lies[i].node == node)
 			return strcmp(why, STUCK) != 0 && !strstr(why, WITHOUT_PAUSE);
