@@ -277,6 +277,24 @@ class Outages(Case):
         self.expect(self.lose_reply(("cron", "run", "yearly"), lambda: self.list_tasks("-n", "yearly")), 75, "outcome unknown")
         self.assertEqual(len(self.list_tasks("-n", "yearly")), 1)
 
+    def test_connection_is_closed_within_the_header(self):
+        """Such a response must not pass for a refusal, after which the caller would submit the task again."""
+        self.serve(workers=0)
+        header = b"HTTP/1.1 200 OK\r\nCache-Control: no-store\r\nContent-Type: application/x-ndjson\r\n\r\n"
+        program = "import sys, zkq\ntry: zkq.Client(sys.argv[1]).call('queue.pause', queue='q')\nexcept zkq.OutcomeUnknown: sys.exit(75)"
+
+        class Server(http.server.BaseHTTPRequestHandler):
+            def do_POST(self):
+                self.rfile.read(int(self.headers["Content-Length"]))
+                self.wfile.write(header[:length])
+
+        with listen(Server) as port:
+            url = "http://127.0.0.1:%d" % port
+            for length in range(0, len(header) + 1, 6):
+                self.expect(self.zkq("queue", "pause", "q", ZKQ_URL=url), 75, "outcome unknown")
+                self.assertEqual(subprocess.call([sys.executable, "-Bc", program, url],
+                                                 env=dict(self.zkq.environment, **python_environment())), 75, length)
+
     def test_lost_reply_to_a_batch(self):
         self.serve(workers=0)
         forwarder, pass_on = self.zkq.forwarder, self.zkq.forwarder.pass_on

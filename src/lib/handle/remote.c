@@ -234,7 +234,8 @@ read_other_response(struct exchange *exchange)
 	snprintf(status, sizeof status, "HTTP status %ld, which is not from zkq-web", https->status);
 	if (has_string(body, "schema", "zkq.error/1") && get_string(error, "code")) {
 		take_refusal(exchange, error);
-	} else if (https->status >= 500 || https->state == HTTPS_BROKEN) {
+	} else if (https->status >= 500 || https->state == HTTPS_BROKEN || (https->status < 300 && !https->len)) {
+		/* libcurl takes a response that ends within its header for a complete one without a body. */
 		lose_exchange(exchange, https->status >= 500 ? status : https->why);
 	} else if (https->status == 408 || https->status == 429) {
 		refuse_exchange(exchange, status);

@@ -298,6 +298,9 @@ class _HttpCall(Call):
             self._sent = True
 
     def _receive(self, response: http.client.HTTPResponse) -> None:
+        # http.client takes a response that ends within its header for a complete one without a body.
+        if response.status < 300 and not response.peek(1):
+            raise http.client.HTTPException("the response is incomplete")
         if response.headers.get_content_type() == "application/x-tar":
             self.put({"size": response.length})
             while block := response.read(BLOCK_BYTES):
