@@ -338,8 +338,10 @@ set_timer(void)
 		if (json_object_size(space->released))
 			due_ms = MIN(due_ms, space->release_ms);
 	}
+	const int64_t left_ms = due_ms - link_now_ms();
+
 	if (!cleanup.call)
-		timer_set(cleanup.timer, MAX(due_ms - link_now_ms(), 0));
+		timer_set(cleanup.timer, MAX(left_ms, 0));
 }
 
 static void

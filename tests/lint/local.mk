@@ -16,6 +16,7 @@ format:
 
 EXTRA_DIST += \
 	%D%/calls \
+	%D%/clocks \
 	%D%/core.allowed \
 	%D%/exports \
 	%D%/findings \

@@ -414,7 +414,9 @@ make_tree(int64_t deadline)
 	if (open_to_all || dispatcher_count == 0)
 		return 0;
 	json_t *request = json_pack("{ss}", "mode", "create");
-	put_ms(request, "timeout_seconds", deadline > cli_now() ? deadline - cli_now() : 1);
+	const int64_t left_ms = deadline - cli_now();
+
+	put_ms(request, "timeout_seconds", left_ms > 0 ? left_ms : 1);
 	const int code = cli_call("admin.secure", request, NULL);
 	cli_close(); /* the daemons must not inherit the connection */
 	return code;

@@ -152,7 +152,8 @@ zkq_timeout(const struct zkq *handle)
 
 	if (due_ms == NEVER)
 		return link_ms;
-	const int left_ms = (int)MAX(0, MIN(due_ms - link_now_ms(), INT32_MAX));
+	const int64_t now_ms = link_now_ms();
+	const int left_ms = (int)MAX(0, MIN(due_ms - now_ms, INT32_MAX));
 	return link_ms >= 0 && link_ms < left_ms ? link_ms : left_ms;
 }
 

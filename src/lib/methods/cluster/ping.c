@@ -90,8 +90,9 @@ wait_until_ready(struct zkq_call *call, int64_t wait_ms)
 
 	for (;;) {
 		const struct arena_mark mark = arena_mark(&call->arena);
+		const int64_t left_ms = end_ms - link_now_ms();
 
-		call_set_timeout(call, MAX(end_ms - link_now_ms(), 0));
+		call_set_timeout(call, MAX(left_ms, 0));
 		int error = call->handle->connected ? ping_once(call) : ZKQ_EUNREACHABLE;
 		if (error != ZKQ_OK && error != ZKQ_EUNREACHABLE && error != ZKQ_ETIMEOUT)
 			return error;

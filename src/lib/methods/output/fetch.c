@@ -341,7 +341,8 @@ fetch_rest(struct zkq_call *call, struct fetch *fetch, const struct fetch_facts 
 {
 	/* The store comes first, because the address of a dead worker costs a timeout. */
 	const bool store_first = link_now_ms() >= call->handle->avoid_store_ms;
-	const int64_t upload_ms = link_now_ms() + UPLOAD_DELAY_MS - MAX(link_wall_ms() - facts->ended_wall_ms, 0);
+	const int64_t age_ms = link_wall_ms() - facts->ended_wall_ms;
+	const int64_t upload_ms = link_now_ms() + UPLOAD_DELAY_MS - MAX(age_ms, 0);
 	int error = ZKQ_OK;
 
 	if (!check_sizes(fetch, facts) && facts->stored && store_first)
