@@ -479,11 +479,16 @@ class Definitions(unittest.TestCase):
                              lambda trial, case: Comparison(interfaces, trial, case).run(), cases=70, all_cases=2000)
 
     def test_rare_combinations(self):
-        """Few random cases add an image to --here, or have [] in a schedule and the same restriction in its script."""
+        """Few random cases add an image to --here, turn a task with retries into a service, or have [] in a schedule and
+        the same restriction in its script."""
         with Cluster() as cluster, contextlib.closing(taskfields.start_cluster(cluster, with_worker=False)) as interfaces:
             for number, way in enumerate(["Options", "Pipeline", "CronSet"]):
                 case = {"way": way, "here": True, "places": dict.fromkeys(WAYS[way].places, []),
                         "retries": [("zkq", [("image", "debian:12")])]}
+                Comparison(interfaces, randomized.Trial(cluster, number), case).run()
+            for number, rule in enumerate([("retry-delay", "10s"), ("retry-max-delay", "2h")], 100):
+                case = {"way": "Options", "here": False, "places": {"options": [rule, ("retries", "3")], "script": []},
+                        "retries": [("zkq", [("restart", "always")])]}
                 Comparison(interfaces, randomized.Trial(cluster, number), case).run()
             places = {"defaults": [("not-on", "w8")], "script": [("not-on", "w9")], "schedule": [("not-on", None)]}
             case = {"way": "CronApply", "here": False, "places": places, "retries": []}

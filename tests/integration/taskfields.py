@@ -191,6 +191,9 @@ def combine(layers):
     """Returns the settings that remain of the layers, which are given weakest first."""
     remaining = []
     for layer in layers:
+        # A setting that contradicts the retries turns them off, which also drops their rules.
+        if any(old[0] == "retries" and contradict(new, old) for old, _ in remaining for new in layer.settings):
+            remaining = [old for old in remaining if old[0][0] not in RETRY_RULES]
         remaining = [old for old in remaining if not any(displaces(new, layer, *old) for new in layer.settings)]
         for new in layer.settings:
             is_overridden = subject(new)[0] == "env" and any(subject(old) == subject(new) for old, _ in remaining)
