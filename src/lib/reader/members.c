@@ -172,11 +172,14 @@ struct scan {
 	bool only_claimed; /* the filter allows no waiting member */
 	/* The filter's verdict on each state. In a segment that has lost results, it is needed for every number. */
 	bool allows[STATES];
+	bool allows_live;
+	struct numbers own; /* the numbers of the job's members, from own_next on */
+	int64_t own_next;   /* -1 = before the first */
 	/* For the current segment: */
 	struct sighting *sightings;
 	int count, room;
 	bool states_known; /* states has every member that has ended in another state than done */
-	bool removing;     /* retention has begun to remove its results */
+	bool removing;     /* retention may have removed some of its results */
 	bool denied;
 };
 
@@ -252,7 +255,8 @@ list_segment(struct scan *scan, uint32_t seg)
 
 	scan->count = 0;
 	scan->states_known = job->summary && job->summary->has_members;
-	if (!job->summary && filter_allows_live(filter))
+	/* Even if only results are wanted, a live member must not be taken for a removed one. */
+	if (!job->summary)
 		plan_list(plan, 0, 0, node_of_segment(NODE_SEGMENT, job->id.queue, seg), false);
 	if (ended)
 		plan_list(plan, 0, 0, node_of_segment(NODE_DONE_SEG, job->id.queue, seg), false);
@@ -277,6 +281,8 @@ result_may_match(const struct scan *scan, uint32_t number)
 static bool
 may_match(const struct scan *scan, const struct sighting *sighting)
 {
+	if (sighting->kind == NODE_TASK && !scan->allows_live)
+		return false;
 	if (sighting->kind == NODE_TASK)
 		return !scan->only_claimed || scan->states[sighting->number] == STATE_RUNNING;
 	return result_may_match(scan, sighting->number);
@@ -295,6 +301,30 @@ advance(struct scan *scan)
 {
 	if (!numbers_next(&scan->wanted, &scan->next))
 		scan->next = UINT32_MAX;
+}
+
+/* Returns whether the job may have a member with this number, which must not be lower than in the last call. */
+static bool
+may_be_member(struct scan *scan, uint32_t number)
+{
+	uint32_t next;
+
+	if (!scan->search->job->data.numbers)
+		return true;
+	while (scan->own_next < number && numbers_next(&scan->own, &next))
+		scan->own_next = next;
+	return scan->own_next == number;
+}
+
+/* Returns whether the search has missed a result, given that the listings do not show this number. */
+static bool
+is_missed(struct scan *scan, uint32_t number)
+{
+	const struct member_search *search = scan->search;
+
+	if (!scan->removing || !may_be_member(scan, number) || !result_may_match(scan, number))
+		return false;
+	return !search->is_superseded || !search->is_superseded(search->context, number);
 }
 
 /* Passes on the wanted members of the listed segment, whose numbers are below end. */
@@ -317,7 +347,7 @@ pass_members(struct scan *scan, uint32_t end)
 		if (matches && job_member_id(search->job, scan->next, &id))
 			error = search->each(search->context, &id);
 		scan->seen += seen;
-		search->removed |= !seen && scan->removing && result_may_match(scan, scan->next);
+		search->removed |= !seen && is_missed(scan, scan->next);
 	}
 	return error;
 }
@@ -326,9 +356,13 @@ int
 job_members(struct zkq_call *call, struct member_search *search)
 {
 	const struct rec_job_data *data = &search->job->data;
+	const char *all = data->numbers ? data->numbers : "0-9999999";
 	struct scan scan = { .call = call,
 		.search = search,
-		.wanted.rest = search->numbers ? search->numbers : "0-9999999",
+		.wanted.rest = search->numbers ? search->numbers : all,
+		.own.rest = data->numbers,
+		.own_next = -1,
+		.allows_live = filter_allows_live(search->filter),
 		.states = job_member_states(search->job),
 		.only_claimed = !filter_allows_waiting(search->filter) };
 

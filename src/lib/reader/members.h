@@ -65,6 +65,8 @@ struct member_search {
 	const struct filter *filter; /* only its states are used */
 	/* The function may block. Unless it returns ZKQ_OK, the search ends with that result. */
 	int (*each)(void *context, const struct task_id *id);
+	/* Returns whether a later try has replaced this member, so that its result is not missed. May be NULL. */
+	bool (*is_superseded)(void *context, uint32_t number);
 	void *context;
 	bool removed; /* result: retention may have removed members that would have been found */
 };

@@ -299,6 +299,14 @@ on_chain_member(void *context, const struct task_id *id)
 	return ZKQ_OK;
 }
 
+static bool
+has_owner(void *context, uint32_t number)
+{
+	const struct chain *chain = context;
+
+	return chain->owners[number] != 0;
+}
+
 /* Returns ZKQ_ENOENT at the first job that has lost results, because those of an older job would be stale. */
 static int
 read_chain(const struct resolver *resolver, const char *numbers, struct chain *chain)
@@ -308,9 +316,12 @@ read_chain(const struct resolver *resolver, const char *numbers, struct chain *c
 
 	while (chain->count < RETRY_CHAIN_MAX) {
 		struct job_info *job = array_add(&chain->jobs, &chain->count, &chain->room, sizeof *job);
-		struct member_search search = {
-			.job = job, .numbers = numbers, .filter = &any_state, .each = on_chain_member, .context = chain
-		};
+		struct member_search search = { .job = job,
+			.numbers = numbers,
+			.filter = &any_state,
+			.each = on_chain_member,
+			.is_superseded = has_owner,
+			.context = chain };
 		int error = job_read(resolver->call, &id, job);
 
 		if (error == ZKQ_OK)
