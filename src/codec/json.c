@@ -94,7 +94,8 @@ write_started(struct text *text, const void *record)
 	text_bool(text, "started", true);
 }
 
-static const struct field moved_fields[] = { { ROW(rec_moved, "id", FIELD_ID, id) }, END };
+static const struct field moved_fields[] = { { ROW(rec_moved, "id", FIELD_ID, id) },
+	FIELD(rec_moved, "duplicate", duplicate), END };
 
 static const struct field remark_fields[] = { FIELD(rec_remark, "by", by), FIELD(rec_remark, "reason", reason),
 	TIME(rec_remark, "at", at_wall_ms), END };
@@ -232,7 +233,25 @@ static const struct field tail_fields[] = { FIELD(rec_tail, "tail", tail, .most 
 
 static const struct field stamp_fields[] = { FIELD(rec_stamp, "count", count, .always = true),
 	FIELD(rec_stamp, "bytes", bytes, .always = true), FIELD(rec_stamp, "removing", removing),
-	FIELD(rec_stamp, "results_intact", results_intact), END };
+	FIELD(rec_stamp, "results_intact", results_intact), FIELD(rec_stamp, "keepers", keepers),
+	TIME(rec_stamp, "since", since_ms), END };
+
+#define HEAP_BYTES(type, name, member) FIELD(type, name, member, .most = BUDGET_BYTES_MAX)
+#define ACCOUNT_FIELDS(type) \
+	HEAP_BYTES(type, "tasks", bytes[ACCOUNT_TASKS]), HEAP_BYTES(type, "keys", bytes[ACCOUNT_KEYS]), \
+	    HEAP_BYTES(type, "random_keys", bytes[ACCOUNT_RANDOM_KEYS]), \
+	    HEAP_BYTES(type, "schedules", bytes[ACCOUNT_SCHEDULES])
+
+static const struct field usage_fields[] = { FIELD(rec_usage, "queue", queue, .required = true),
+	ACCOUNT_FIELDS(rec_usage), TIME(rec_usage, "lost_results", lost_ms), END };
+
+static const struct field budget_fields[] = { HEAP_BYTES(rec_budget, "tree_memory", limit),
+	HEAP_BYTES(rec_budget, "used", used_bytes), ACCOUNT_FIELDS(rec_budget),
+	HEAP_BYTES(rec_budget, "results", result_bytes), FIELD(rec_budget, "result_count", result_count),
+	FIELD(rec_budget, "queue_count", queue_count),
+	LIST(rec_budget, "queues", usage, usage_count, usage_fields, .most = BUDGET_QUEUES_MAX,
+	    .phrase = "must be an array of queues"),
+	END };
 
 static const struct field limit_fields[] = { FIELD(rec_limit, "max", max, .most = INT32_MAX, .required = true,
 						 .always = true),
@@ -273,6 +292,7 @@ static const struct field *const fields_of[REC_KINDS] = {
 	[REC_HISTORY] = history_fields,
 	[REC_CHANGES] = changes_fields,
 	[REC_STORE] = store_fields,
+	[REC_BUDGET] = budget_fields,
 };
 
 /* Returns the record version (the field "v") that is written, which is also the highest one accepted. */
@@ -360,7 +380,7 @@ static bool
 may_be_empty(enum record_kind kind)
 {
 	return kind == REC_NONE || kind == REC_QUEUE || kind == REC_PAUSE || kind == REC_REMARK ||
-	    kind == REC_REQUEST || kind == REC_STAMP || kind == REC_STARTED || kind == REC_DRAIN;
+	    kind == REC_REQUEST || kind == REC_STAMP || kind == REC_STARTED || kind == REC_DRAIN || kind == REC_BUDGET;
 }
 
 static bool

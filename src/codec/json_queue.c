@@ -71,8 +71,8 @@ const struct field pause_fields[] = { SECONDS(rec_pause, "for", for_ms),
 	FIELD(rec_pause, "reason", reason, .ok = remark_ok, .phrase = "is too long"), END };
 
 const struct field queue_fields[] = { SECONDS(rec_queue, "retain_age", retain_age_ms, .absent = RETAIN_AGE_MS),
-	FIELD(rec_queue, "retain_count", retain_count, .absent = RETAIN_COUNT),
-	FIELD(rec_queue, "retain_bytes", retain_bytes, .absent = RETAIN_BYTES),
+	FIELD(rec_queue, "retain_count", retain_count, .absent = RETAIN_ANY),
+	FIELD(rec_queue, "retain_bytes", retain_bytes, .absent = RETAIN_ANY),
 	FIELD(rec_queue, "waiting_max", waiting_max, .absent = WAITING_DEFAULT_MAX),
 	FIELD(rec_queue, "stored_max", stored_max), FIELD(rec_queue, "limit", limit),
 	FIELD(rec_queue, "weight", weight, .least = 1, .most = WEIGHT_MAX, .absent = 1),

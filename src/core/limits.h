@@ -68,14 +68,21 @@
 #ifndef SEGMENT_SIZE     /* tests/sim uses a lower value */
 #define SEGMENT_SIZE 500 /* tasks per segment; a soft limit: the submitter that reaches it opens the next segment */
 #endif
-#define WAITING_DEFAULT_MAX 200000 /* waiting tasks per queue; each takes 340-430 bytes of server heap */
-#define ZNODE_BYTES 320            /* server heap used by a znode, excluding its data */
+#define WAITING_DEFAULT_MAX 200000         /* waiting tasks per queue; each takes 340-430 bytes of server heap */
+#define ZNODE_BYTES 320                    /* server heap used by a znode, excluding its data */
+#define CONDITION_BYTES (ZNODE_BYTES + 60) /* allows for the long name of a condition znode */
+/* Server heap that is reserved before the size is known: */
+#define RESULT_TYPICAL_BYTES 1300    /* a successful result with returned files and a few lines of output */
+#define KEY_TYPICAL_BYTES 450        /* an idempotency key of 40 characters */
+#define SCHEDULE_TYPICAL_BYTES 8000  /* the znodes of a schedule with a full table of runs, but without its record */
+#define BUDGET_QUEUES_MAX 1000       /* queues whose use of the memory is published; each takes about 100 bytes */
+#define BUDGET_BYTES_MAX (1LL << 50) /* sums and percentages of such sizes do not overflow */
 /*
- * Server heap for tasks and results: a quarter of 256 MB. A server also caches three copies of its last
+ * Server heap for the tree: a quarter of 256 MB. A server also caches three copies of its last
  * 500 requests, which is 96 MB if each carries a task of 64 kB, and it needs working memory.
  */
 #define TREE_BYTES (64LL * 1024 * 1024)
-#define QUEUE_BYTES (TREE_BYTES * 7 / 10) /* share for the tasks and open failures of one queue */
+#define QUEUE_BYTES (TREE_BYTES * 7 / 10) /* share for the tasks of one queue */
 /*
  * Classes (distinct sets of task requirements) per queue, because scheduling time grows with their number. Classes with
  * simple requirements may exceed this limit; see class_has_room().
@@ -142,7 +149,7 @@
 #define NOTIFY_TIME_LIMIT_MS (5 * 60 * 1000) /* per attempt; a receiver that hangs must not occupy a slot */
 
 /* Jobs. */
-#define JOB_SIZE_MAX 1000000         /* tasks (members) per job; this many take about 400 MB of each server's heap */
+#define JOB_SIZE_MAX 1000000         /* tasks (members) per job; this many take about 1.3 GB of each server's heap */
 #define MEMBER_NUMBER_MAX 9999999    /* a token has room for seven digits */
 #define MEMBER_LISTS_MAX (64 * 1024) /* bytes of member numbers in a job's result; longer lists are omitted */
 #define SCHEDULE_JOB_MAX 1200        /* members of a scheduled job, which must fit into one transaction */
@@ -151,15 +158,20 @@
 
 /* Retention of results, per queue. */
 #define RETAIN_AGE_MS (7LL * 24 * 3600 * 1000)
-#define RETAIN_COUNT 100000
-#define RETAIN_BYTES (64LL * 1024 * 1024)
-#define RETAIN_ANY 1000000000000LL /* effectively no limit on count or bytes: the memory budget is reached first */
+#define RETAIN_ANY 1000000000000LL /* the default limit on count and bytes: the memory budget is reached first */
 /* Open failures, which have been neither retried nor dismissed, outlast the limits above within these bounds. */
 #ifndef RETAIN_FAILURE_COUNT /* tests/sim uses lower values */
 #define RETAIN_FAILURE_AGE_MS (30LL * 24 * 3600 * 1000)
 #define RETAIN_FAILURE_COUNT 10000
 #endif
-#define KEY_TTL_MS (7LL * 24 * 3600 * 1000)
+#ifndef RETENTION_DAY_MS /* tests/sim can use shorter days */
+#define RETENTION_DAY_MS (24LL * 3600 * 1000)
+#endif
+/* The minimum lifetimes of idempotency keys. One that a client generates only has to outlast a lost reply. */
+#define KEY_TTL_MS (7 * RETENTION_DAY_MS)
+#define RANDOM_KEY_TTL_MS (RETENTION_DAY_MS / 24)
+#define RANDOM_KEY_PREFIX "zkq-request-"
+#define DUPLICATE_TTL_MS (RETENTION_DAY_MS / 24) /* the entry in moved/ of an inbox task that repeats a key */
 /* a worker that is down stays in the list of known workers during a week of repairs */
 #define ROSTER_AGE_MS (7LL * 24 * 3600 * 1000)
 #define CHECKPOINTS_MAX 128 /* samples that relate zxids to elapsed time (core/tree/clock.h); enough for a year */

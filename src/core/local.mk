@@ -4,6 +4,7 @@ libcore_a_SOURCES = \
 	%D%/dispatcher.h \
 	%D%/leader/admit.c %D%/leader/admit.h \
 	%D%/leader/alert.c \
+	%D%/leader/alias.c %D%/leader/alias.h \
 	%D%/leader/assign.c %D%/leader/assign.h \
 	%D%/leader/bootstrap.c \
 	%D%/leader/candidate_record.c %D%/leader/candidate_record.h \
@@ -24,6 +25,7 @@ libcore_a_SOURCES = \
 	%D%/leader/job.c %D%/leader/job.h \
 	%D%/leader/leader.c %D%/leader/leader.h \
 	%D%/leader/memory_budget.c %D%/leader/memory_budget.h \
+	%D%/leader/memory_share.c %D%/leader/memory_share.h \
 	%D%/leader/migrate.c %D%/leader/migrate.h \
 	%D%/leader/order.c \
 	%D%/leader/pinned.c %D%/leader/pinned.h \
@@ -36,6 +38,7 @@ libcore_a_SOURCES = \
 	%D%/leader/repair_tree.c %D%/leader/repair_tree.h \
 	%D%/leader/reported.c %D%/leader/reported.h \
 	%D%/leader/request_apply.c %D%/leader/request_apply.h \
+	%D%/leader/result_set.c %D%/leader/result_set.h \
 	%D%/leader/retention.c %D%/leader/retention.h \
 	%D%/leader/revoke.c %D%/leader/revoke.h \
 	%D%/leader/roster.c %D%/leader/roster.h \
@@ -50,6 +53,7 @@ libcore_a_SOURCES = \
 	%D%/leader/undelivered.c %D%/leader/undelivered.h \
 	%D%/leader/update.c \
 	%D%/limits.h \
+	%D%/model/budget.c %D%/model/budget.h \
 	%D%/model/class_limit.c \
 	%D%/model/deadlines.c %D%/model/deadlines.h \
 	%D%/model/end_reason.c %D%/model/end_reason.h \
@@ -100,6 +104,7 @@ libcore_a_SOURCES = \
 	%D%/tree/age.c %D%/tree/age.h \
 	%D%/tree/awaited.c %D%/tree/awaited.h \
 	%D%/tree/awaited_lookup.c %D%/tree/awaited_lookup.h \
+	%D%/tree/budget_record.c %D%/tree/budget_record.h \
 	%D%/tree/claim.c %D%/tree/claim.h \
 	%D%/tree/class.c %D%/tree/class.h \
 	%D%/tree/clock.c %D%/tree/clock.h \

@@ -121,7 +121,7 @@ static const struct option_row rows[] = {
 	    .min = 1 << 20,
 	    .max = 1LL << 40,
 	    .section = "dispatcher",
-	    .help = "memory that tasks and results may use on each ZooKeeper server; set it to a "
+	    .help = "memory that zkq may use on each ZooKeeper server; set it to a "
 		    "quarter of the heap" },
 	{ .name = "open",
 	    .kind = OPTION_FLAG,

@@ -119,6 +119,7 @@ libclient_a_SOURCES = \
 	%D%/methods/view/schedules.c %D%/methods/view/schedules.h \
 	%D%/methods/view/tries.c %D%/methods/view/tries.h \
 	%D%/methods/view/workers.c %D%/methods/view/workers.h \
+	%D%/reader/budget.c %D%/reader/budget.h \
 	%D%/reader/describe.c %D%/reader/describe.h \
 	%D%/reader/failure_index.c %D%/reader/failure_index.h \
 	%D%/reader/filter.c %D%/reader/filter.h \

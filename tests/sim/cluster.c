@@ -12,6 +12,7 @@
 #include "codec/path.h"
 
 uint32_t sim_segment_size = 500;
+int64_t sim_day_ms = 24 * HOUR_MS;
 int64_t sim_failure_count = 10000;
 
 void *
@@ -72,6 +73,7 @@ cluster_conf_default(struct cluster_conf *conf, uint64_t seed)
 		.lost_after_ms = LOST_AFTER_MS,
 		.segment_size = 500,
 		.failure_count = 10000,
+		.day_ms = 24 * HOUR_MS,
 		.task_min_us = 100000,
 		.task_max_us = 100000,
 		.freeze_max_us = 10000,
@@ -118,6 +120,7 @@ cluster_new(const struct cluster_conf *conf)
 	cluster->conf = *conf;
 	sim_segment_size = (uint32_t)conf->segment_size;
 	sim_failure_count = conf->failure_count;
+	sim_day_ms = conf->day_ms;
 	agenda_init(&cluster->agenda, conf->seed);
 	cluster->ensemble = ensemble_new(&conf->ensemble, &cluster->agenda, trace_txn, cluster);
 	cluster->invariant = invariant_new(SIM_ROOT, ensemble_tree(cluster->ensemble), cluster->conf.slots);

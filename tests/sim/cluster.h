@@ -21,9 +21,9 @@
 #define SIM_ROOT "/zkq"
 #define ACTORS_MAX 64
 
-/* The core's SEGMENT_SIZE and RETAIN_FAILURE_COUNT in these programs (small.h). */
+/* The core's SEGMENT_SIZE, RETAIN_FAILURE_COUNT and RETENTION_DAY_MS in these programs (small.h). */
 extern uint32_t sim_segment_size;
-extern int64_t sim_failure_count;
+extern int64_t sim_failure_count, sim_day_ms;
 
 struct cluster_conf {
 	uint64_t seed;
@@ -35,6 +35,7 @@ struct cluster_conf {
 	int64_t idle_exit_ms; /* of the workers that start from now on; 0 = never */
 	int segment_size;
 	int64_t failure_count;            /* open failures that are kept */
+	int64_t day_ms;                   /* the length of a day for retention */
 	int64_t task_min_us, task_max_us; /* run times */
 	uint32_t long_ppm;                /* of the tasks: run 20 times task_max_us */
 	uint32_t fail_ppm;                /* of the tasks: exit 1 */
@@ -223,7 +224,8 @@ uint64_t user_submit_fields(struct actor *actor, int count, bool batch, const ch
 uint64_t user_submit_held(struct actor *actor, int count, bool batch);
 /*
  * Submits a job in its numbered form, in which single quotes stand for double quotes and the tasks have no argv.
- * Returns the serial number of its entry; those of its members follow in order.
+ * Returns the serial number of its entry; those of its members follow in order. "keep":"1-3" gives it that
+ * condition.
  */
 uint64_t user_submit_job(struct actor *actor, const char *job);
 /* Submits a new task as the retry of another. */

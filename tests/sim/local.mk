@@ -83,9 +83,11 @@ check_PROGRAMS += %D%/test_ensemble %D%/test_stories
 TESTS += %D%/test_ensemble %D%/test_stories
 endif
 %C%_test_stories_SOURCES = \
+	%D%/ledger.c %D%/ledger.h \
 	%D%/story.c %D%/story.h \
 	%D%/story_after.c \
 	%D%/story_bridge.c \
+	%D%/story_budget.c \
 	%D%/story_faults.c \
 	%D%/story_health.c \
 	%D%/story_history.c \

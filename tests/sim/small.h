@@ -13,6 +13,8 @@ extern uint32_t sim_segment_size;
 extern int64_t sim_failure_count;
 #define RETAIN_FAILURE_COUNT sim_failure_count
 #define RETAIN_FAILURE_AGE_MS (3 * 3600 * 1000)
+extern int64_t sim_day_ms;
+#define RETENTION_DAY_MS sim_day_ms
 #define CLASSES_KEPT (sim_segment_size < 500 ? 1 : 500)
 #define CLAIM_RANGE_MIN 3
 #define PREEMPT_AFTER_MS 20000

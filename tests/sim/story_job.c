@@ -227,6 +227,27 @@ START_TEST(results_are_kept_for_their_receiver)
 }
 END_TEST
 
+/* A final stage reads the result of every source, even of one that was skipped. */
+START_TEST(unsuccessful_results_are_kept_for_a_final_receiver)
+{
+	char path[100];
+
+	begin(1, 4, 1);
+	person_configure(cluster, "default", "{\"v\":1,\"retain_age\":1}");
+	user_submit_job(s1,
+	    "{'stages':[{'numbers':'1','task':{" FAILS "}},{'numbers':'2','task':{'needs':'1'}},"
+	    "{'numbers':'901','task':{'start_in':300,'job_size':3,'final':true,"
+	    "'receive_stages':[{'numbers':'2','optional':true}]}}]}");
+	story_run_ms(story, 200000);
+	snprintf(path, sizeof path, SIM_ROOT "/queues/default/done/%s", id_of(3) + strlen("default."));
+	*strchr(path, '.') = '/';
+	ck_assert(tree_find(ensemble_tree(cluster->ensemble), path));
+	story_run_ms(story, 300000);
+	ck_assert(!tree_find(ensemble_tree(cluster->ensemble), path));
+	story_end(story);
+}
+END_TEST
+
 /* In the last three runs the job is held, which does not keep its final task from cleaning up. */
 START_TEST(one_request_cancels_a_job)
 {
@@ -377,6 +398,7 @@ story_job(void)
 	tcase_add_loop_test(tcase, max_fails_stops_a_job_but_not_its_final_task, 0, 4);
 	tcase_add_loop_test(tcase, a_failure_is_remembered_until_the_job_ends, 0, 3);
 	tcase_add_loop_test(tcase, results_are_kept_for_their_receiver, 0, 3);
+	tcase_add_test(tcase, unsuccessful_results_are_kept_for_a_final_receiver);
 	tcase_add_loop_test(tcase, killed_orphans_are_remembered_until_the_job_ends, 0, 3);
 	tcase_add_loop_test(tcase, one_request_cancels_a_job, 0, 6);
 	tcase_add_test(tcase, a_job_that_never_started_is_cancelled_with_its_final_task);

@@ -359,7 +359,10 @@ START_TEST(inbox_tasks_with_one_key)
 		snprintf(path, sizeof path, SIM_ROOT "/queues/default/moved/0/t-%010d", i);
 		moved[i] = tree_find(tree, path)->blob->data;
 	}
-	ck_assert_str_eq(moved[0], moved[1]);
+	const size_t id_end = strcspn(moved[0], "}");
+
+	ck_assert_mem_eq(moved[0], moved[1], id_end);
+	ck_assert_str_eq(moved[1] + id_end, ",\"duplicate\":true}");
 	ck_assert_str_ne(moved[0], moved[2]);
 	const struct znode *done = tree_find(tree, SIM_ROOT "/queues/default/done/0");
 	int conflicts = 0;

@@ -26,6 +26,7 @@ Suite *story_move(void);
 Suite *story_pinned(void);
 Suite *story_history(void);
 Suite *story_retention(void);
+Suite *story_budget(void);
 Suite *story_restore(void);
 Suite *story_retry(void);
 Suite *story_service(void);
@@ -69,6 +70,7 @@ main(void)
 	srunner_add_suite(runner, story_pinned());
 	srunner_add_suite(runner, story_history());
 	srunner_add_suite(runner, story_retention());
+	srunner_add_suite(runner, story_budget());
 	srunner_add_suite(runner, story_restore());
 	srunner_add_suite(runner, story_retry());
 	srunner_add_suite(runner, story_service());

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A simulated user of a submitter, who submits, waits and cancels, and checks each answer against the tree. */
+#include <assert.h>
 #include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -38,6 +39,7 @@ struct user_job {
 	struct user_job *next;
 	struct arena arena;
 	struct job_plan plan;
+	struct condition keep;
 	struct task_id id; /* the answer to JOB_BEGIN */
 	uint32_t *part_segs;
 	uint64_t serial; /* of its entry; those of the members follow */
@@ -404,6 +406,8 @@ user_submit_job(struct actor *actor, const char *text)
 	for (char *at = quoted; (at = strchr(at, '\''));)
 		*at = '"';
 	json_t *numbered = need(json_loads(quoted, 0, NULL));
+	const char *keep = arena_string(&job->arena, json_string_value(json_object_get(numbered, "keep")));
+	json_object_del(numbered, "keep");
 	job->serial = ++user->cluster->next_serial;
 	add_item(user, job->serial);
 	snprintf(name, sizeof name, "S%llu", (unsigned long long)job->serial);
@@ -416,6 +420,12 @@ user_submit_job(struct actor *actor, const char *text)
 	if (why) {
 		fprintf(stderr, "%s: %s\n", quoted, why);
 		abort();
+	}
+	if (keep) {
+		assert(job->plan.condition_count == 0);
+		job->keep = (struct condition){ CONDITION_KEEP, 0, keep };
+		job->plan.conditions = &job->keep;
+		job->plan.condition_count = 1;
 	}
 	split_parts(job);
 	job->part_segs = arena_alloc(&job->arena, (size_t)job->plan.part_count * sizeof *job->part_segs);

@@ -1646,7 +1646,7 @@ START_TEST(test_foreign_dependent_cannot_keep_results)
 	driver_kill(d1);
 	add_other_queue();
 	ck_assert_int_eq(do_ops(hand), RC_OK);
-	op(OP_SET, 0, "{\"v\":1,\"retain_count\":1}", ROOT "/queues/other");
+	op(OP_SET, 0, "{\"v\":1,\"retain_bytes\":1}", ROOT "/queues/other");
 	op(OP_SET, 0, "{\"v\":1,\"tail\":1}", ROOT "/queues/other/tasks");
 	for (int i = 0; i < 3; i++) {
 		const char *directory = (const char *[]){ "tasks", "retry", "done" }[i];

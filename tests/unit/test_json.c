@@ -639,7 +639,7 @@ START_TEST(other_records)
 		round_trip(&records[i], &again, want[i]);
 		ck_assert_int_eq(again.kind, records[i].kind);
 	}
-	ck_assert_uint_eq(again.queue.retain_count, RETAIN_COUNT);
+	ck_assert_uint_eq(again.queue.retain_count, RETAIN_ANY);
 	struct record none = { .kind = REC_NONE };
 	size_t len;
 	ck_assert_ptr_nonnull(record_encode(&arena, &none, &len));

@@ -272,6 +272,20 @@ read_tail(uint32_t tail)
 	answer_children(&segments, NULL, 0);
 }
 
+/* For a task with an idempotency key, the memory budget is read as well. */
+static void
+read_tail_and_budget(uint32_t tail)
+{
+	struct zk_request tail_get = want(REQ_GET, NODE_TASKS), conf = want(REQ_GET, NODE_QUEUE);
+	struct zk_request budget = want(REQ_GET, NODE_QUEUES), segments = want(REQ_LIST, NODE_TASKS);
+
+	want_end();
+	answer_tail(&tail_get, tail);
+	answer_queue(&conf, 200000);
+	answer_rc(&budget, RC_OK);
+	answer_children(&segments, NULL, 0);
+}
+
 static void
 reread_tail(uint32_t tail)
 {
@@ -469,7 +483,7 @@ START_TEST(key_parent_refused)
 {
 	connect_session(1, true);
 	call_submit_key(10, 1, false, "mine");
-	read_tail(4);
+	read_tail_and_budget(4);
 	struct zk_request multi = want(REQ_MULTI, 0);
 	fail_op(&multi, 2, RC_NONODE);
 	struct zk_request folder = want(REQ_MULTI, 0);
@@ -896,7 +910,7 @@ START_TEST(key_exists)
 {
 	connect_session(1, true);
 	call_submit_key(10, 1, false, "nightly");
-	read_tail(4);
+	read_tail_and_budget(4);
 	struct zk_request multi = want(REQ_MULTI, 0);
 	ck_assert_int_eq(multi.op_count, 4);
 	ck_assert_int_eq(multi.ops[2].node.kind, NODE_KEY);
@@ -927,7 +941,7 @@ START_TEST(key_resolves_unknown_outcome)
 {
 	connect_session(1, true);
 	call_submit_key(10, 1, false, "nightly");
-	read_tail(4);
+	read_tail_and_budget(4);
 	struct zk_request multi = want(REQ_MULTI, 0);
 	lose(&multi);
 	simple(EV_EXPIRED);

@@ -214,12 +214,8 @@ cmd_queue_set(int argc, char **argv)
 	const int code = cli_change("queue.set", request, "%s: changed; " TAKES_EFFECT, argv[0]);
 	if (code != EXIT_OK || !keep_ms || settings.json || settings.quiet)
 		return code;
-	/* A result uses about 650 bytes of each server's memory: 320 for its znode, and about as much for its text. */
-	cli_message("%s: results are kept for %s, as long as they fit into memory", argv[0],
-	    duration_short(keep_ms, time));
-	cli_message(
-	    "the dispatchers' default --tree-memory of 64M holds about 100,000 results; beyond that, the oldest are"
-	    " removed");
+	cli_message("%s: results are kept for %s, as long as they fit into memory; see 'zkq doctor -v' for how many do",
+	    argv[0], duration_short(keep_ms, time));
 	return EXIT_OK;
 }
 

@@ -167,6 +167,8 @@ on_task_ended(struct dispatcher *d, struct request_item *item)
 	if (!task->is_job && task_state_is_failure(state))
 		counters_failed(task->segment->queue);
 	item->request->cancelled++;
+	if (task->is_job)
+		retention_release_job(task);
 	condition_forget(d->tree, task->conditions);
 	task_gone(d->tree, task); /* also completes the other requests for this task */
 }

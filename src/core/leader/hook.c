@@ -426,7 +426,7 @@ add_rejection(struct dispatcher *d, struct txn *txn, const struct entry *entry)
 	rng_token(&d->rng, result.id.token, TOKEN_LEN);
 	utf8_copy(rejected, strlen(rejected), command, COMMAND_BYTES + 1);
 	add_task_end(d->plan, txn->multi, &(struct task_ending){ .result = &result });
-	retention_add_rejection(d, queue, COMMAND_BYTES);
+	retention_add_rejection(queue);
 }
 
 static void

@@ -256,6 +256,15 @@ on_read_done(struct tree *tree, struct read *read, const struct zk_reply *reply)
 
 /* ---- idempotency keys ---- */
 
+/* Returns why the queue has no room for the task's key, or NULL. */
+static const char *
+check_key_room(const struct inbox_task *task)
+{
+	const struct budget budget = task->queue->rules->memory_budget.budget;
+
+	return budget.limit ? budget_check_key_room(&budget, budget_key_account(task->key)) : NULL;
+}
+
 static void
 on_key_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
@@ -267,8 +276,11 @@ on_key_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	read_free(tree, read);
 	task->fetch = NULL;
 	task->phase = INBOX_READ;
-	if (reply->rc == RC_NONODE)
-		return; /* the key has just expired */
+	if (reply->rc == RC_NONODE) {
+		task->invalid = xstrdup(check_key_room(task));
+		task->refused = task->invalid != NULL;
+		return;
+	}
 	if (reply->rc != RC_OK) {
 		quarantine_task(tree->leader, task, "its idempotency key cannot be read");
 		return;
@@ -282,15 +294,20 @@ on_key_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 }
 
 static void
+read_key(struct dispatcher *d, struct inbox_task *task)
+{
+	task->phase = INBOX_READING;
+	task->fetch = read_start(d->tree, REQ_GET, key_node(task, NODE_KEY), REC_KEY, false, on_key_read, task);
+}
+
+static void
 handle_refused_key(struct dispatcher *d, struct inbox_task *task, const struct zk_reply *reply)
 {
 	assert(task->key && !task->fetch);
 	task->original.token[0] = '\0';
 	task->key_dir_missing = reply_refused(reply, OP_CREATE, NODE_KEY, RC_NONODE);
-	if (reply->rc != RC_NODEEXISTS)
-		return;
-	task->phase = INBOX_READING;
-	task->fetch = read_start(d->tree, REQ_GET, key_node(task, NODE_KEY), REC_KEY, false, on_key_read, task);
+	if (reply->rc == RC_NODEEXISTS)
+		read_key(d, task);
 }
 
 static void
@@ -353,6 +370,10 @@ ensure_prepared(struct dispatcher *d, struct inbox_task *task)
 	}
 	if (task->invalid)
 		return true;
+	if (task->key && !task->original.token[0] && check_key_room(task)) {
+		read_key(d, task); /* a duplicate needs no room */
+		return false;
+	}
 	const char *why = NULL;
 	switch (create_prepare(d, queue, task->class_hash, task->class_text ? task->class_text : "", &why)) {
 	case CREATE_NOW:
@@ -418,11 +439,12 @@ handle_moved(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply
 			    task->name, task->invalid, task->token);
 			counters_end(d->tree, &queue->counts.failed);
 			counters_failed(queue);
-			retention_add_rejection(d, queue, task->refused ? 0 : task->len);
+			retention_add_rejection(queue);
 		}
 		inbox_drop(d, task);
 	}
 	plan_note(d->plan, NOTE_DEBUG, "queue %s: %d tasks moved from the inbox", queue->name, txn->item_count);
+	alias_add_moved(queue, txn->item_count);
 	create_done(d, queue, reply);
 }
 
@@ -478,7 +500,7 @@ add_rejection(struct dispatcher *d, struct txn *txn, const struct inbox_task *ta
 		.id = *id,
 		.outcome.state = STATE_FAILED,
 		.outcome.reason_code = task->refused ? END_QUEUE_FULL : END_INVALID,
-		.outcome.reason = task->refused ? NULL : arena_printf(arena, "invalid: %s", task->invalid),
+		.outcome.reason = arena_printf(arena, "%s%s", task->refused ? "" : "invalid: ", task->invalid),
 		.by = d->by,
 		.at_wall_ms = d->wall_ms,
 		.task = task->changed || task->refused ? NULL : arena_copy(arena, task->text, task->len),
@@ -501,6 +523,7 @@ add_task(struct dispatcher *d, struct txn *txn, struct inbox_task *task, uint32_
 	where.moved.id = task_id_of(queue->name, seg, task->token);
 	if (task->original.token[0]) {
 		where.moved.id = task->original;
+		where.moved.duplicate = true;
 		txn_check(txn, key_node(task, NODE_KEY), ANY_VERSION);
 	} else if (task->invalid) {
 		add_rejection(d, txn, task, &where.moved.id);

@@ -35,6 +35,7 @@ start_queue_rules(struct dispatcher *d, struct queue *queue)
 	hook_start(d, queue);
 	alert_start(d, queue);
 	retention_start(d, queue);
+	alias_start(d, queue);
 	schedule_start(d, queue);
 	class_cleanup_start(d, queue);
 }
@@ -130,6 +131,7 @@ run_queue(struct dispatcher *d, struct queue *queue)
 	hook_run(d, queue);
 	schedule_run(d, queue);
 	retention_run(d, queue);
+	alias_run(d, queue);
 	class_cleanup_run(d, queue);
 }
 

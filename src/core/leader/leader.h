@@ -10,6 +10,7 @@
 #pragma once
 
 #include "core/leader/admit.h"
+#include "core/leader/alias.h"
 #include "core/leader/assign.h"
 #include "core/leader/candidate_record.h"
 #include "core/leader/checkpoint.h"
@@ -61,6 +62,7 @@ struct rules {
 };
 
 struct queue_rules {
+	struct alias_queue alias;
 	struct create_task_queue create_task;
 	struct memory_budget_queue memory_budget;
 	struct retention_queue retention;
@@ -218,6 +220,7 @@ void alert_run(struct dispatcher *d, struct queue *queue);
 /* schedule.c: creates the tasks of schedules */
 void schedule_start(struct dispatcher *d, struct queue *queue);
 void schedule_end(struct dispatcher *d, struct queue *queue);
+int64_t schedule_bytes(const struct queue *queue); /* server memory of the schedules and their tables of runs */
 void schedule_notify(struct dispatcher *d, struct queue *queue);
 void schedule_run(struct dispatcher *d, struct queue *queue);
 /* Makes the schedules due whose tries have ended or may be able to start, and skips the tries of removed ones. */

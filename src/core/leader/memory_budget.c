@@ -3,20 +3,26 @@
  * memory_budget.c: estimates the memory that the tree uses on each ZooKeeper server, and stops submissions before it
  * exceeds the budget.
  *
- * Task sizes are extrapolated from samples (core/tree/size.h), and retention.c measures the open failures of each
- * segment. A queue is full when it uses 70 % of the budget, or when all queues together use 80 %. The second condition
- * does not apply to a queue that uses less than its equal share of another 10 %, so that no queue can be shut out by
- * others. The leader sets a flag in the tail record of a full queue, which submitters read.
+ * Task sizes are extrapolated from samples (core/tree/size.h); other rules measure results, aliases and schedules.
+ * core/model/budget.h has the limits. A full queue gets a flag in its tail record, which every submitter reads. Jobs,
+ * idempotency keys and schedules are admitted by the estimates in the data of queues/.
  */
 #include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
 
 #include "core/leader/txn.h"
+#include "core/model/problem.h"
+#include "core/tree/budget_record.h"
+#include "core/tree/job.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
 #include "core/tree/segment.h"
 
 #define ESTIMATE_INTERVAL_MS 50 /* the minimum interval between two estimates */
-#define CONDITION_BYTES 60      /* allows for the long name of a condition znode */
+#define QUEUE_ZNODES (QUEUE_PARTS + 2)
+#define CHANGE_SHARE 128 /* changes of less than this fraction of the budget are not published */
 
 /* ---- estimates ---- */
 
@@ -29,66 +35,200 @@ mean(int64_t bytes, uint32_t count)
 static int64_t
 segment_bytes(const struct segment *segment)
 {
-	int64_t shared = 0, bytes = 0;
+	int64_t shared = 0, bytes = 2 * ZNODE_BYTES; /* tasks/<seg> and retry/<seg> */
 
 	for (uint32_t i = 0; i < segment->batch_count; i++) {
 		shared += segment->batches[i].refs;
 		bytes += ZNODE_BYTES + segment->batches[i].bytes;
 	}
 	assert(shared <= segment->task_count);
-	bytes += (segment->condition_count + (segment->pins ? segment->mark_count : 0)) *
-	    (int64_t)(ZNODE_BYTES + CONDITION_BYTES);
+	bytes += (segment->condition_count + (segment->pins ? segment->mark_count : 0)) * (int64_t)CONDITION_BYTES;
 	return bytes + segment->retry_bytes + segment->task_count * (int64_t)ZNODE_BYTES +
 	    (segment->task_count - shared) * mean(segment->sampled_bytes, segment->sample_count);
 }
 
-/* Returns the estimated size of the queue's tasks, inbox and open failures. */
+/* Returns the size of the queue's tasks, jobs and inbox. */
 static int64_t
-queue_bytes(struct queue *queue)
+count_task_bytes(const struct queue *queue)
 {
-	int64_t bytes = 0, tasks = 0;
+	int64_t bytes = inbox_bytes(queue);
 
-	for (const struct segment *segment = queue->segments; segment; segment = segment->hh.next) {
+	for (const struct segment *segment = queue->segments; segment; segment = segment->hh.next)
 		bytes += segment_bytes(segment);
-		tasks += segment->task_count;
-	}
-	if (tasks)
-		queue->rules->memory_budget.task_bytes = bytes / tasks;
-	return bytes + queue->rules->retention.failure_bytes + inbox_bytes(queue);
+	for (const struct job *job = queue->jobs; job; job = job->hh.next)
+		bytes += 2 * ZNODE_BYTES + job->record_bytes + job->data_bytes;
+	return bytes;
 }
 
 /*
- * Closes the open segment early if it collects too many failures, because retention sees only closed segments. A
- * failure contains its task, and rejections have no sequence number that would fill the segment.
+ * Returns the memory for the results that the queue keeps or will keep. The results of jobs count with at least their
+ * typical size, so that no room appears between the end of a member and the measurement of its result.
  */
-static void
-limit_new_failures(struct dispatcher *d, struct queue *queue)
+static int64_t
+reserve_results(const struct queue *queue)
 {
-	struct memory_budget_queue *budget = &queue->rules->memory_budget;
-	const int64_t rejections = queue->rules->retention.rejections;
-	const int64_t rejected_bytes = queue->rules->retention.rejected_bytes;
-	const int64_t bytes = (int64_t)(queue->counts.failed - budget->failed_before) * budget->task_bytes +
-	    rejected_bytes - budget->rejected_bytes_before;
+	const struct result_usage usage = queue->rules->retention.usage;
+	int64_t live = 0, succeeded = 0;
 
-	if (budget->seg == queue->tail_seg) {
-		if (bytes <= d->tree_bytes / 16 && rejections - budget->rejections_before < SEGMENT_SIZE)
-			return;
-		segment_roll_queue(d, queue);
+	for (const struct job *job = queue->jobs; job; job = job->hh.next) {
+		live += job->live;
+		if (job->known && job->entry)
+			succeeded += job->unsettled + job_summary(job).counts[STATE_DONE];
 	}
-	budget->seg = queue->tail_seg;
-	budget->failed_before = queue->counts.failed;
-	budget->rejections_before = rejections;
-	budget->rejected_bytes_before = rejected_bytes;
+	const int64_t reserved_bytes = succeeded * RESULT_TYPICAL_BYTES;
+
+	return live * (RESULT_TYPICAL_BYTES - ZNODE_BYTES) + usage.kept_bytes +
+	    MAX(reserved_bytes - usage.job_bytes, 0);
 }
 
-/*
- * Returns whether bytes has reached the limit. For hysteresis, a queue that is already full stays full until it is 1/16
- * below the limit.
- */
+/* Sets the accounts of a queue. Returns the present size of all that it has apart from results. */
+static int64_t
+estimate_queue(const struct dispatcher *d, struct queue *queue)
+{
+	const struct budget published = budget_of_queue(&d->tree->budget, queue->name);
+	struct budget *budget = &queue->rules->memory_budget.budget;
+	int64_t live_bytes = QUEUE_ZNODES * ZNODE_BYTES + queue->rules->alias.usage.parent_bytes;
+
+	*budget = (struct budget){ .limit = d->tree_bytes, .queue_count = (int)HASH_COUNT(d->tree->queues) };
+	if (queue->gone || queue->deleted)
+		return 0;
+	memcpy(budget->own, queue->rules->alias.usage.bytes, sizeof budget->own);
+	budget->own[ACCOUNT_TASKS] += count_task_bytes(queue);
+	budget->own[ACCOUNT_SCHEDULES] = schedule_bytes(queue);
+	for (int account = 0; account < ACCOUNTS; account++)
+		live_bytes += budget->own[account];
+	budget->own[ACCOUNT_TASKS] += reserve_results(queue);
+	/* A new leader's own figures are too low at first. */
+	if (!queue->rules->alias.counted) {
+		for (int account = 0; account < ACCOUNTS; account++)
+			budget->own[account] = MAX(budget->own[account], published.own[account]);
+	}
+	budget->lost_ms = MAX(published.lost_ms, queue->rules->retention.lost_ms);
+	if (clock_age(d->tree, budget->lost_ms) > PROBLEM_PERIOD_MS)
+		budget->lost_ms = 0;
+	return live_bytes;
+}
+
+/* Updates the budget of every queue, and returns the totals in a record without queues. */
+static struct rec_budget
+estimate_tree(struct dispatcher *d)
+{
+	struct rec_budget totals = { .limit = d->tree_bytes, .queue_count = (int)HASH_COUNT(d->tree->queues) };
+
+	d->rules.memory_budget.live_bytes = 0;
+	for (struct queue *queue = d->tree->queues; queue; queue = queue->hh.next) {
+		const struct result_usage results = queue->rules->retention.usage;
+
+		d->rules.memory_budget.live_bytes += estimate_queue(d, queue);
+		for (int account = 0; account < ACCOUNTS; account++)
+			totals.bytes[account] += queue->rules->memory_budget.budget.own[account];
+		totals.result_count += results.count;
+		totals.result_bytes += results.ordinary_bytes + results.failure_bytes + results.kept_bytes +
+		    queue->rules->alias.usage.history_bytes;
+	}
+	totals.used_bytes = d->rules.memory_budget.live_bytes + totals.result_bytes;
+	for (struct queue *queue = d->tree->queues; queue; queue = queue->hh.next)
+		memcpy(queue->rules->memory_budget.budget.all, totals.bytes, sizeof totals.bytes);
+	return totals;
+}
+
 static bool
-is_full(int64_t bytes, int64_t limit, bool full)
+is_full(const struct queue *queue)
 {
-	return bytes >= (full ? limit - limit / 16 : limit);
+	struct budget budget = queue->rules->memory_budget.budget;
+
+	/* For hysteresis, a queue that is already full stays so until it would have room in a smaller budget. */
+	if (queue->rules->memory_budget.full)
+		budget.limit -= budget.limit / 16;
+	return budget_room(&budget, ACCOUNT_TASKS) <= 0;
+}
+
+/* ---- publishing the estimates ---- */
+
+/* Adds the queues that matter to the record, which thus stays small however many there are. */
+static void
+add_queues(const struct dispatcher *d, struct rec_budget *record)
+{
+	struct rec_usage *list = arena_alloc(&d->plan->arena, ((size_t)record->queue_count + 1) * sizeof *list);
+
+	record->usage = list;
+	for (const struct queue *queue = d->tree->queues; queue; queue = queue->hh.next) {
+		const struct budget *budget = &queue->rules->memory_budget.budget;
+		struct rec_usage usage = { .lost_ms = budget->lost_ms };
+		int64_t bytes = 0;
+
+		for (int account = 0; account < ACCOUNTS; account++) {
+			usage.bytes[account] = budget->own[account];
+			bytes += budget->own[account];
+		}
+		if (record->usage_count == BUDGET_QUEUES_MAX ||
+		    (bytes < d->tree_bytes / BUDGET_QUEUES_MAX && !usage.lost_ms))
+			continue;
+		usage.queue = arena_string(&d->plan->arena, queue->name);
+		list[record->usage_count++] = usage;
+	}
+}
+
+static bool
+differs_much(const struct rec_budget *record, int64_t one, int64_t other)
+{
+	return MAX(one, other) - MIN(one, other) > record->limit / CHANGE_SHARE;
+}
+
+/* Near the limit, even a small gain matters: a user who has removed a schedule expects room for another. */
+static bool
+has_room_changed(const struct rec_budget *record, enum account account, int64_t old, int64_t new)
+{
+	if (differs_much(record, old, new))
+		return true;
+	return account != ACCOUNT_TASKS && new > MAX(old, 0) && old < record->limit / CHANGE_SHARE;
+}
+
+static bool
+is_worth_publishing(const struct dispatcher *d, const struct rec_budget *record)
+{
+	for (const struct queue *queue = d->tree->queues; queue; queue = queue->hh.next) {
+		const struct budget old = budget_of_queue(&d->tree->budget, queue->name);
+		const struct budget new = budget_of_queue(record, queue->name);
+
+		if (old.limit != new.limit || old.lost_ms < new.lost_ms)
+			return true;
+		for (int account = 0; account < ACCOUNTS; account++)
+			if (has_room_changed(record, account, budget_room(&old, account), budget_room(&new, account)))
+				return true;
+	}
+	return differs_much(record, record->used_bytes, d->tree->budget.used_bytes);
+}
+
+static void
+on_budget_written(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
+{
+	(void)txn;
+	assert(d->rules.memory_budget.record == BUDGET_WRITING);
+	d->rules.memory_budget.record = reply->rc == RC_OK ? BUDGET_WRITTEN : BUDGET_UNWRITTEN;
+	d->rules.memory_budget.retry_ms = d->now_ms + RETRY_PAUSE_MS;
+	d->tree->size_changed = true;
+}
+
+static void
+publish_budget(struct dispatcher *d, const struct rec_budget *totals)
+{
+	struct memory_budget_rule *rule = &d->rules.memory_budget;
+	struct record record = { .kind = REC_BUDGET, .budget = *totals };
+
+	if (rule->record == BUDGET_WRITING)
+		return;
+	if (rule->record == BUDGET_UNWRITTEN && d->now_ms < rule->retry_ms) {
+		d->tree->size_changed = true;
+		plan_wake(d->plan, rule->retry_ms);
+		return;
+	}
+	add_queues(d, &record.budget);
+	if (rule->record == BUDGET_WRITTEN && !is_worth_publishing(d, &record.budget))
+		return;
+	txn_set(txn_new(d, "budget", on_budget_written, NULL), node_plain(NODE_QUEUES), ANY_VERSION, &record);
+	budget_record_set(d->tree, &record.budget);
+	rule->record = BUDGET_WRITING;
 }
 
 /* ---- publishing the full flag ---- */
@@ -107,7 +247,7 @@ on_published(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply
 		    txn->flag ? "queue %s: full: tasks use %lld MB of each ZooKeeper server's memory; rejecting new "
 				"tasks"
 			      : "queue %s: accepting tasks again: they use %lld MB",
-		    queue->name, (long long)d->rules.memory_budget.tasks_bytes / 1000000);
+		    queue->name, (long long)queue->rules->memory_budget.budget.all[ACCOUNT_TASKS] / 1000000);
 	} else if (reply->refused.node == NODE_SEGMENT) {
 		read_want(d->tree, queue->tail); /* the segment has been closed */
 	}
@@ -135,9 +275,7 @@ publish_state(struct dispatcher *d, struct queue *queue)
 void
 memory_budget_run(struct dispatcher *d)
 {
-	int64_t limit = d->tree_bytes * 8 / 10, queue_limit = d->tree_bytes * 7 / 10, all = 0;
-
-	if (!d->tree->size_changed || !d->tree->ready)
+	if (!d->tree->size_changed || !d->tree->ready || !d->tree->budget_read)
 		return;
 	if (d->now_ms < d->rules.memory_budget.next_ms) {
 		plan_wake(d->plan, d->rules.memory_budget.next_ms);
@@ -145,19 +283,15 @@ memory_budget_run(struct dispatcher *d)
 	}
 	d->tree->size_changed = false;
 	d->rules.memory_budget.next_ms = d->now_ms + ESTIMATE_INTERVAL_MS;
-	for (struct queue *queue = d->tree->queues; queue; queue = queue->hh.next)
-		all += queue->rules->memory_budget.bytes = queue_bytes(queue);
-	d->rules.memory_budget.tasks_bytes = all;
-	for (struct queue *queue = d->tree->queues; queue; queue = queue->hh.next) {
-		const int64_t share = d->tree_bytes / 10 / HASH_COUNT(d->tree->queues);
-		const int64_t bytes = queue->rules->memory_budget.bytes;
-		const bool full = queue->rules->memory_budget.full;
+	const struct rec_budget totals = estimate_tree(d);
 
-		queue->rules->memory_budget.full =
-		    is_full(bytes, queue_limit, full) || (is_full(all, limit, full) && is_full(bytes, share, full));
+	publish_budget(d, &totals);
+	for (struct queue *queue = d->tree->queues; queue; queue = queue->hh.next) {
+		queue->rules->memory_budget.full = is_full(queue);
 		if (!queue->ready || queue->gone || queue->deleting || queue->deleted)
 			continue;
-		limit_new_failures(d, queue);
+		if (totals.used_bytes > totals.limit)
+			retention_check_soon(d, queue);
 		if (!queue->rules->memory_budget.publishing && !queue->rules->segment_roll.pending &&
 		    queue->rules->memory_budget.full != queue->marked_full)
 			publish_state(d, queue);

@@ -1,23 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* memory_budget.h: estimates the memory that the tree takes on each ZooKeeper server, and marks queues as full. */
+/*
+ * memory_budget.h: estimates the memory that the tree takes on each ZooKeeper server, publishes the estimates for
+ * clients, and marks queues as full.
+ */
 #pragma once
 
 #include "core/leader/rule.h"
+#include "core/model/budget.h"
 
 struct memory_budget_rule {
-	int64_t tasks_bytes; /* the estimate for the tasks and open failures of all queues */
-	int64_t next_ms;     /* the estimate is not updated before this time */
+	int64_t live_bytes; /* the present size of everything other than results, without reservations */
+	int64_t next_ms;    /* the estimates are not updated before this time */
+	enum {
+		BUDGET_WRITTEN, /* ZooKeeper has the record in tree.budget */
+		BUDGET_WRITING,
+		BUDGET_UNWRITTEN, /* the write has failed, and is repeated at retry_ms */
+	} record;
+	int64_t retry_ms;
 };
 
 struct memory_budget_queue {
-	bool full;          /* the queue accepts no more tasks */
-	bool publishing;    /* the transaction that publishes the value of "full" is pending */
-	int64_t bytes;      /* the estimate for the queue's tasks and open failures */
-	int64_t task_bytes; /* the average size of one task */
-	/* The failures since the segment seg was opened: */
-	uint32_t seg;
-	uint64_t failed_before;                           /* the queue's count of failed tasks at that time */
-	int64_t rejections_before, rejected_bytes_before; /* the totals in retention.h when that segment was opened */
+	struct budget budget; /* the leader's own view; limit is 0 before the first estimate */
+	bool full;            /* the queue accepts no more tasks */
+	bool publishing;      /* the transaction that publishes the value of "full" is pending */
 };
 
 void memory_budget_run(struct dispatcher *d);

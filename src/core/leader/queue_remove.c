@@ -230,6 +230,7 @@ queue_remove_stop_rules(struct dispatcher *d, struct queue *queue)
 	inbox_end(d, queue);
 	alert_end(d, queue);
 	hook_end(d, queue);
+	alias_end(d, queue);
 	retention_end(d, queue);
 	schedule_end(d, queue);
 	class_cleanup_end(d, queue);

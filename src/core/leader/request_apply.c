@@ -29,7 +29,7 @@
 
 #define BATCH_MAX 100                     /* tasks, or requests, in one transaction */
 #define BYTES_MAX (REQUEST_BYTES_MAX / 2) /* the payload bytes in one transaction */
-#define CONDITION_BYTES 400               /* upper bound for the deletion of one condition; a task may have 100 */
+#define CONDITION_OP_BYTES 400            /* upper bound for the deletion of one condition; a task may have 100 */
 #define IN_FLIGHT_MAX 5000                /* tasks in flight per queue; bounds the leader's memory */
 
 /* ---- batching ---- */
@@ -112,7 +112,7 @@ bytes_of(const struct request_item *item)
 
 	for (const struct condition_znode *znode = item->task->conditions ? item->task->conditions->znodes : NULL;
 	     znode; znode = znode->next)
-		bytes += CONDITION_BYTES;
+		bytes += CONDITION_OP_BYTES;
 	return bytes;
 }
 

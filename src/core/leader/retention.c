@@ -1,33 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * retention.c: removes results that exceed the queue's limits on age, number and size, oldest first. Also removes old
- * idempotency keys and entries of moved/.
+ * retention.c: removes the results that exceed a limit of their queue or the memory budget, one segment at a time. See
+ * "Retention" in PROTOCOL.md.
  *
- * Most results belong to deleted segments, whose done/<seg> is removed as a whole. However, a single task that is held,
- * or that starts next week, keeps its segment alive, and must not keep the other results with it. Results are therefore
- * also removed from a closed segment in which most tasks have ended, but its done/<seg> stays.
+ * Each pass measures the segments that have changed (result_set.h), and then sweeps segments until no limit is
+ * exceeded. A sweep spares kept results and open failures. done/<seg> is "marked" (data version 2 or more) before any
+ * child of it is deleted, so that a submitter that resolves an unknown outcome can distinguish "never accepted" from
+ * "already removed". The open segment is never marked, but closed first.
  *
- * When a limit on number or size is reached, the results of a burst are removed before older ones from quiet periods.
- * Otherwise one large batch would replace the history of a whole week. The timestamps of done/<seg> identify a burst
- * without further reads.
- *
- * Results whose files an unfinished task is to receive (CONDITION_KEEP) are exempt from the limits of the queue, and do
- * not count towards them. Only the memory budget can remove them, because any team can write such a condition.
- *
- * Open failures, which have been neither retried nor dismissed, stay when the other results of their segment go. They
- * then count towards bounds of their own. Only labels decide which failures are open, so a new leader finds them by
- * sweeping the segment again.
- *
- * done/<seg> is "stamped" with the number and size of its results when the segment is deleted (data version 1). It is
- * "marked" (data version 2 or more) before any child of it is deleted, so that a submitter resolving an unknown outcome
- * can distinguish "never accepted" from "already removed". For how ages are measured, see core/tree/clock.h.
+ * For how ages are measured, see core/tree/clock.h.
  */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
-#include "core/leader/sweep.h"
+#include "core/leader/memory_share.h"
+#include "core/leader/result_set.h"
 #include "core/leader/txn.h"
 #include "core/model/numbers.h"
 #include "core/tree/awaited.h"
@@ -35,267 +24,303 @@
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
 #include "core/tree/segment.h"
-#include "core/util/alloc.h"
+#include "core/tree/task.h"
 
-#define PASS_MS 5000 /* the interval between checks of the results */
-/* the interval between checks of moved/ and keys, which take turns */
-#define SIDE_PASS_MS (15 * 60 * 1000)
-#define RESULT_BYTES 500 /* the assumed size of a result when no sample is available */
-#define REVIEW_MS 100    /* added for each segment with open failures to the interval between checks of their labels */
+#define PASS_MS 5000   /* the interval between checks of the results */
+#define RECOUNT_MS 100 /* the minimum interval between counts of the kept results when jobs end */
+#define REVIEW_MS 100  /* added for each segment with open failures to the interval between checks of their labels */
 #define STUCK_MS (10 * 60 * 1000) /* the retry delay after a failed removal */
 #define FRESH_MS 10000 /* the minimum lifetime of a result in a live segment, so that waiting clients can read it */
-/*
- * A segment that was in use for this long is from a quiet period, not from a burst of tasks. A week of such
- * segments fits into the default limits.
- */
+/* A segment that was in use for this long is from a quiet period, not from a burst of tasks. */
 #define QUIET_SPAN_MS (3600 * 1000)
 #define EARLY_WARNING_MS (3600 * 1000) /* the minimum interval between warnings that results are removed early */
+#define REMOVALS_MAX 16                /* ranges of segments in the data of done */
 
-#define REMOVALS_MAX 16 /* ranges of segments in the data of done */
-
-/* The results in done/<seg>, for a segment that has been deleted or that only a few tasks keep alive. */
-struct old_results {
-	uint32_t seg;
-	UT_hash_handle hh;
-	struct queue *queue;
-	struct read *stamp;
-	bool in_tree, read;
-	bool removing;
-	int32_t version; /* data version of done/<seg>: 0 = no totals written yet, 2 or more = marked for removal */
-	int64_t count, bytes;
-	int64_t zxid, time_ms; /* the last write to the data of done/<seg> */
-	int64_t not_before_ms;
-	bool quiet;     /* the segment was in use for QUIET_SPAN_MS or longer */
-	bool kept;      /* an unfinished task has a CONDITION_KEEP for the segment; set by find_kept_results() */
-	bool by_age;    /* for a live segment: remove only the results that exceed the age limit */
-	bool live;      /* the segment still exists */
-	uint32_t tasks; /* if live: the segment's number of tasks when count was read */
-	struct swept_failures failures; /* those that the last sweep has left */
-	bool evicted;                   /* the next sweep removes open failures too, because they exceed their bounds */
+/* Why results are removed. */
+enum cause {
+	CAUSE_AGE,
+	CAUSE_COUNT,
+	CAUSE_BYTES,
+	CAUSE_MEMORY,
+	CAUSE_LAST_RESORT, /* kept results have outgrown the memory budget */
 };
 
-enum side {
-	SIDE_MOVED,
-	SIDE_KEYS,
-	SIDES
+/* As clients find them in the data of done. */
+static const char *const cause_words[] = {
+	[CAUSE_AGE] = "age",
+	[CAUSE_COUNT] = "count",
+	[CAUSE_BYTES] = "bytes",
+	[CAUSE_MEMORY] = "memory",
+	[CAUSE_LAST_RESORT] = "memory",
 };
 
 struct retention {
 	struct queue *queue;
 	struct read *done_list;
-	struct read *side_lists[SIDES];
-	struct old_results *old;
+	bool listing;
+	struct result_set *sets; /* hash by segment */
+	int measuring;           /* the number of sets that are being measured */
+	int64_t pass_at_ms, review_at_ms, warn_at_ms;
+	bool job_ended; /* since the results were last counted, at counted_ms */
+	int64_t counted_ms;
+	uint32_t rejection_seg, rejections; /* results in that segment that never were tasks */
+	bool rejected;                      /* there is a new one since the last pass */
+	/* The write or the sweep that is in progress: */
+	struct result_set *active; /* NULL = none */
+	enum cause cause;
 	struct sweep *sweep;
-	struct old_results *removing; /* the results whose removal is in progress */
-	uint32_t reading;             /* the number of pending reads of the data of done/<seg> znodes */
-	bool marking, passing;
-	int64_t pass_at_ms, side_at_ms, review_at_ms, warn_at_ms;
-	enum side side;
-	uint32_t lowest; /* the lowest segment with tasks or results; entries of moved/ for lower ones are removed */
-	enum side sweeping;
-	uint32_t turns[SIDES]; /* the next shard of moved/, and the next parent znode of keys, to sweep */
+	struct creation survivor; /* with CAUSE_AGE: the oldest result that was too young */
 	struct removal {
 		uint32_t first, last;
 		const char *limit; /* NULL = unused */
 	} removals[REMOVALS_MAX];  /* the newest first */
 };
 
+static void apply_limits(struct dispatcher *d, struct retention *retention);
+
 static bool
-retention_busy(const struct retention *retention)
+is_busy(const struct retention *retention)
 {
-	return retention->sweep || retention->marking || retention->reading;
+	return retention->listing || retention->measuring || retention->active;
 }
 
-/* ---- memory budget ---- */
-
-/*
- * Returns whether this queue must remove results to save memory. Results may use the part of the budget that tasks
- * leave, but at least a fifth. Only the queue with the largest share removes any.
- */
-static bool
-results_over_budget(const struct dispatcher *d, const struct queue *queue)
+static struct result_set *
+find_set(const struct retention *retention, uint32_t seg)
 {
-	int64_t results = 0, left = d->tree_bytes - d->rules.memory_budget.tasks_bytes;
+	struct result_set *set;
 
-	for (const struct queue *other = d->tree->queues; other; other = other->hh.next) {
-		assert(other->rules->retention.state || !other->rules->retention.results_bytes);
-		results += other->rules->retention.results_bytes;
-		if (other->rules->retention.results_bytes > queue->rules->retention.results_bytes)
-			return false;
-	}
-	return results > (left > d->tree_bytes / 5 ? left : d->tree_bytes / 5);
+	HASH_FIND(hh, retention->sets, &seg, sizeof seg, set);
+	return set;
 }
 
-/*
- * Returns whether this queue must give up open failures to save memory. They may use a quarter of the budget. Only the
- * queue with the largest share gives up any.
- */
-static bool
-failures_over_budget(const struct dispatcher *d, const struct queue *queue)
+static void
+drop_set(struct dispatcher *d, struct retention *retention, struct result_set *set)
 {
-	int64_t bytes = 0;
-
-	for (const struct queue *other = d->tree->queues; other; other = other->hh.next) {
-		bytes += other->rules->retention.failure_bytes;
-		if (other->rules->retention.failure_bytes > queue->rules->retention.failure_bytes)
-			return false;
-	}
-	return bytes > d->tree_bytes / 4;
+	HASH_DEL(retention->sets, set);
+	result_set_free(d, set);
 }
 
-/* ---- results ---- */
-
-/*
- * Returns the segment if it accepts no more tasks and holds fewer than half of the tasks that fit into it; otherwise
- * NULL.
- */
-static const struct segment *
-lingering_segment(const struct queue *queue, uint32_t seg)
+static void
+on_measured(struct dispatcher *d, struct result_set *set)
 {
-	const struct segment *segment = segment_find(queue, seg);
+	struct retention *retention = set->queue->rules->retention.state;
 
-	return segment && segment->final && !segment->gone && segment->task_count < SEGMENT_SIZE / 2 ? segment : NULL;
+	assert(retention->measuring > 0);
+	retention->measuring--;
+	apply_limits(d, retention);
 }
 
+static void
+measure_set(struct dispatcher *d, struct retention *retention, struct result_set *set)
+{
+	retention->measuring++;
+	result_set_measure(d, set);
+}
+
+/* ---- ages ---- */
+
 /*
- * Returns the number of ordinary results, including those of tasks that have ended in a live segment since it was read.
+ * Returns the unit in which ages are handled, which limits the number of writes. The recorded start of a segment's age
+ * may be early by one step, so results stay that much longer; and a sweep waits for another step.
  */
 static int64_t
-count_results(const struct old_results *old)
+age_step_ms(const struct queue *queue)
 {
-	const struct segment *segment = old->live ? segment_find(old->queue, old->seg) : NULL;
-
-	return old->count - old->failures.count +
-	    (segment && segment->task_count < old->tasks ? old->tasks - segment->task_count : 0);
+	return MIN(queue->retain_age_ms / 32, RETENTION_DAY_MS / 12);
 }
 
-/* Returns whether the number of results is known, and there is something to remove. */
+/* Returns whether something that was created at this moment has exceeded the queue's time limit by that many steps. */
 static bool
-is_counted(const struct old_results *old)
+is_expired(const struct dispatcher *d, const struct queue *queue, struct creation creation, int steps)
 {
-	return old->read && (old->live ? count_results(old) > 0 : old->version >= 1 && !old->failures.count);
+	return clock_is_old(d->tree, creation.zxid, creation.time_ms,
+	    queue->retain_age_ms + steps * age_step_ms(queue));
 }
 
-/* Makes the next pass read done/<seg> again. */
-static void
-reread_results(struct dispatcher *d, struct old_results *old)
+static bool
+has_expired_results(const struct dispatcher *d, const struct result_set *set)
 {
-	old->read = false;
-	read_free(d->tree, old->stamp);
-	old->stamp = NULL;
+	const struct creation oldest = { MAX(set->oldest.zxid, set->stat.czxid),
+		MAX(set->oldest.time_ms, set->since_ms) };
+
+	return is_expired(d, set->queue, oldest, 2);
 }
 
+/* ---- counting ---- */
+
 static void
-free_results(struct dispatcher *d, struct retention *retention, struct old_results *old)
+find_wanted_sets(const struct retention *retention)
 {
-	assert(!old->stamp || old->read || retention->reading > 0);
-	if (old->stamp && !old->read)
-		retention->reading--;
-	read_free(d->tree, old->stamp);
-	HASH_DEL(retention->old, old);
-	if (retention->removing == old)
-		retention->removing = NULL;
-	free(old);
+	const char *previous = "";
+	uint32_t first, last;
+
+	for (struct result_set *set = retention->sets; set; set = set->hh.next)
+		set->wanted = false;
+	for (const struct condition_znode *znode = retention->queue->keeps; znode; znode = znode->waiting_next) {
+		/* Many consecutive tasks often receive from the same source. */
+		if (!znode->conditions->task || strcmp(znode->value.text, previous) == 0)
+			continue;
+		previous = znode->value.text;
+		segment_range_parse(previous, &first, &last);
+		for (struct result_set *set = retention->sets; set; set = set->hh.next)
+			set->wanted |= set->seg >= first && set->seg <= last;
+	}
 }
 
-static void expire_results(struct dispatcher *d, struct retention *retention);
+/* Determines which results are kept now, and updates the queue's usage. */
+static void
+count_results(struct dispatcher *d, struct retention *retention)
+{
+	struct queue *queue = retention->queue;
+	struct result_usage usage = { 0 };
+
+	find_wanted_sets(retention);
+	for (struct result_set *set = retention->sets; set; set = set->hh.next) {
+		result_set_update_kept(d, set);
+		usage.ordinary_bytes += ZNODE_BYTES + set->stat.length + result_set_ordinary_bytes(set);
+		usage.failure_bytes += set->failures.count * set->failures.mean_bytes;
+		usage.kept_bytes += set->kept_bytes;
+		usage.job_bytes += set->job_bytes;
+		usage.kept_count += set->kept_count;
+		usage.count += set->count;
+	}
+	if (memcmp(&usage, &queue->rules->retention.usage, sizeof usage) != 0)
+		d->tree->size_changed = true;
+	queue->rules->retention.usage = usage;
+	retention->job_ended = false;
+	retention->counted_ms = d->now_ms;
+}
+
+/* ---- sweeping ---- */
 
 static void
-on_result_dir_gone(struct dispatcher *d, void *owner, bool gone)
+on_swept(struct dispatcher *d, void *owner, bool gone)
 {
 	struct retention *retention = owner;
-	struct old_results *old = retention->removing;
+	struct result_set *set = retention->active;
+	const char *queue = retention->queue->name;
+	const bool failed = sweep_has_failed(retention->sweep);
 
-	assert(retention->sweep);
-	if (old) {
-		old->failures = sweep_open_failures(retention->sweep);
-		old->evicted = false;
-	}
+	set->failures = sweep_open_failures(retention->sweep);
+	set->evicted = false;
+	set->swept_ms = retention->queue->rules->retention.swept_ms = d->now_ms;
 	sweep_free(d, retention->sweep);
 	retention->sweep = NULL;
-	retention->removing = NULL;
-	if (old && old->live && !gone) {
-		/* some results were too new to remove */
-		old->not_before_ms = d->now_ms + (old->by_age ? STUCK_MS : 2 * FRESH_MS);
-		reread_results(d, old);
-	} else if (old && gone) {
-		plan_note(d->plan, NOTE_INFO, "queue %s: %lld results of segment %u removed", retention->queue->name,
-		    (long long)old->count, old->seg);
-		free_results(d, retention, old);
-	} else if (old && old->failures.count) {
-		plan_note(d->plan, NOTE_DEBUG, "queue %s: results of segment %u removed, except for %d open failures",
-		    retention->queue->name, old->seg, old->failures.count);
-	} else if (old) {
-		old->not_before_ms = d->now_ms + STUCK_MS;
-		plan_note(d->plan, NOTE_WARNING, "queue %s: cannot remove the results of segment %u; retrying later",
-		    retention->queue->name, old->seg);
+	retention->active = NULL;
+	if (gone) {
+		plan_note(d->plan, NOTE_INFO, "queue %s: %d results of segment %u removed", queue, set->count,
+		    set->seg);
+		drop_set(d, retention, set);
+		apply_limits(d, retention);
+		return;
 	}
-	expire_results(d, retention);
+	if (failed || (set->stamp.removing && set->failures.count == 0)) {
+		plan_note(d->plan, NOTE_WARNING, "queue %s: cannot remove the results of segment %u; retrying later",
+		    queue, set->seg);
+		set->not_before_ms = d->now_ms + STUCK_MS;
+	} else {
+		set->not_before_ms = d->now_ms + FRESH_MS;
+		if (retention->cause == CAUSE_AGE)
+			set->oldest = retention->survivor;
+	}
+	measure_set(d, retention, set);
 }
 
-/*
- * Sweep test: returns whether a result exceeds the age limit. In a live segment, results can be much newer than their
- * parent.
- */
 static bool
-result_is_old(struct dispatcher *d, void *owner, const struct zk_reply *reply)
+is_result_expired(struct dispatcher *d, void *owner, const struct zk_reply *reply)
 {
-	const struct retention *retention = owner;
+	struct retention *retention = owner;
+	const struct creation creation = { reply->stat.mzxid, reply->stat.mtime_ms };
 
-	return clock_is_old(d->tree, reply->stat.mzxid, reply->stat.mtime_ms, retention->queue->retain_age_ms);
+	if (is_expired(d, retention->queue, creation, 1))
+		return true;
+	if (creation.zxid <= retention->survivor.zxid)
+		retention->survivor = creation;
+	return false;
 }
 
-/*
- * Sweep test: returns whether a result is at least FRESH_MS old. Tasks of a live segment keep ending during the sweep,
- * and clients may be waiting to read the newest results.
- */
+/* Tasks of a live segment keep ending during the sweep, and clients may be waiting to read the newest results. */
 static bool
-result_is_settled(struct dispatcher *d, void *owner, const struct zk_reply *reply)
+is_result_settled(struct dispatcher *d, void *owner, const struct zk_reply *reply)
 {
 	(void)owner;
 	return clock_is_old(d->tree, reply->stat.mzxid, reply->stat.mtime_ms, FRESH_MS);
 }
 
-static void
-remove_results(struct dispatcher *d, struct retention *retention, struct old_results *old)
+static bool
+must_result_stay(void *owner, const struct listed_result *result)
 {
-	struct sweep_conf conf = { .parent_znode = node_of_segment(NODE_DONE_SEG, retention->queue->name, old->seg),
-		.end = on_result_dir_gone,
-		.owner = retention,
-		.keeps_failures = !old->evicted,
-		.keep_parent = old->live };
+	const struct retention *retention = owner;
 
-	assert(!retention->sweep && !retention->marking);
-	if (old->by_age)
-		conf.test = result_is_old;
-	else if (old->live)
-		conf.test = result_is_settled;
-	retention->removing = old;
+	return result_set_keeps(retention->active, result);
+}
+
+static void
+start_sweep(struct dispatcher *d, struct retention *retention, struct result_set *set)
+{
+	struct sweep_conf conf = { .parent_znode = node_of_segment(NODE_DONE_SEG, retention->queue->name, set->seg),
+		.end = on_swept,
+		.owner = retention,
+		.keeps_failures = !set->evicted,
+		.keep_parent = set->state != SET_COMPLETE };
+
+	assert(!retention->sweep && set->state != SET_OPEN);
+	if (!set->stamp.removing && retention->cause != CAUSE_LAST_RESORT)
+		conf.spares = must_result_stay;
+	if (!set->stamp.removing && retention->cause == CAUSE_AGE)
+		conf.test = is_result_expired;
+	else if (set->state == SET_LIVE)
+		conf.test = is_result_settled;
+	retention->survivor = (struct creation){ set->listed_pzxid, clock_now(d->tree) };
+	retention->active = set;
 	retention->sweep = sweep_new(d, &conf);
+}
+
+/* ---- writing done/<seg> ---- */
+
+/* removing: all results other than open failures are to be deleted. */
+static void
+add_stamp(struct txn *txn, struct result_set *set, bool removing)
+{
+	const struct node node = node_of_segment(NODE_DONE_SEG, set->queue->name, set->seg);
+	const struct record record = { .kind = REC_STAMP,
+		.stamp = { .count = set->count,
+		    .bytes = result_set_bytes(set) - set->count * (int64_t)ZNODE_BYTES,
+		    .removing = removing,
+		    .results_intact = !removing,
+		    .keepers = set->keepers,
+		    .since_ms = set->since_ms } };
+
+	assert(result_set_is_known(set) && set->state != SET_OPEN);
+	txn_set(txn, node, set->stat.version, &record);
+	/* Data version 1 would mean that the segment has been deleted, and that all its results exist. */
+	if (set->stat.version == 0)
+		txn_set(txn, node, 1, &record);
+}
+
+static void
+on_stamp_written(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
+{
+	struct retention *retention = txn->owner;
+	struct result_set *set = retention->active;
+
+	retention->active = NULL;
+	if (reply->rc != RC_OK)
+		set->not_before_ms = d->now_ms + RETRY_PAUSE_MS;
+	measure_set(d, retention, set);
 }
 
 static void
 on_marked(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
 	struct retention *retention = txn->owner;
-	struct old_results *old = retention->removing;
 
-	assert(retention->marking);
-	retention->marking = false;
-	retention->removing = NULL;
-	if (!old)
-		return;
-	if (reply->rc == RC_OK) {
-		old->version = old->version ? old->version + 1 : 2;
-		old->removing = !old->live;
-		remove_results(d, retention, old);
+	if (reply->rc != RC_OK) {
+		on_stamp_written(d, txn, reply);
 		return;
 	}
-	if (reply->rc == RC_NONODE)
-		free_results(d, retention, old);
-	else
-		reread_results(d, old);
-	retention->pass_at_ms = d->now_ms + RETRY_PAUSE_MS;
+	retention->active->stamp.removing = txn->flag;
+	start_sweep(d, retention, retention->active);
 }
 
 /* Publishes which limit removes the results of a segment, for the message of a client that asks for one. */
@@ -319,42 +344,185 @@ record_removal(struct txn *txn, struct retention *retention, struct arena *arena
 	    &(struct record){ .kind = REC_BYTES, .bytes = { list, strlen(list) } });
 }
 
-static void
-retention_mark(struct dispatcher *d, struct retention *retention, struct old_results *old, const char *limit)
+/* Returns whether all results of the set go, other than open failures, so that they need not be examined. */
+static bool
+removes_all(const struct dispatcher *d, const struct result_set *set, enum cause cause)
 {
-	assert(!retention_busy(retention));
-	assert(old->read && !old->removing);
+	if (set->state != SET_COMPLETE)
+		return false;
+	if (cause == CAUSE_LAST_RESORT || set->count == 0)
+		return true;
+	if (set->kept_count > 0)
+		return false;
+	if (cause != CAUSE_AGE)
+		return true;
+	/* The deletion of the segment has written done/<seg>, after the last result. */
+	return set->stat.version > 0 &&
+	    is_expired(d, set->queue, (struct creation){ set->stat.mzxid, set->stat.mtime_ms }, 1);
+}
 
-	const struct node parent_znode = node_of_segment(NODE_DONE_SEG, retention->queue->name, old->seg);
-	struct record record = { .kind = REC_STAMP,
-		.stamp = {
-		    .count = old->count, .bytes = old->bytes, .removing = !old->live, .results_intact = old->live } };
+static void
+remove_results(struct dispatcher *d, struct retention *retention, struct result_set *set, enum cause cause)
+{
+	assert(!is_busy(retention));
+	retention->cause = cause;
+	if (set->stamp.removing) {
+		start_sweep(d, retention, set);
+		return;
+	}
 	struct txn *txn = txn_new(d, "mark-results", on_marked, retention);
 
-	txn_set(txn, parent_znode, old->version, &record);
-	if (!old->version)
-		/* a second write, because the removal mark is a data version of at least 2 */
-		txn_set(txn, parent_znode, 1, &record);
-	record_removal(txn, retention, &d->plan->arena, old->seg, limit);
-	retention->marking = true;
-	retention->removing = old;
+	txn->flag = removes_all(d, set, cause);
+	add_stamp(txn, set, txn->flag);
+	record_removal(txn, retention, &d->plan->arena, set->seg, cause_words[cause]);
+	retention->active = set;
+}
+
+/* ---- choosing a set ---- */
+
+static bool
+may_write(const struct dispatcher *d, const struct result_set *set)
+{
+	return set->state != SET_OPEN && d->now_ms >= set->not_before_ms && result_set_is_known(set);
+}
+
+/* A dependency or the table of a schedule may have yet to learn an outcome from the results. */
+static bool
+may_sweep(const struct dispatcher *d, const struct result_set *set)
+{
+	if (!may_write(d, set) || awaited_needs(d->tree, set->queue, set->seg))
+		return false;
+	return !schedule_needs_results(set->queue, set->seg);
 }
 
 static bool
-too_old(const struct dispatcher *d, const struct queue *queue, const struct old_results *old)
+has_ordinary_znodes(const struct result_set *set)
 {
-	return clock_is_old(d->tree, old->zxid, old->time_ms, queue->retain_age_ms);
+	return result_set_ordinary_count(set) > 0 || (set->state == SET_COMPLETE && set->count == 0);
 }
 
-/* Returns whether a dependency or the table of a schedule has yet to learn an outcome from these results. */
-static bool
-is_needed(const struct dispatcher *d, const struct queue *queue, const struct old_results *old)
+/* Returns set if it may be swept and is older than best, which may be NULL; otherwise best. */
+static struct result_set *
+choose_older(const struct dispatcher *d, struct result_set *best, struct result_set *set)
 {
-	return awaited_needs(d->tree, queue, old->seg) || schedule_needs_results(queue, old->seg);
+	if (best && best->since_ms < set->since_ms)
+		return best;
+	if (best && best->since_ms == set->since_ms && best->seg < set->seg)
+		return best;
+	return may_sweep(d, set) ? set : best;
+}
+
+/* Returns whether the queue has more results of members than a single job usually leaves. */
+static bool
+has_several_large_jobs(const struct dispatcher *d, const struct retention *retention)
+{
+	int64_t bytes = 0;
+
+	for (const struct result_set *set = retention->sets; set; set = set->hh.next)
+		bytes += set->groups[GROUP_MEMBERS].count * (ZNODE_BYTES + set->groups[GROUP_MEMBERS].mean_bytes);
+	return bytes > d->tree_bytes * 3 / 4;
+}
+
+/* The result of the job itself can be in the segment after its last member. */
+static bool
+belongs_to_job(const struct retention *retention, const struct result_set *set)
+{
+	const struct result_set *previous = find_set(retention, set->seg - 1);
+
+	return set->groups[GROUP_MEMBERS].count > 0 || (previous && previous->groups[GROUP_MEMBERS].count > 0);
+}
+
+/*
+ * Returns the set whose ordinary results make room first, or NULL. Bursts go before older results, or else one large
+ * batch would replace the history of a whole week. However, users are still waiting for the latest results, so bursts
+ * may keep half of the room, and one large job does not count as a burst.
+ */
+static struct result_set *
+find_displaced_set(const struct dispatcher *d, const struct retention *retention)
+{
+	const bool spares_jobs = !has_several_large_jobs(d, retention);
+	struct result_set *oldest = NULL, *oldest_burst = NULL;
+	int64_t count = 0, burst_count = 0;
+
+	for (struct result_set *set = retention->sets; set; set = set->hh.next) {
+		if (set->state == SET_OPEN || !has_ordinary_znodes(set))
+			continue;
+		count += result_set_ordinary_count(set);
+		oldest = choose_older(d, oldest, set);
+		if (set->since_ms - set->stat.ctime_ms >= QUIET_SPAN_MS ||
+		    (spares_jobs && belongs_to_job(retention, set)))
+			continue;
+		burst_count += result_set_ordinary_count(set);
+		oldest_burst = choose_older(d, oldest_burst, set);
+	}
+	return oldest_burst && 2 * burst_count >= count ? oldest_burst : oldest;
+}
+
+/* ---- the limits; a function that returns true has started a write or a sweep ---- */
+
+static void
+limit_failures(struct dispatcher *d, struct retention *retention)
+{
+	struct result_set *oldest = NULL;
+	int64_t count = 0;
+
+	for (struct result_set *set = retention->sets; set; set = set->hh.next) {
+		if (set->failures.count == 0)
+			continue;
+		if (clock_is_old(d->tree, set->failures.zxid, set->failures.time_ms, RETAIN_FAILURE_AGE_MS)) {
+			result_set_forget_failures(set);
+			continue;
+		}
+		count += set->failures.count;
+		if (!oldest || set->seg < oldest->seg)
+			oldest = set;
+	}
+	if (!oldest || (count <= RETAIN_FAILURE_COUNT && !memory_share_exceeded_by_failures(d, retention->queue)))
+		return;
+	plan_note(d->plan, NOTICE, "queue %s: too many open failures; no longer keeping the %d of segment %u",
+	    retention->queue->name, oldest->failures.count, oldest->seg);
+	result_set_forget_failures(oldest);
+	oldest->evicted = true;
+	oldest->not_before_ms = 0;
+}
+
+/* Records what the next leader needs to let results age from the end of their job. */
+static bool
+record_keepers(struct dispatcher *d, struct retention *retention)
+{
+	const int64_t step_ms = age_step_ms(retention->queue);
+
+	for (struct result_set *set = retention->sets; set; set = set->hh.next) {
+		const struct rec_stamp *stamp = &set->stamp;
+		/* Most jobs end within one step, and so cost no write. */
+		const bool begun = set->keepers > stamp->keepers && clock_age(d->tree, stamp->since_ms) > step_ms;
+		const bool ended = set->keepers < stamp->keepers || set->since_ms > stamp->since_ms + step_ms;
+
+		if (stamp->removing || (!begun && !ended) || !may_write(d, set))
+			continue;
+		add_stamp(txn_new(d, "keep-results", on_stamp_written, retention), set, false);
+		retention->active = set;
+		return true;
+	}
+	return false;
+}
+
+/* Also completes the removals that have begun earlier. */
+static bool
+limit_age(struct dispatcher *d, struct retention *retention)
+{
+	struct result_set *oldest = NULL;
+
+	for (struct result_set *set = retention->sets; set; set = set->hh.next)
+		if (has_ordinary_znodes(set) && (set->stamp.removing || has_expired_results(d, set)))
+			oldest = choose_older(d, oldest, set);
+	if (oldest)
+		remove_results(d, retention, oldest, CAUSE_AGE);
+	return oldest != NULL;
 }
 
 static void
-warn_of_early_removal(struct dispatcher *d, struct retention *retention, const struct old_results *old, int64_t count)
+warn_of_early_removal(struct dispatcher *d, struct retention *retention, const struct result_set *set, int64_t count)
 {
 	if (d->now_ms < retention->warn_at_ms)
 		return;
@@ -362,210 +530,120 @@ warn_of_early_removal(struct dispatcher *d, struct retention *retention, const s
 	plan_note(d->plan, NOTE_WARNING,
 	    "queue %s: history is full with %lld results; removing some after %.1f h instead of %.1f h; "
 	    "see MEMORY in zkq(7)",
-	    retention->queue->name, (long long)count, (double)(d->wall_ms - old->time_ms) / 3600000,
-	    (double)retention->queue->retain_age_ms / 3600000);
+	    retention->queue->name, (long long)count, (double)clock_age(d->tree, set->since_ms) / HOUR_MS,
+	    (double)retention->queue->retain_age_ms / HOUR_MS);
 }
 
-static void
-find_kept_results(const struct retention *retention)
-{
-	const char *previous = "";
-	uint32_t first, last;
-
-	for (struct old_results *old = retention->old; old; old = old->hh.next)
-		old->kept = false;
-	for (const struct condition_znode *znode = retention->queue->keeps; znode; znode = znode->waiting_next) {
-		/* Many consecutive tasks often receive from the same source. */
-		if (!znode->conditions->task || strcmp(znode->value.text, previous) == 0)
-			continue;
-		previous = znode->value.text;
-		segment_range_parse(previous, &first, &last);
-		for (struct old_results *old = retention->old; old; old = old->hh.next)
-			old->kept |= old->seg >= first && old->seg <= last && !old->removing;
-	}
-}
-
-/*
- * Returns the memory that kept results use. Sets *oldest to those of them that would be removed first, or to NULL if
- * none can be removed now.
- */
-static int64_t
-measure_kept_results(const struct dispatcher *d, const struct retention *retention, struct old_results **oldest)
-{
-	int64_t bytes = 0;
-
-	*oldest = NULL;
-	for (struct old_results *old = retention->old; old; old = old->hh.next) {
-		if (!old->kept || !is_counted(old))
-			continue;
-		bytes +=
-		    count_results(old) * ZNODE_BYTES + (old->live ? count_results(old) * RESULT_BYTES : old->bytes);
-		if ((!*oldest || old->seg < (*oldest)->seg) && old->not_before_ms <= d->now_ms &&
-		    !is_needed(d, retention->queue, old))
-			*oldest = old;
-	}
-	return bytes;
-}
-
-/*
- * Applies the bounds for open failures, oldest segment first. The failures of a segment whose count is reset are
- * ordinary results until the next sweep decides about each of them again.
- */
-static void
-limit_failures(struct dispatcher *d, struct retention *retention)
-{
-	struct queue *queue = retention->queue;
-	struct old_results *oldest = NULL;
-	int64_t count = 0, bytes = 0;
-
-	for (struct old_results *old = retention->old; old; old = old->hh.next) {
-		if (old->failures.count &&
-		    clock_is_old(d->tree, old->failures.zxid, old->failures.time_ms, RETAIN_FAILURE_AGE_MS))
-			old->failures.count = 0;
-		if (!old->failures.count)
-			continue;
-		count += old->failures.count;
-		bytes += old->failures.count * old->failures.mean_bytes;
-		if ((!oldest || old->seg < oldest->seg) && !old->kept)
-			oldest = old;
-	}
-	d->tree->size_changed |= queue->rules->retention.failure_bytes != bytes;
-	queue->rules->retention.failure_bytes = bytes;
-	if (!oldest || (count <= RETAIN_FAILURE_COUNT && !failures_over_budget(d, queue)))
-		return;
-	plan_note(d->plan, NOTICE, "queue %s: too many open failures; no longer keeping the %d of segment %u",
-	    queue->name, oldest->failures.count, oldest->seg);
-	oldest->failures.count = 0;
-	oldest->evicted = true;
-}
-
-/*
- * Starts to remove the results of one segment, if a retention limit is exceeded. Runs when all done/<seg> znodes have
- * been read, and again after each removal.
- */
-static void
-expire_results(struct dispatcher *d, struct retention *retention)
+static bool
+limit_size(struct dispatcher *d, struct retention *retention)
 {
 	const struct queue *queue = retention->queue;
-	struct old_results *oldest = NULL, *oldest_burst = NULL, *victim = NULL, *oldest_kept;
-	int64_t count = 0, bytes = 0, live = 0, quiet = 0;
+	int64_t count = 0, bytes = 0;
+	enum cause cause;
 
-	if (retention_busy(retention))
-		return;
-	find_kept_results(retention);
-	limit_failures(d, retention);
-	const int64_t kept_bytes = measure_kept_results(d, retention, &oldest_kept);
-	for (struct old_results *old = retention->old; old; old = old->hh.next) {
-		if (old->kept || !is_counted(old))
+	for (const struct result_set *set = retention->sets; set; set = set->hh.next) {
+		if (set->state == SET_OPEN || set->stamp.removing)
 			continue;
-		if (old->live) {
-			live += count_results(old);
-		} else if (!old->removing) {
-			count += old->count;
-			bytes += old->bytes;
-		}
-		quiet += old->quiet && !old->removing ? count_results(old) : 0;
-		const bool older = !old->removing && (!oldest || old->seg < oldest->seg),
-			   burst = !old->removing && !old->quiet && (!oldest_burst || old->seg < oldest_burst->seg),
-			   first = (old->removing || too_old(d, queue, old)) && (!victim || old->seg < victim->seg);
-		if (old->not_before_ms > d->now_ms || (!older && !burst && !first) || is_needed(d, queue, old))
-			continue;
-		oldest = older ? old : oldest;
-		oldest_burst = burst ? old : oldest_burst;
-		victim = first ? old : victim;
+		count += result_set_ordinary_count(set);
+		bytes += result_set_ordinary_bytes(set);
 	}
-	bytes += live * (count ? bytes / count : RESULT_BYTES);
-	count += live;
-	retention->queue->rules->retention.results_bytes = kept_bytes + bytes + count * ZNODE_BYTES;
-	const bool by_age = victim && !victim->removing;
-	const char *limit = by_age ? "age" : "memory";
-	if (!victim && oldest_kept && kept_bytes > bytes + count * ZNODE_BYTES && results_over_budget(d, queue)) {
-		victim = oldest_kept;
-		plan_note(d->plan, NOTE_WARNING,
-		    "queue %s: removing the results of segment %u, although a task is to receive their files; "
-		    "raise --tree-memory",
-		    queue->name, victim->seg);
-	}
-	if (!victim && oldest &&
-	    (count > queue->retain_count || bytes > queue->retain_bytes || results_over_budget(d, queue))) {
-		/*
-		 * Remove the results of a burst first, unless quiet periods have more than half of all results: clients
-		 * are still waiting for those of the burst.
-		 */
-		victim = oldest_burst && quiet <= count / 2 ? oldest_burst : oldest;
-		if (count > queue->retain_count || bytes > queue->retain_bytes)
-			limit = count > queue->retain_count ? "count" : "bytes";
-		warn_of_early_removal(d, retention, victim, count);
-	}
-	if (!victim)
-		return;
-	victim->by_age = by_age && victim->live;
-	if (victim->removing)
-		remove_results(d, retention, victim);
+	if (count > queue->retain_count)
+		cause = CAUSE_COUNT;
+	else if (bytes - count * ZNODE_BYTES > queue->retain_bytes)
+		cause = CAUSE_BYTES;
+	else if (memory_share_exceeded_by_history(d, queue))
+		cause = CAUSE_MEMORY;
 	else
-		retention_mark(d, retention, victim, limit);
+		return false;
+	struct result_set *set = find_displaced_set(d, retention);
+
+	if (!set)
+		return false;
+	warn_of_early_removal(d, retention, set, count);
+	remove_results(d, retention, set, cause);
+	return true;
 }
 
-static void
-on_stamp_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
+/* The last resort: the ensemble may serve other systems, which matter more than the results of a job. */
+static bool
+limit_kept_results(struct dispatcher *d, struct retention *retention)
 {
-	struct dispatcher *d = tree->leader;
-	struct old_results *old = read->owner;
-	struct retention *retention = old->queue->rules->retention.state;
+	struct queue *queue = retention->queue;
+	struct result_set *oldest = NULL;
 
-	assert(old->stamp == read && !old->read);
-	assert(retention->reading > 0);
-	const struct segment *segment = lingering_segment(old->queue, old->seg);
+	if (!memory_share_exceeded_by_kept(d, queue))
+		return false;
+	for (struct result_set *set = retention->sets; set; set = set->hh.next)
+		if (set->kept_count > 0)
+			oldest = choose_older(d, oldest, set);
+	if (!oldest)
+		return false;
+	plan_note(d->plan, NOTE_WARNING,
+	    "queue %s: removing the results of segment %u, although an unfinished job or task needs them; "
+	    "raise --tree-memory",
+	    queue->name, oldest->seg);
+	queue->rules->retention.lost_ms = clock_now(d->tree);
+	d->tree->size_changed = true;
+	remove_results(d, retention, oldest, CAUSE_LAST_RESORT);
+	return true;
+}
 
-	/* If the segment has changed since the request, the next pass sends the other kind of request. */
-	old->live = reply->rc == RC_OK && segment && reply->kind == REQ_LIST;
-	if (old->live || (reply->rc == RC_OK && !segment && reply->kind == REQ_GET)) {
-		old->version = reply->stat.version;
-		old->zxid = reply->stat.mzxid;
-		old->time_ms = reply->stat.mtime_ms;
-		old->quiet = (segment ? d->wall_ms : reply->stat.mtime_ms) - reply->stat.ctime_ms >= QUIET_SPAN_MS;
-		if (segment) {
-			old->removing = false;
-			old->count = reply_count_children(reply, NODE_RESULT);
-			old->tasks = segment->task_count;
-			old->failures.count = MIN(old->failures.count, sweep_count_open_failures(d, reply));
-		} else {
-			/* A new child is a label, which may close a failure. */
-			if (reply->stat.children != old->failures.children || reply->bad ||
-			    !reply->record.stamp.removing)
-				old->failures.count = 0;
-			old->removing = reply->bad ? old->version > 1 : reply->record.stamp.removing;
-			old->count = reply->bad ? 0 : reply->record.stamp.count;
-			old->bytes = reply->bad ? 0 : reply->record.stamp.bytes;
+/* Closes the open segment, so that its results begin to age, or can make room. An idle queue writes nothing. */
+static void
+limit_open_segment(struct dispatcher *d, struct retention *retention)
+{
+	struct queue *queue = retention->queue;
+	const struct result_set *set = find_set(retention, queue->tail_seg);
+
+	if (!set || set->count == 0)
+		return;
+	if (clock_is_old(d->tree, set->stat.czxid, set->stat.ctime_ms, 4 * age_step_ms(queue)) ||
+	    memory_share_exceeded_by_history(d, queue) || memory_share_exceeded_by_kept(d, queue))
+		segment_roll_queue(d, queue);
+}
+
+/* Takes the next step of a pass. Runs when all sets have been measured, and again after each write or sweep. */
+static void
+apply_limits(struct dispatcher *d, struct retention *retention)
+{
+	const struct queue *queue = retention->queue;
+
+	if (is_busy(retention) || queue->gone || queue->deleting)
+		return;
+	count_results(d, retention);
+	limit_failures(d, retention);
+	if (record_keepers(d, retention) || limit_age(d, retention) || limit_size(d, retention) ||
+	    limit_kept_results(d, retention))
+		return;
+	limit_open_segment(d, retention);
+}
+
+/* ---- passes ---- */
+
+static void
+update_sets(struct dispatcher *d, struct retention *retention, const struct zk_reply *listing)
+{
+	struct result_set *set, *next;
+
+	for (const struct node *child = listing->children; child < listing->children + listing->child_count; child++) {
+		if (child->kind != NODE_DONE_SEG)
+			continue;
+		set = find_set(retention, child->seg);
+		if (!set) {
+			set = xcalloc(1, sizeof *set);
+			set->seg = child->seg;
+			set->queue = retention->queue;
+			set->on_measured = on_measured;
+			HASH_ADD(hh, retention->sets, seg, sizeof set->seg, set);
 		}
-	} else {
-		old->version = 0;
-		old->failures.count = 0;
+		set->in_tree = true;
 	}
-	old->read = true;
-	retention->reading--;
-	if (!retention->reading)
-		expire_results(d, retention);
-}
-
-static void
-want_stamp(struct dispatcher *d, struct retention *retention, struct old_results *old)
-{
-	if (old->stamp && !old->read)
-		return; /* a read is pending */
-	if (old->read && (old->live ? lingering_segment(old->queue, old->seg) != NULL : old->version > 0))
-		return; /* the data of done/<seg> is already known */
-	/* A live segment has no totals yet, and only a listing distinguishes its results from their labels. */
-	const bool live = lingering_segment(old->queue, old->seg) != NULL;
-
-	read_free(d->tree, old->stamp);
-	old->stamp = read_new(d->tree, live ? REQ_LIST : REQ_GET,
-	    node_of_segment(NODE_DONE_SEG, retention->queue->name, old->seg), live ? REC_NONE : REC_STAMP, false,
-	    on_stamp_read, old);
-	old->stamp->late = true; /* low priority: there may be many segments, and a new leader has more urgent reads */
-	old->read = false;
-	retention->reading++;
-	read_want(d->tree, old->stamp);
+	HASH_ITER (hh, retention->sets, set, next) {
+		if (set->in_tree)
+			set->in_tree = false;
+		else
+			drop_set(d, retention, set);
+	}
 }
 
 static void
@@ -573,167 +651,27 @@ on_done_listed(struct tree *tree, struct read *read, const struct zk_reply *repl
 {
 	struct dispatcher *d = tree->leader;
 	struct retention *retention = read->owner;
-	struct old_results *old, *next;
-
-	assert(retention->done_list == read && retention->passing);
-	retention->passing = false;
-	if (reply->rc != RC_OK)
-		return;
 	const bool review = d->now_ms >= retention->review_at_ms;
 
+	retention->listing = false;
+	assert(!is_busy(retention));
+	if (reply->rc != RC_OK)
+		return;
+	update_sets(d, retention, reply);
 	if (review)
 		retention->review_at_ms = d->now_ms;
-	HASH_ITER (hh, retention->old, old, next) {
-		old->in_tree = false;
-		if (review && old->read && old->failures.count) {
-			reread_results(d, old);
+	for (struct result_set *set = retention->sets; set; set = set->hh.next) {
+		if (review && set->failures.count > 0) {
+			/* A new label may have closed a failure. */
+			measure_set(d, retention, set);
 			retention->review_at_ms += REVIEW_MS;
+		} else if (!result_set_is_current(set) || (retention->rejected && set->state == SET_OPEN)) {
+			measure_set(d, retention, set);
 		}
 	}
-	for (int i = 0; i < reply->child_count; i++) {
-		uint32_t seg = reply->children[i].seg;
-
-		if (reply->children[i].kind != NODE_DONE_SEG ||
-		    (segment_find(retention->queue, seg) && !lingering_segment(retention->queue, seg)))
-			continue;
-		HASH_FIND(hh, retention->old, &seg, sizeof seg, old);
-		if (!old) {
-			old = xcalloc(1, sizeof *old);
-			old->seg = seg;
-			old->queue = retention->queue;
-			HASH_ADD(hh, retention->old, seg, sizeof old->seg, old);
-		}
-		old->in_tree = true;
-		want_stamp(d, retention, old);
-	}
-	HASH_ITER (hh, retention->old, old, next)
-		if (!old->in_tree && retention->removing != old)
-			free_results(d, retention, old);
-	expire_results(d, retention);
+	retention->rejected = false;
+	apply_limits(d, retention);
 }
-
-/* ---- moved, keys ---- */
-
-static void
-on_side_swept(struct dispatcher *d, void *owner, bool gone)
-{
-	struct retention *retention = owner;
-	bool more = gone || sweep_is_worthwhile(retention->sweep);
-
-	assert(((const struct retention *)owner)->sweep);
-	sweep_free(d, retention->sweep);
-	retention->sweep = NULL;
-	if (more) { /* the next znode of this kind may need a sweep too */
-		retention->side = retention->sweeping;
-		retention->side_at_ms = d->now_ms + (gone ? 0 : RETRY_PAUSE_MS);
-	}
-}
-
-static void
-start_sweep(struct dispatcher *d, struct retention *retention, struct node parent_znode, sweep_test *test,
-    enum record_kind record_kind, bool keep_parent)
-{
-	struct sweep_conf conf = { .parent_znode = parent_znode,
-		.test = test,
-		.record_kind = record_kind,
-		.end = on_side_swept,
-		.owner = retention,
-		.keep_parent = keep_parent,
-		.turn = (uint32_t)rng_below(&d->rng, SHARD_SIZE * 16) };
-
-	assert(!retention->sweep);
-	retention->sweep = sweep_new(d, &conf);
-}
-
-/* Returns the lowest segment that still has tasks or ordinary results. */
-static uint32_t
-lowest_segment(const struct retention *retention)
-{
-	uint32_t lowest = UINT32_MAX;
-
-	for (const struct segment *segment = retention->queue->segments; segment; segment = segment->hh.next)
-		if (segment->seg < lowest)
-			lowest = segment->seg;
-	for (const struct old_results *old = retention->old; old; old = old->hh.next)
-		if (old->seg < lowest && !old->removing)
-			lowest = old->seg;
-	return lowest;
-}
-
-static bool
-moved_is_expired(struct dispatcher *d, void *owner, const struct zk_reply *reply)
-{
-	const struct retention *retention = owner;
-
-	(void)d;
-	return !reply->bad && reply->record.moved.seg < retention->lowest;
-}
-
-static bool
-key_is_old(struct dispatcher *d, void *owner, const struct zk_reply *reply)
-{
-	const struct retention *retention = owner;
-	int64_t ttl = retention->queue->retain_age_ms > KEY_TTL_MS ? retention->queue->retain_age_ms : KEY_TTL_MS;
-
-	return clock_is_old(d->tree, reply->stat.mzxid, reply->stat.mtime_ms, ttl);
-}
-
-/*
- * Chooses the next child of moved/ or of the idempotency key directory to clean, round-robin: the lowest whose number
- * is at least turn, or else the lowest of all.
- */
-static const struct node *
-next_child(const struct zk_reply *reply, enum node_kind kind, uint32_t turn)
-{
-	const struct node *next = NULL, *first = NULL;
-
-	assert(kind == NODE_SHARD || kind == NODE_KEY_DIR);
-	for (int i = 0; i < reply->child_count; i++) {
-		const struct node *child = &reply->children[i];
-		uint64_t number = kind == NODE_SHARD ? child->seg : child->hash >> 56;
-
-		if (child->kind != kind)
-			continue;
-		if (!first || number < (kind == NODE_SHARD ? first->seg : first->hash >> 56))
-			first = child;
-		if (number >= turn && (!next || number < (kind == NODE_SHARD ? next->seg : next->hash >> 56)))
-			next = child;
-	}
-	return next ? next : first;
-}
-
-static void
-on_moved_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
-{
-	struct dispatcher *d = tree->leader;
-	struct retention *retention = read->owner;
-	const struct node *child =
-	    reply->rc == RC_OK ? next_child(reply, NODE_SHARD, retention->turns[SIDE_MOVED]) : NULL;
-
-	retention->lowest = lowest_segment(retention);
-	if (!child || retention_busy(retention) || retention->lowest == 0)
-		return;
-	retention->sweeping = SIDE_MOVED;
-	retention->turns[SIDE_MOVED] = child->seg + 1;
-	start_sweep(d, retention, *child, moved_is_expired, REC_MOVED, false);
-}
-
-static void
-on_keys_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
-{
-	struct dispatcher *d = tree->leader;
-	struct retention *retention = read->owner;
-	const struct node *child =
-	    reply->rc == RC_OK ? next_child(reply, NODE_KEY_DIR, retention->turns[SIDE_KEYS]) : NULL;
-
-	if (!child || retention_busy(retention))
-		return;
-	retention->sweeping = SIDE_KEYS;
-	retention->turns[SIDE_KEYS] = (uint32_t)(child->hash >> 56) + 1;
-	start_sweep(d, retention, *child, key_is_old, REC_NONE, true);
-}
-
-/* ---- passes ---- */
 
 void
 retention_run(struct dispatcher *d, struct queue *queue)
@@ -741,41 +679,98 @@ retention_run(struct dispatcher *d, struct queue *queue)
 	struct retention *retention = queue->rules->retention.state;
 
 	assert(retention);
-	if (queue->rules->retention.results_due && retention->pass_at_ms > d->now_ms + RETRY_PAUSE_MS)
-		retention->pass_at_ms = d->now_ms + RETRY_PAUSE_MS;
-	queue->rules->retention.results_due = false;
-	if (d->now_ms >= retention->pass_at_ms && !retention->passing && !retention_busy(retention)) {
-		retention->pass_at_ms = d->now_ms + PASS_MS;
-		retention->passing = true;
-		read_want(d->tree, retention->done_list);
-	} else if (d->now_ms >= retention->side_at_ms && !retention->passing && !retention_busy(retention)) {
-		retention->side_at_ms = d->now_ms + SIDE_PASS_MS;
-		read_want(d->tree, retention->side_lists[retention->side]);
-		retention->side = (retention->side + 1) % SIDES;
+	/* Rejections have no sequence numbers that would fill the segment. */
+	if (retention->rejection_seg == queue->tail_seg && retention->rejections >= SEGMENT_SIZE) {
+		retention->rejections = 0;
+		segment_roll_queue(d, queue);
 	}
 	/* No timer is needed while a reply is pending, because the reply runs this rule again. */
-	if (!retention_busy(retention) && !retention->passing)
-		plan_wake(d->plan,
-		    retention->pass_at_ms < retention->side_at_ms ? retention->pass_at_ms : retention->side_at_ms);
+	if (is_busy(retention))
+		return;
+	if (retention->job_ended && d->now_ms >= retention->counted_ms + RECOUNT_MS)
+		count_results(d, retention);
+	else if (retention->job_ended)
+		plan_wake(d->plan, retention->counted_ms + RECOUNT_MS);
+	if (d->now_ms < retention->pass_at_ms) {
+		plan_wake(d->plan, retention->pass_at_ms);
+		return;
+	}
+	retention->pass_at_ms = d->now_ms + PASS_MS;
+	retention->listing = true;
+	read_want(d->tree, retention->done_list);
+}
+
+/* ---- for other rules ---- */
+
+void
+retention_check_soon(struct dispatcher *d, struct queue *queue)
+{
+	struct retention *retention = queue->rules->retention.state;
+
+	if (!retention || retention->pass_at_ms <= d->now_ms + RETRY_PAUSE_MS)
+		return;
+	retention->pass_at_ms = d->now_ms + RETRY_PAUSE_MS;
+	plan_wake(d->plan, retention->pass_at_ms);
 }
 
 void
-retention_results_grew(struct queue *queue)
+retention_add_rejection(struct queue *queue)
 {
-	queue->rules->retention.results_due = true;
+	struct retention *retention = queue->rules->retention.state;
+
+	assert(retention);
+	if (retention->rejection_seg != queue->tail_seg)
+		retention->rejections = 0;
+	retention->rejection_seg = queue->tail_seg;
+	retention->rejections++;
+	retention->rejected = true;
+}
+
+/* A short retry can begin and end between two passes, which then never see that it has kept earlier results. */
+void
+retention_release_job(const struct task *entry)
+{
+	struct retention *retention = entry->segment->queue->rules->retention.state;
+	uint32_t first, last;
+
+	assert(entry->is_job);
+	if (!retention)
+		return;
+	retention->job_ended = true;
+	struct result_set *set = find_set(retention, entry->segment->seg);
+
+	if (set)
+		set->released = true;
+	if (!entry->conditions)
+		return;
+	for (const struct condition_znode *znode = entry->conditions->znodes; znode; znode = znode->next) {
+		if (znode->value.kind != CONDITION_KEEP || !segment_range_parse(znode->value.text, &first, &last))
+			continue;
+		for (set = retention->sets; set; set = set->hh.next)
+			set->released |= set->seg >= first && set->seg <= last;
+	}
+}
+
+bool
+retention_may_have_removed(const struct queue *queue, uint32_t seg, int64_t since_ms)
+{
+	const struct retention *retention = queue->rules->retention.state;
+	const struct result_set *set = find_set(retention, seg);
+
+	if (!set)
+		return !segment_find(queue, seg) && retention->done_list->answered;
+	return set->stat.version >= 2 && set->swept_ms >= since_ms;
 }
 
 bool
 retention_idle(const struct queue *queue)
 {
-	return !queue->rules->retention.state || !retention_busy(queue->rules->retention.state);
+	return !queue->rules->retention.state || !queue->rules->retention.state->active;
 }
 
 void
 retention_start(struct dispatcher *d, struct queue *queue)
 {
-	static const enum node_kind kinds[SIDES] = { NODE_MOVED, NODE_KEYS };
-	static read_callback *const callbacks[SIDES] = { on_moved_listed, on_keys_listed };
 	struct retention *retention = xcalloc(1, sizeof *retention);
 
 	assert(!queue->rules->retention.state);
@@ -783,37 +778,23 @@ retention_start(struct dispatcher *d, struct queue *queue)
 	retention->queue = queue;
 	retention->done_list = read_new(d->tree, REQ_LIST, node_of_queue(NODE_DONE_ALL, queue->name), REC_NONE, false,
 	    on_done_listed, retention);
-	for (int i = 0; i < SIDES; i++)
-		retention->side_lists[i] = read_new(d->tree, REQ_LIST, node_of_queue(kinds[i], queue->name), REC_NONE,
-		    false, callbacks[i], retention);
 	retention->pass_at_ms = d->now_ms;
-	retention->side_at_ms = d->now_ms + PASS_MS;
 }
 
 void
 retention_end(struct dispatcher *d, struct queue *queue)
 {
 	struct retention *retention = queue->rules->retention.state;
-	struct old_results *old, *next;
+	struct result_set *set, *next;
 
 	if (!retention)
 		return;
+	txn_disown(d, retention);
 	sweep_free(d, retention->sweep);
-	HASH_ITER (hh, retention->old, old, next)
-		free_results(d, retention, old);
+	HASH_ITER (hh, retention->sets, set, next)
+		drop_set(d, retention, set);
 	read_free(d->tree, retention->done_list);
-	for (int i = 0; i < SIDES; i++)
-		read_free(d->tree, retention->side_lists[i]);
 	free(retention);
-	queue->rules->retention.state = NULL;
-	queue->rules->retention.results_bytes = 0;
-	queue->rules->retention.failure_bytes = 0;
-}
-
-void
-retention_add_rejection(struct dispatcher *d, struct queue *queue, size_t bytes)
-{
-	queue->rules->retention.rejections++;
-	queue->rules->retention.rejected_bytes += (int64_t)bytes;
+	queue->rules->retention = (struct retention_queue){ 0 };
 	d->tree->size_changed = true;
 }

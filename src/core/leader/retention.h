@@ -1,15 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* retention.h: removes old results and idempotency keys. */
+/* retention.h: removes old results. */
 #pragma once
 
 #include "core/leader/rule.h"
 
+/* The estimated server memory of a queue's results, by the kinds of result_set.h. */
+struct result_usage {
+	int64_t ordinary_bytes, failure_bytes, kept_bytes;
+	int64_t job_bytes; /* the part of kept_bytes that belongs to unfinished jobs */
+	int64_t kept_count;
+	int64_t count; /* of all kinds */
+};
+
 struct retention_queue {
-	struct retention *state;            /* non-NULL between retention_start() and retention_end() */
-	int64_t results_bytes;              /* estimated server memory of the results */
-	int64_t failure_bytes;              /* the same for the open failures that have outlasted the other results */
-	int64_t rejections, rejected_bytes; /* totals of retention_add_rejection() */
-	bool results_due;                   /* the results are to be counted soon */
+	struct retention *state; /* non-NULL between retention_start() and retention_end() */
+	struct result_usage usage;
+	int64_t lost_ms;  /* as in struct rec_usage, for this leader */
+	int64_t swept_ms; /* when the last sweep ended */
 };
 
 void retention_start(struct dispatcher *d, struct queue *queue);
@@ -17,7 +24,11 @@ void retention_end(struct dispatcher *d, struct queue *queue);
 void retention_run(struct dispatcher *d, struct queue *queue);
 /* Returns whether no removal is in progress. */
 bool retention_idle(const struct queue *queue);
-/* Brings the next check of the results forward, after a segment has been deleted. */
-void retention_results_grew(struct queue *queue);
-/* Counts a result in the open segment that never was a task there. bytes is the size of the text that it contains. */
-void retention_add_rejection(struct dispatcher *d, struct queue *queue, size_t bytes);
+/* Brings the next check of the queue's results forward, because they have grown or have less room. */
+void retention_check_soon(struct dispatcher *d, struct queue *queue);
+/* Reports a result in the open segment that never was a task there. */
+void retention_add_rejection(struct queue *queue);
+/* Reports the end of a job. Call it while the job's entry task still has its conditions. */
+void retention_release_job(const struct task *entry);
+/* Returns whether a result of the segment may have been removed at or after since_ms, on the scale of now_ms. */
+bool retention_may_have_removed(const struct queue *queue, uint32_t seg, int64_t since_ms);

@@ -17,6 +17,7 @@
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <utlist.h>
 
 #include "core/leader/tries.h"
@@ -82,9 +83,10 @@ struct schedule {
 	/* While the transaction is pending: */
 	struct arena sent_arena;
 	struct rec_cursor sent;
-	int64_t next_ms;    /* the time of the next check, on the servers' clock */
-	int64_t created_ms; /* on the servers' clock */
-	int64_t overdue_ms; /* the result of schedule_overdue_ms(); 0 = the record is invalid */
+	int64_t next_ms;                    /* the time of the next check, on the servers' clock */
+	int64_t created_ms;                 /* on the servers' clock */
+	int64_t overdue_ms;                 /* the result of schedule_overdue_ms(); 0 = the record is invalid */
+	int32_t record_bytes, cursor_bytes; /* the sizes of their data when they were last read */
 	/* For alerts: */
 	const struct hooks *hooks; /* the hooks of the last valid record, in hooks_arena; may be NULL */
 	struct arena hooks_arena;
@@ -464,15 +466,25 @@ find_live_task(const struct schedule *schedule, struct schedule_run_input *input
 	return true;
 }
 
+/* job is NULL for a single task. */
+static bool
+has_room(const struct queue *queue, const struct job_plan *job)
+{
+	const struct budget budget = queue->rules->memory_budget.budget;
+
+	if (queue->rules->memory_budget.full || (int64_t)queue->waiting + (job ? job->size : 1) > queue->waiting_max)
+		return false;
+	return !job || !budget.limit || budget_job_bytes(job) <= budget_room(&budget, ACCOUNT_TASKS);
+}
+
 /* Like find_live_task(), but also adds the state of the queue and the classes. */
 static bool
 complete_input(struct dispatcher *d, struct schedule *schedule, struct schedule_run_input *input)
 {
-	const int size = input->schedule->job ? input->schedule->job->size : 1;
 	struct queue *queue = schedule->queue;
 	const bool sure = find_live_task(schedule, input);
 
-	input->queue_full = queue->rules->memory_budget.full || (int64_t)queue->waiting + size > queue->waiting_max;
+	input->queue_full = !has_room(queue, input->schedule->job);
 	if (input->queue_full)
 		input->error = "the queue was full";
 	else if (!prepare_classes(d, queue, input->schedule, &input->error))
@@ -694,6 +706,8 @@ on_record_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 		schedule->mzxid = reply->stat.mzxid;
 		schedule->created_ms = reply->stat.ctime_ms;
 		schedule->changed_ms = reply->stat.mtime_ms;
+		schedule->record_bytes = reply->stat.length;
+		tree->size_changed = true;
 	}
 	if (queue->gone || queue->deleting || queue->deleted) {
 		set_next_check(schedule, d->now_ms + RETRY_PAUSE_MS);
@@ -725,6 +739,7 @@ on_cursor_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 		return;
 	schedule->cursor_version = reply->rc == RC_OK ? reply->stat.version : -1;
 	schedule->cursor_czxid = reply->rc == RC_OK ? reply->stat.czxid : 0;
+	schedule->cursor_bytes = reply->rc == RC_OK ? reply->stat.length : 0;
 	schedule->broken_ms = 0;
 	if (reply->rc != RC_OK && reply->rc != RC_NONODE) {
 		suspend_schedule(d, schedule, d->now_ms + REREAD_INTERVAL_MS, rc_word(reply->rc));
@@ -792,6 +807,7 @@ schedule_free(struct dispatcher *d, struct schedule *schedule)
 	else
 		schedules->checks--;
 	txn_disown(d, schedule);
+	d->tree->size_changed = true;
 	tries_track(d->tree, &schedule->tries, NULL);
 	arena_free(&schedule->arena);
 	arena_free(&schedule->sent_arena);
@@ -1120,6 +1136,18 @@ schedule_needs_results(const struct queue *queue, uint32_t seg)
 				return true;
 	}
 	return !queue->rules->schedule->list->answered;
+}
+
+int64_t
+schedule_bytes(const struct queue *queue)
+{
+	int64_t bytes = 0;
+
+	if (!queue->rules->schedule)
+		return 0;
+	for (const struct schedule *schedule = queue->rules->schedule->all; schedule; schedule = schedule->hh.next)
+		bytes += schedule->record_bytes + MAX(2 * ZNODE_BYTES + schedule->cursor_bytes, SCHEDULE_TYPICAL_BYTES);
+	return bytes;
 }
 
 uint64_t

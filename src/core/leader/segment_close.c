@@ -7,6 +7,7 @@
  * that have ended.
  */
 #include <assert.h>
+#include <sys/param.h>
 
 #include "core/leader/txn.h"
 #include "core/tree/condition.h"
@@ -277,7 +278,7 @@ on_closed(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 		plan_note(d->plan, NOTE_DEBUG, "queue %s: segment %u deleted, %lld results kept", queue->name, seg,
 		    (long long)segment->closing.result_count);
 		listing_vanished(d->tree, segment);
-		retention_results_grew(queue);
+		retention_check_soon(d, queue);
 	} else if (reply_refused(reply, OP_DELETE, NODE_SEGMENT, RC_NONODE)) {
 		listing_vanished(d->tree, segment);
 	} else {
@@ -302,6 +303,8 @@ close_segment(struct dispatcher *d, struct segment *segment)
 	if (closing->samples_ok)
 		stamp.stamp.bytes = closing->sample_bytes * closing->result_count / closing->samples_ok;
 	stamp.stamp.bytes += closing->label_count * ZNODE_BYTES;
+	stamp.stamp.keepers = closing->stamp.keepers;
+	stamp.stamp.since_ms = MAX(closing->stamp.since_ms, segment->closed_ms);
 	if (!closing->retry_missing)
 		txn_delete(txn, segment_dir(segment, NODE_RETRY_SEG), ANY_VERSION);
 	/* The version is not always 0, because an import may have restored tasks to a segment that had been deleted. */
@@ -319,7 +322,10 @@ on_sampled(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	struct closing *closing = &segment->closing;
 
 	assert(closing->samples_left > 0);
-	if (reply->rc == RC_OK) {
+	if (reply->rc == RC_OK && reply->node.kind == NODE_DONE_SEG) {
+		if (!reply->bad)
+			closing->stamp = reply->record.stamp;
+	} else if (reply->rc == RC_OK) {
 		closing->samples_ok++;
 		closing->sample_bytes += reply->stat.length;
 	}
@@ -358,6 +364,10 @@ on_results_listed(struct tree *tree, struct read *read, const struct zk_reply *r
 		closing->samples[closing->sample_count++] = sample;
 		read_want(tree, sample);
 	}
+	/* What retention has recorded about the age of the results must remain in the new stamp. */
+	if (closing->done_version > 0)
+		closing->samples[closing->sample_count++] = read_start(tree, REQ_GET,
+		    segment_dir(segment, NODE_DONE_SEG), REC_STAMP, false, on_sampled, segment);
 	closing->samples_left = closing->sample_count;
 	if (!closing->samples_left)
 		close_segment(tree->leader, segment);

@@ -66,8 +66,8 @@ create_default(struct dispatcher *d)
 	struct txn *txn = txn_new(d, "create-queue", on_created, NULL);
 
 	config.queue = (struct rec_queue){ .retain_age_ms = RETAIN_AGE_MS,
-		.retain_count = RETAIN_COUNT,
-		.retain_bytes = RETAIN_BYTES,
+		.retain_count = RETAIN_ANY,
+		.retain_bytes = RETAIN_ANY,
 		.waiting_max = WAITING_DEFAULT_MAX };
 	txn_create(txn, node_of_queue(NODE_QUEUE, name), &config);
 	txn_create(txn, node_of_queue(NODE_TASKS, name), &tail);

@@ -15,10 +15,8 @@
 
 #define DELETES_MAX 250 /* znodes removed by one transaction */
 
-#define BATCHES_MAX 8        /* pending transactions per sweep */
-#define READS_MAX SHARD_SIZE /* children other than results that one sweep tests */
+#define BATCHES_MAX 8 /* pending transactions per sweep */
 #define TRIES_MAX 5
-#define WORTHWHILE_RATIO 4 /* another sweep is worthwhile if more than one in this many children was deleted */
 
 struct child {
 	struct node node;
@@ -26,6 +24,7 @@ struct child {
 	struct sweep *sweep;
 	struct read *read;
 	bool selected;
+	bool unsuccessful; /* a result that has the label of a state */
 	bool open_failure; /* a result that has a label of a failure, and none of a retry or dismissal */
 	bool labelled;     /* a result that has a label, or a label that has a result */
 };
@@ -35,7 +34,7 @@ struct sweep {
 	struct read *list;
 	struct child *children; /* those that belong to zkq */
 	int count, foreign;
-	int read_count, left, selected_count;
+	int left, selected_count;
 	int out; /* the number of pending transactions */
 	int tries;
 	bool failed;
@@ -53,7 +52,7 @@ forget_children(struct dispatcher *d, struct sweep *sweep)
 	}
 	free(sweep->children);
 	sweep->children = NULL;
-	sweep->count = sweep->read_count = sweep->left = sweep->selected_count = 0;
+	sweep->count = sweep->left = sweep->selected_count = 0;
 	sweep->failures = (struct swept_failures){ 0 };
 	sweep->failure_bytes = 0;
 }
@@ -70,9 +69,9 @@ sweep_free(struct dispatcher *d, struct sweep *sweep)
 }
 
 bool
-sweep_is_worthwhile(const struct sweep *sweep)
+sweep_has_failed(const struct sweep *sweep)
 {
-	return sweep->selected_count > sweep->read_count / WORTHWHILE_RATIO;
+	return sweep->children == NULL;
 }
 
 struct swept_failures
@@ -81,7 +80,8 @@ sweep_open_failures(const struct sweep *sweep)
 	struct swept_failures failures = sweep->failures;
 
 	failures.mean_bytes = failures.count ? sweep->failure_bytes / failures.count + 2 * ZNODE_BYTES : 0;
-	failures.children = sweep->count + sweep->foreign - sweep->selected_count;
+	for (int i = 0; i < sweep->count; i++)
+		failures.open_count += sweep->children[i].open_failure && !sweep->children[i].selected;
 	return failures;
 }
 
@@ -190,11 +190,11 @@ applies_to(const char *label, const char *result)
 	return strcmp(label, result) == 0 || (strlen(label) == TOKEN_LEN && strncmp(label, result, TOKEN_LEN) == 0);
 }
 
-/* Sorts the children of done/<seg>, and sets open_failure and labelled. */
+/* Sorts the children of done/<seg>, and sets unsuccessful, open_failure and labelled. */
 static void
 match_labels(struct child *children, int count)
 {
-	const char *labelled = "", *failed = "", *closed = "", *result = "";
+	const char *labelled = "", *unsuccessful = "", *failed = "", *closed = "", *result = "";
 
 	qsort(children, (size_t)count, sizeof *children, compare_children);
 	for (struct child *child = children; child < children + count; child++) {
@@ -203,10 +203,13 @@ match_labels(struct child *children, int count)
 
 		if (child->node.kind != NODE_LABEL) {
 			child->labelled = applies_to(labelled, token) || applies_to(closed, token);
+			child->unsuccessful = strcmp(unsuccessful, token) == 0;
 			child->open_failure = strcmp(failed, token) == 0 && !applies_to(closed, token);
 			continue;
 		}
 		labelled = token;
+		if (label < STATES)
+			unsuccessful = token;
 		if (task_state_is_failure(label) || label == STATE_CANCELLED)
 			failed = token;
 		else if ((label == LABEL_RETRIED || label == LABEL_DISMISSED) && !applies_to(closed, token))
@@ -234,15 +237,24 @@ collect_children(const struct zk_reply *listing, struct child *children)
 	return count;
 }
 
-int
-sweep_count_open_failures(struct dispatcher *d, const struct zk_reply *listing)
+static struct listed_result
+describe_result(const struct child *child)
 {
-	struct child *children = arena_alloc(&d->plan->arena, ((size_t)listing->child_count + 1) * sizeof *children);
-	int open = 0;
+	return (struct listed_result){ &child->node, child->unsuccessful, child->open_failure };
+}
 
-	for (int i = collect_children(listing, children) - 1; i >= 0; i--)
-		open += children[i].open_failure;
-	return open;
+const struct listed_result *
+sweep_list_results(struct arena *arena, const struct zk_reply *listing, int *count)
+{
+	struct child *children = arena_alloc(arena, ((size_t)listing->child_count + 1) * sizeof *children);
+	struct listed_result *results = arena_alloc(arena, ((size_t)listing->child_count + 1) * sizeof *results);
+	const int child_count = collect_children(listing, children);
+
+	*count = 0;
+	for (int i = 0; i < child_count; i++)
+		if (children[i].node.kind == NODE_RESULT)
+			results[(*count)++] = describe_result(&children[i]);
+	return results;
 }
 
 /* Returns whether an open failure is young enough to stay, and counts it if so. */
@@ -299,19 +311,21 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	sweep->count = collect_children(reply, sweep->children);
 	sweep->foreign = reply->child_count - sweep->count;
 	for (int i = 0; i < sweep->count; i++) {
-		struct child *child = &sweep->children[(conf->turn + (uint32_t)i) % (uint32_t)sweep->count];
+		struct child *child = &sweep->children[i];
+		const struct listed_result result = describe_result(child);
 
 		child->sweep = sweep;
 		child->node.text = child->text = xstrdup(child->node.text);
 		if (child->node.kind == NODE_LABEL) {
 			/* Without its labels, a failure would be missing from lists, or could be retried twice. */
 			child->selected = !child->labelled;
+		} else if (conf->spares && conf->spares(conf->owner, &result)) {
+			child->selected = false;
 		} else if (!conf->test && !(child->open_failure && conf->keeps_failures)) {
 			child->selected = true;
-		} else if (sweep->left < READS_MAX || child->node.kind == NODE_RESULT) {
-			child->read = read_start(tree, conf->record_kind == REC_NONE ? REQ_EXISTS : REQ_GET,
-			    child->node, conf->record_kind, false, on_child_read, child);
-			sweep->read_count = ++sweep->left;
+		} else {
+			child->read = read_start(tree, REQ_EXISTS, child->node, REC_NONE, false, on_child_read, child);
+			sweep->left++;
 		}
 	}
 	if (!sweep->left)
@@ -324,7 +338,6 @@ sweep_new(struct dispatcher *d, const struct sweep_conf *conf)
 	struct sweep *sweep = xcalloc(1, sizeof *sweep);
 
 	assert(conf->end);
-	assert(conf->test || conf->record_kind == REC_NONE);
 	sweep->conf = *conf;
 	sweep->list = read_start(d->tree, REQ_LIST, conf->parent_znode, REC_NONE, false, on_listed, sweep);
 	return sweep;

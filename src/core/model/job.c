@@ -78,7 +78,25 @@ data_record(struct arena *arena, const struct job_plan *job, uint32_t seg, const
 		    .outline = arena_string(arena, job->outline) } };
 }
 
-/* Adds the condition that keeps the results of the job's own members, whose segments are known only now. */
+/* Returns whether a member may receive the files of members that have not succeeded. */
+static bool
+may_receive_from_failures(const struct job_plan *job)
+{
+	if (!job->passes_files)
+		return false;
+	for (const struct job_part *part = job->parts; part < job->parts + job->part_count; part++) {
+		for (int i = 0; i < part->member_count; i++) {
+			const struct job_stage *stage = part->members[i].stage;
+
+			for (int k = 0; k < stage->condition_count; k++)
+				if (stage->conditions[k].kind == CONDITION_NEEDS_ANY)
+					return true;
+		}
+	}
+	return false;
+}
+
+/* Adds the condition that keeps the results of all the job's own members, whose segments are known only now. */
 static void
 add_keep_condition(struct plan *plan, struct zk_request *multi, const struct task_id *id, const struct job_plan *job,
     const struct rec_job_data *data)
@@ -119,7 +137,7 @@ add_job_commit(struct plan *plan, struct zk_request *multi, const char *queue, u
 	for (int i = 0; i < job->condition_count; i++)
 		add_create(plan, multi, condition_copy(plan, queue, seg, token, job->conditions[i]), 0,
 		    job->conditions[i].kind == CONDITION_HOLD ? &remark : NULL);
-	if (job->passes_files)
+	if (may_receive_from_failures(job))
 		add_keep_condition(plan, multi, &record.job.id, job, &data.job_data);
 }
 

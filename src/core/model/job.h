@@ -52,6 +52,7 @@ struct job_plan {
 	const char *shared, *stages, *outline; /* as in struct rec_job_data */
 	const char *numbers, *retry_of;        /* likewise */
 	bool passes_files;                     /* members receive the files of other members */
+	int64_t kept_members;                  /* for a retry: the members that it does not repeat */
 	struct task_id replaces;               /* as in struct submit_task */
 	uint64_t fingerprint;                  /* as in struct rec_key */
 };

@@ -26,7 +26,7 @@ enum node_kind {
 	 */
 	NODE_CLAIM,
 	NODE_ORDER,       /* R/assign/<worker>.<inc>/o:<n>:<verb>: the leader's order about claim n, such as kill */
-	NODE_QUEUES,      /* R/queues */
+	NODE_QUEUES,      /* R/queues: data = the memory budget */
 	NODE_QUEUE,       /* R/queues/<queue>: data = configuration */
 	NODE_SIGNING_KEY, /* R/queues/<queue>/signing-key: the secret for signatures, which workers cannot read */
 	NODE_QUEUE_PAUSE, /* R/queues/<queue>/pause: has data while the queue is paused; its team may write it */
@@ -103,7 +103,7 @@ enum condition_kind {
 	CONDITION_AFTER,      /* the named task has succeeded */
 	CONDITION_AFTER_ANY,  /* the named task has ended in any state */
 	CONDITION_AFTER_FAIL, /* the named task has ended, and at least one after-fail dependency has failed */
-	CONDITION_KEEP,       /* always met: retention keeps the results of these segments, which the task receives */
+	CONDITION_KEEP,       /* always met: retention keeps the results of these segments, which the task needs */
 	CONDITION_TURN,       /* the leader has admitted this try of a schedule's run */
 	/* For a member of a job: */
 	CONDITION_NEEDS,     /* the members with these numbers have succeeded */

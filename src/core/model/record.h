@@ -50,6 +50,7 @@ enum record_kind {
 	REC_PAUSE,     /* NODE_QUEUE_PAUSE */
 	REC_CHANGES,   /* NODE_SCHEDULES */
 	REC_STORE,     /* NODE_STORE_INSTANCE, NODE_STOREKEYS: the part that the leader needs */
+	REC_BUDGET,    /* NODE_QUEUES */
 	REC_KINDS
 };
 
@@ -622,14 +623,39 @@ struct rec_class {
 };
 
 struct rec_stamp {
-	int64_t count; /* number of results in done/<seg> when the segment was deleted */
-	int64_t bytes; /* their size, estimated from a sample */
-	bool removing; /* retention has begun to remove the results (data version 2 or higher) */
-	/*
-	 * The znode has data version 2 or higher although its results are not due for removal: the segment still had
-	 * tasks when it was marked, or this record was written twice.
-	 */
-	bool results_intact;
+	int64_t count;       /* number of results in done/<seg> when the segment was deleted */
+	int64_t bytes;       /* their size, estimated from a sample */
+	bool removing;       /* retention has begun to remove the results (data version 2 or higher) */
+	bool results_intact; /* the znode has data version 2 or higher, although not all results are due for removal */
+	int keepers; /* unfinished jobs that have results here, plus one if a CONDITION_KEEP names the segment */
+	/* Results age from this time at the earliest: the closing of the segment or the end of a keeper. */
+	int64_t since_ms;
+};
+
+/* The parts of the memory budget that retention cannot free, and that are therefore limited by refusals. */
+enum account {
+	ACCOUNT_TASKS,       /* unfinished tasks and jobs, with the results that they keep or will keep */
+	ACCOUNT_KEYS,        /* idempotency keys within their minimum lifetime, */
+	ACCOUNT_RANDOM_KEYS, /* and the same for those that clients have generated */
+	ACCOUNT_SCHEDULES,
+	ACCOUNTS
+};
+
+struct rec_usage {
+	const char *queue;
+	int64_t bytes[ACCOUNTS];
+	int64_t lost_ms; /* when results that unfinished work needed were last removed, server clock; 0 = not lately */
+};
+
+/* The leader's estimates of the server memory in bytes; see core/model/budget.h. */
+struct rec_budget {
+	int64_t limit;      /* 0 = TREE_BYTES */
+	int64_t used_bytes; /* without reservations */
+	int64_t result_count, result_bytes;
+	int queue_count;
+	int64_t bytes[ACCOUNTS];       /* of all queues */
+	const struct rec_usage *usage; /* a queue that uses little is omitted */
+	int usage_count;
 };
 
 struct rec_moved {
@@ -641,6 +667,7 @@ struct rec_moved {
 			char token[TOKEN_MAX + 1];
 		}; /* the members of id, for direct access */
 	};
+	bool duplicate; /* id is that of an earlier task with the same idempotency key */
 };
 
 struct rec_remark {
@@ -1025,6 +1052,7 @@ struct record {
 		struct rec_history history;
 		struct rec_changes changes;
 		struct rec_store store;
+		struct rec_budget budget;
 	};
 };
 

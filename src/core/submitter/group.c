@@ -328,11 +328,25 @@ add_submit(struct plan *plan, struct zk_request *multi, const struct group *grou
 		add_conditions(plan, multi, group, group->items[i]);
 }
 
+/* Reads the idempotency key, or the label that has a copy of it. */
+static void
+read_key(struct submitter *s, struct group *group, struct node node, struct plan *plan)
+{
+	assert(group->items[0]->key);
+	group_begin(s, group, GROUP_KEY);
+	plan_get(plan, TAG_KEY_GET, group->series, node, REC_KEY, false);
+}
+
 void
 group_send(struct submitter *s, struct group *group, struct plan *plan)
 {
 	assert(group->state == GROUP_WAITING && group->queue->state == TAIL_KNOWN);
 	assert(s->connected && group->item_count > 0);
+	if (group->no_key_room) {
+		/* A repeated submission needs no room, and must learn the id of its task. */
+		read_key(s, group, node_of_hash(NODE_KEY, group->queue->name, group->items[0]->idempotency_hash), plan);
+		return;
+	}
 	group_begin(s, group, GROUP_SENT);
 	group->seg = group->queue->tail;
 	group->session = s->session;
@@ -384,13 +398,45 @@ create_parent(struct submitter *s, struct group *group, struct node parent, stru
 	add_create(plan, plan_multi(plan, "create-parent", TAG_CREATE_PARENT, group->series), parent, 0, NULL);
 }
 
-/* Reads the idempotency key, or the label that has a copy of it. */
-static void
-read_key(struct submitter *s, struct group *group, struct node node, struct plan *plan)
+/* ---- the memory budget ---- */
+
+static const char *
+check_key_room(const struct submit_queue *queue, const char *key)
 {
-	assert(group->items[0]->key);
-	group_begin(s, group, GROUP_KEY);
-	plan_get(plan, TAG_KEY_GET, group->series, node, REC_KEY, false);
+	return key ? budget_check_key_room(&queue->budget, budget_key_account(key)) : NULL;
+}
+
+static bool
+admit_job(struct submitter *s, struct group *group, const struct job_plan *job, struct plan *plan)
+{
+	const struct submit_queue *queue = group->queue;
+	const char *why = budget_check_job_size(&plan->arena, &queue->budget, job);
+
+	if (why) {
+		group_refuse(s, group, REFUSED_SIZE, why, plan);
+		return false;
+	}
+	why = budget_check_job_room(&plan->arena, &queue->budget, job);
+	if (!why)
+		why = check_key_room(queue, job->entry.key);
+	if (why)
+		group_refuse(s, group, REFUSED_FULL, why, plan);
+	return why == NULL;
+}
+
+bool
+group_admit(struct submitter *s, struct group *group, struct plan *plan)
+{
+	struct submit_queue *queue = group->queue;
+	const struct item *item = group->items[0];
+
+	assert(group->state == GROUP_WAITING);
+	queue->budget_credit -= submission_budget_bytes(item);
+	if (item->job.kind == JOB_BEGIN)
+		return admit_job(s, group, item->job.plan, plan);
+	if (item->job.kind == JOB_NONE)
+		group->no_key_room = check_key_room(queue, item->key);
+	return true;
 }
 
 /* ---- replies to the submit transaction ---- */
@@ -586,6 +632,8 @@ on_key_reply(struct submitter *s, struct group *group, const struct core_event *
 	assert(group->state == GROUP_KEY);
 	if (event->reply.tag == TAG_KEY_GET && event->reply.rc == RC_OK)
 		group_answer_key(s, group, &event->reply, plan);
+	else if (event->reply.rc == RC_NONODE && group->no_key_room)
+		group_refuse(s, group, REFUSED_FULL, group->no_key_room, plan);
 	else if (event->reply.tag == TAG_KEY_GET && event->reply.rc == RC_NONODE)
 		group_set_state(s, group, GROUP_WAITING); /* the leader has just removed the expired key */
 	else

@@ -45,7 +45,8 @@ struct group {
 		const char *text; /* borrowed from an item */
 	} classes[MULTI_TASKS_MAX];
 	int class_count;
-	int class_missing; /* in GROUP_CLASS: index of the missing class in classes */
+	int class_missing;       /* in GROUP_CLASS: index of the missing class in classes */
+	const char *no_key_room; /* if not NULL, the refusal of its only task unless the idempotency key exists */
 	/* The remaining members are used in GROUP_UNKNOWN, to find out whether the tasks were stored. */
 	bool settled;       /* the submit request whose reply was lost can no longer be applied */
 	int64_t settled_ms; /* if closing the segment failed: when the old session is certainly over; 0 = not set */
@@ -56,6 +57,8 @@ struct group {
 
 /* Forms a new group from the tasks at the head of the queue, which must not be empty. The queue owns the group. */
 struct group *group_form(struct submitter *s, struct submit_queue *queue);
+/* Applies the memory budget to a new group. Returns false if it has refused and freed the group. */
+bool group_admit(struct submitter *s, struct group *group, struct plan *plan);
 /* Sends a group in GROUP_WAITING to the open segment of its queue. */
 void group_send(struct submitter *s, struct group *group, struct plan *plan);
 /* Handles a reply to one of the group's current ZooKeeper requests. May free the group. */

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <utlist.h>
 
+#include "core/model/budget.h"
 #include "core/model/retry.h"
 #include "core/submitter/answer.h"
 #include "core/util/alloc.h"
@@ -84,6 +85,16 @@ submission_new(struct submitter *s, const struct call *call)
 	return owner;
 }
 
+int64_t
+submission_budget_bytes(const struct item *item)
+{
+	if (item->job.kind == JOB_BEGIN)
+		return budget_job_bytes(item->job.plan);
+	if (item->job.kind == JOB_NONE && item->key)
+		return KEY_TYPICAL_BYTES;
+	return 0;
+}
+
 void
 submission_free(struct submission *submission)
 {
@@ -97,6 +108,11 @@ submission_answer(struct submitter *s, struct item *item, enum answer_kind kind,
 {
 	struct submission *owner = item->owner;
 
+	if (code == REFUSED_FULL && item->job.kind && !text && !item->forgotten)
+		text = arena_printf(&plan->arena,
+		    "no room for a job of %d tasks, and none of them was accepted; try again later, or "
+		    "raise the queue's waiting_max and the dispatchers' --tree-memory",
+		    item->job.plan->size);
 	assert(owner->open > 0 && item == &owner->items[item->index]);
 	assert(kind == ANSWER_REFUSED || item->token[0]);
 	if (!item->forgotten) {

@@ -46,3 +46,8 @@ struct submission *submission_new(struct submitter *s, const struct call *call);
 void submission_answer(struct submitter *s, struct item *item, enum answer_kind kind, uint32_t seg,
     enum refused_code code, const char *text, struct plan *plan);
 void submission_free(struct submission *submission);
+/*
+ * Returns the room that an item needs in the published memory budget: for its idempotency key, or for the whole job
+ * that it begins. Other items need none, because only the flag of a full queue stops them.
+ */
+int64_t submission_budget_bytes(const struct item *item);

@@ -92,16 +92,21 @@ send_groups(struct submitter *s, struct submit_queue *queue, const struct core_e
 	struct group *group = queue->groups;
 
 	assert(queue->state == TAIL_KNOWN);
-	for (; s->in_flight < SUBMITS_IN_FLIGHT_MAX; group = group->next) {
+	while (s->in_flight < SUBMITS_IN_FLIGHT_MAX) {
 		if (!group) {
 			if (!queue->first || !submit_queue_has_room(s, queue, event, plan))
 				return;
-			group = group_form(s, queue);
+			struct group *formed = group_form(s, queue);
+
+			if (!group_admit(s, formed, plan))
+				continue;
+			group = formed;
 		}
 		if (group->state == GROUP_WAITING)
 			group_send(s, group, plan);
-		else if (group->state < GROUP_SENT || group->seg != queue->tail)
+		if (group->state < GROUP_SENT || group->seg != queue->tail)
 			return; /* to preserve order, later groups wait for the outcome of this one */
+		group = group->next;
 	}
 }
 

@@ -15,6 +15,9 @@
 #define FULL_RECHECK_MS 1000
 /* After submitting this much payload, check again whether the queue is full. */
 #define ROOM_RECHECK_BYTES (1024 * 1024)
+/* The budget is read again after this time, or when this client alone has used this fraction of it. */
+#define BUDGET_VALID_MS 500
+#define BUDGET_CREDIT_SHARE 512
 /* How long cached queue state remains valid, even if a segment is closed meanwhile. */
 #define CACHE_VALID_MS 5000
 /*
@@ -170,6 +173,12 @@ exceeds_memory_budget(const struct submit_queue *queue)
 	return queue->first && live_estimate(queue) * (ZNODE_BYTES + (int64_t)queue->first->len) > QUEUE_BYTES;
 }
 
+static bool
+needs_budget(const struct submit_queue *queue)
+{
+	return queue->first && submission_budget_bytes(queue->first) > 0;
+}
+
 static void
 read_tail(struct submitter *s, struct submit_queue *queue, struct plan *plan)
 {
@@ -179,10 +188,13 @@ read_tail(struct submitter *s, struct submit_queue *queue, struct plan *plan)
 	assert(queue->state == TAIL_UNKNOWN || queue->state == TAIL_KNOWN);
 	set_state(queue, TAIL_READING, series_new(s));
 	queue->error = TAIL_ERROR_NONE;
+	queue->budget_credit = 0;
 	if (queue->sync)
 		plan_sync(plan, TAG_QUEUE_SYNC, queue->series, tasks);
 	plan_get(plan, TAG_QUEUE_TAIL, queue->series, tasks, REC_TAIL, false);
 	plan_get(plan, TAG_QUEUE_CONFIG, queue->series, node_of_queue(NODE_QUEUE, queue->name), REC_QUEUE, false);
+	if (needs_budget(queue))
+		plan_get(plan, TAG_QUEUE_BUDGET, queue->series, node_plain(NODE_QUEUES), REC_BUDGET, false);
 	if (!queue->signing_key[0])
 		plan_get(plan, TAG_QUEUE_SIGNING_KEY, queue->series, node_of_queue(NODE_SIGNING_KEY, queue->name),
 		    REC_BYTES, true);
@@ -367,6 +379,16 @@ on_config_reply(struct submit_queue *queue, const struct zk_reply *reply)
 		queue->waiting_max = config->waiting_max;
 }
 
+/* If the record cannot be read, the default budget applies. */
+static void
+on_budget_reply(struct submit_queue *queue, const struct zk_reply *reply)
+{
+	static const struct rec_budget none;
+
+	queue->budget = budget_of_queue(reply->rc == RC_OK && !reply->bad ? &reply->record.budget : &none, queue->name);
+	queue->budget_credit = queue->budget.limit / BUDGET_CREDIT_SHARE + 1;
+}
+
 static void
 on_signing_key_reply(struct submit_queue *queue, const struct zk_reply *reply)
 {
@@ -383,6 +405,8 @@ on_read_reply(struct submitter *s, struct submit_queue *queue, const struct core
 	assert((queue->state == TAIL_READING || queue->state == TAIL_MISSING) && queue->left > 0);
 	if (series_unanswered(s, event))
 		set_tail_error(queue, TAIL_ERROR_NO_ANSWER);
+	else if (reply->tag == TAG_QUEUE_BUDGET)
+		on_budget_reply(queue, reply);
 	else if (reply->rc == RC_NOAUTH)
 		set_tail_error(queue, TAIL_ERROR_FORBIDDEN);
 	else if (reply->tag == TAG_QUEUE_TAIL)
@@ -459,7 +483,12 @@ submit_queue_has_room(struct submitter *s, struct submit_queue *queue, const str
 	     full = queue->full || exceeds_waiting_max(queue, live_estimate(queue));
 
 	assert(queue->state == TAIL_KNOWN && queue->first);
-	if (!full && over_budget && event->now_ms >= queue->leader_checked_until_ms) {
+	if (needs_budget(queue) && (queue->budget_credit <= 0 || event->now_ms >= queue->read_ms + BUDGET_VALID_MS)) {
+		read_tail(s, queue, plan);
+	} else if (queue->first->job.kind == JOB_BEGIN &&
+	    budget_job_bytes(queue->first->job.plan) > budget_job_limit(&queue->budget)) {
+		return true; /* group_admit() has the better reason for the refusal */
+	} else if (!full && over_budget && event->now_ms >= queue->leader_checked_until_ms) {
 		set_state(queue, TAIL_READING, series_new(s));
 		plan_list(plan, TAG_QUEUE_LEADER, queue->series, node_plain(NODE_CANDIDATES), false);
 	} else if (!full && queue->sent_bytes >= ROOM_RECHECK_BYTES) {

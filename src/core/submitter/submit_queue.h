@@ -5,6 +5,7 @@
  */
 #pragma once
 
+#include "core/model/budget.h"
 #include "core/submitter/state.h"
 
 enum tail_state {
@@ -60,6 +61,8 @@ struct submit_queue {
 	uint32_t count_tail;
 	int64_t accepted; /* tasks of this client accepted since count was taken */
 	int64_t full_until_ms;
+	struct budget budget;  /* as the leader has published it; read only for jobs and idempotency keys */
+	int64_t budget_credit; /* bytes that this client may still submit before it reads the budget again */
 
 	/*
 	 * Why tasks cannot be sent, or REFUSED_NONE if they can. submit.c refuses the waiting tasks with this code and

@@ -7,6 +7,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "core/model/budget.h"
 #include "core/placement/reason.h"
 #include "core/tree/class.h"
 #include "core/tree/condition.h"
@@ -362,6 +363,30 @@ count_waiting(const struct queue *queue)
 	return count - queue->claimed - queue->held;
 }
 
+static void
+check_room(struct problem_list *list, const struct tree *tree, const struct queue *queue, int64_t waiting)
+{
+	const struct budget budget = budget_of_queue(&tree->budget, queue->name);
+	const char *full = budget_check_key_room(&budget, ACCOUNT_KEYS);
+
+	if (!full)
+		full = budget_check_key_room(&budget, ACCOUNT_RANDOM_KEYS);
+	if (queue->marked_full)
+		full = "its tasks have used up their budget of the ZooKeeper servers' memory; add workers, submit "
+		       "smaller tasks, or raise the dispatchers' --tree-memory";
+	if (full)
+		report_queue(list, PROBLEM_QUEUE_FULL, queue, full);
+	else if (queue->waiting_max > 0 && waiting * 100 / NEARLY_FULL_PERCENT > queue->waiting_max)
+		report_queue(list, PROBLEM_QUEUE_NEARLY_FULL, queue,
+		    arena_printf(list->arena, "%s waiting, and it accepts at most %lld; start more workers",
+			problem_count_text(list->arena, waiting, "task"), (long long)queue->waiting_max));
+	if (budget.lost_ms && list->now_ms < budget.lost_ms + PROBLEM_PERIOD_MS)
+		report_queue(list, PROBLEM_RESULTS_REMOVED, queue,
+		    "they outgrew the budget of the ZooKeeper servers' memory; submit smaller jobs, or raise the "
+		    "dispatchers' --tree-memory")
+		    ->since_ms = budget.lost_ms;
+}
+
 void
 diagnose_queue(struct problem_list *list, const struct tree *tree, const struct queue *queue)
 {
@@ -374,14 +399,7 @@ diagnose_queue(struct problem_list *list, const struct tree *tree, const struct 
 	if (unreadable)
 		report_queue(list, PROBLEM_QUEUE_UNREADABLE, queue, "some of its tasks may not be shown")->cause =
 		    arena_printf(list->arena, "not allowed to read %s", unreadable);
-	if (queue->marked_full)
-		report_queue(list, PROBLEM_QUEUE_FULL, queue,
-		    "its tasks have used up their budget of the ZooKeeper servers' memory; add workers, submit "
-		    "smaller tasks, or raise the dispatchers' --tree-memory");
-	else if (queue->waiting_max > 0 && waiting * 100 / NEARLY_FULL_PERCENT > queue->waiting_max)
-		report_queue(list, PROBLEM_QUEUE_NEARLY_FULL, queue,
-		    arena_printf(list->arena, "%s waiting, and it accepts at most %lld; start more workers", tasks,
-			(long long)queue->waiting_max));
+	check_room(list, tree, queue, waiting);
 	if (queue->paused && queue->pause_end_ms == NEVER &&
 	    (waiting > 0 || list->now_ms > queue->paused_ms + PAUSE_FORGOTTEN_MS))
 		report_queue(list, PROBLEM_QUEUE_PAUSED, queue,

@@ -29,6 +29,29 @@ job_changed(struct tree *tree, struct job *job)
 	job->due = true;
 }
 
+static void
+on_data_sampled(struct tree *tree, struct read *read, const struct zk_reply *reply)
+{
+	struct job *job = job_find(read->owner, reply->node.task.token);
+
+	if (job && reply->rc == RC_OK) {
+		job->data_bytes = reply->stat.length;
+		tree->size_changed = true;
+	}
+	read_free(tree, read);
+}
+
+/* Reads the size of the job's shared files and stages, for the memory budget. */
+static void
+sample_data(struct tree *tree, const struct job *job)
+{
+	struct read *read = read_new(tree, REQ_EXISTS, node_job(NODE_JOB_DATA, job->queue->name, job->token), REC_NONE,
+	    false, on_data_sampled, job->queue);
+
+	read->late = true;
+	read_want(tree, read);
+}
+
 /*
  * Handles the job's record. It is read only after another znode of the job was seen, and is never created later, so a
  * missing record means that the job was abandoned or has ended.
@@ -48,7 +71,10 @@ on_record_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	} else if (reply->rc == RC_NONODE) {
 		job->status = JOB_MISSING;
 	} else if (reply->rc == RC_OK && !reply->bad) {
+		if (job->status != JOB_ACCEPTED && !tree->once)
+			sample_data(tree, job);
 		job->status = JOB_ACCEPTED;
+		job->record_bytes = reply->stat.length;
 		job->record = reply->record.job;
 		if (job->record.started_ms)
 			job->started_ms = job->record.started_ms;
@@ -111,6 +137,7 @@ job_free(struct tree *tree, struct job *job)
 		DL_DELETE(tree->jobs_due, job);
 	HASH_DEL(job->queue->jobs, job);
 	tree->job_count--;
+	tree->size_changed = true;
 	read_free(tree, job->read);
 	free(job->blocks);
 	free(job->pinned);
@@ -242,6 +269,14 @@ job_next_failure(const struct job *job, uint32_t *number)
 			return block->ends[*number % MULTI_TASKS_MAX];
 	}
 	return STATE_DONE;
+}
+
+bool
+job_has_end_mark(const struct job *job, uint32_t number)
+{
+	const struct member_block *block = find_block(job, number);
+
+	return block && block->ends[number % MULTI_TASKS_MAX] > STATE_DONE;
 }
 
 struct task *

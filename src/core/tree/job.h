@@ -69,9 +69,10 @@ struct job {
 	bool due;
 	struct read *read; /* read of the job's record */
 	enum job_status status;
-	struct rec_job record; /* as last read or written */
-	struct task *entry;    /* NULL = not seen yet, or ended */
-	int64_t started_ms;    /* as in struct rec_job */
+	struct rec_job record;            /* as last read or written */
+	struct task *entry;               /* NULL = not seen yet, or ended */
+	int64_t started_ms;               /* as in struct rec_job */
+	int32_t record_bytes, data_bytes; /* sizes of the data of its two znodes; 0 = not known */
 	/* Members: */
 	struct member_block **blocks; /* indexed by number / MULTI_TASKS_MAX; may contain NULL */
 	uint32_t block_count;
@@ -110,6 +111,8 @@ void job_free(struct tree *tree, struct job *job);
 void job_changed(struct tree *tree, struct job *job);
 /* Returns the live member with this number, or NULL. */
 struct task *job_member(const struct job *job, uint32_t number);
+/* Returns whether the member with this number is known to have ended in a state other than done. */
+bool job_has_end_mark(const struct job *job, uint32_t number);
 /* Advances *number to the next member that has failed, and returns its state. Returns STATE_DONE if there is none. */
 enum task_state job_next_failure(const struct job *job, uint32_t *number);
 /* Returns the live member with the lowest number, or NULL. */

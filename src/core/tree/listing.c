@@ -164,6 +164,7 @@ apply_listing(struct tree *tree, struct read *read, const struct zk_reply *reply
 			node.task = *name;
 			size_sample(tree, queue, &node, segment->task_count == 1);
 			unbatched++;
+			queue->single_tasks++;
 		}
 		task->retry_known = !segment->retries;
 		if (!segment->retries)
@@ -176,6 +177,8 @@ apply_listing(struct tree *tree, struct read *read, const struct zk_reply *reply
 		resolve_uncertain_tasks(tree, segment, read->sent, names);
 	inspect_conditions(tree, segment);
 	segment->final = reply->stat.version > 0;
+	if (segment->final)
+		segment->closed_ms = reply->stat.mtime_ms;
 	if (!segment->final && !read->watch && !tree->once) {
 		read->watch = true; /* the segment was assumed closed but is open, so watch it */
 		read_want(tree, read);

@@ -29,8 +29,8 @@ set_defaults(struct queue *queue)
 {
 	queue->waiting_max = WAITING_DEFAULT_MAX;
 	queue->retain_age_ms = RETAIN_AGE_MS;
-	queue->retain_count = RETAIN_COUNT;
-	queue->retain_bytes = RETAIN_BYTES;
+	queue->retain_count = RETAIN_ANY;
+	queue->retain_bytes = RETAIN_ANY;
 	queue->round.limit = 0;
 	queue->round.weight = 1;
 	queue->round.policy = POLICY_UNSET;

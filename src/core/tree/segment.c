@@ -165,6 +165,7 @@ segment_drop(struct tree *tree, struct segment *segment, struct task *task)
 
 	assert(i < segment->task_count && segment->tasks[i] == task);
 	segment->task_count--;
+	segment->tasks_gone++;
 	segment_retry_size(task, 0);
 	tree->size_changed = true;
 	memmove(&segment->tasks[i], &segment->tasks[i + 1], (segment->task_count - i) * sizeof *segment->tasks);
@@ -195,7 +196,7 @@ segment_forget_samples(struct tree *tree, struct segment *segment)
 {
 	struct closing *closing = &segment->closing;
 
-	assert(closing->sample_count <= SAMPLES_MAX);
+	assert(closing->sample_count <= SAMPLES_MAX + 1);
 	for (int i = 0; i < closing->sample_count; i++)
 		read_free(tree, closing->samples[i]);
 	closing->sample_count = closing->samples_left = closing->samples_ok = 0;

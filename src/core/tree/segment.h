@@ -33,7 +33,8 @@ struct closing {
 	int32_t done_version; /* version of done/<seg> when its results were listed */
 	bool stuck_logged;
 	struct read *results;
-	struct read *samples[SAMPLES_MAX];
+	struct read *samples[SAMPLES_MAX + 1]; /* of results, and of done/<seg> */
+	struct rec_stamp stamp;                /* the data of done/<seg>, if retention has written it */
 	int sample_count, samples_left, samples_ok;
 	int64_t sample_bytes, result_count, label_count;
 	/* After a failure, the earliest time for the next deletion. */
@@ -52,8 +53,10 @@ struct segment {
 	bool listed, retries_listed, final;
 	bool relisted; /* a new listing has arrived; request_run() must check again */
 	bool gone;
-	bool in_tree; /* present in the listing of tasks/ that is being processed */
-	bool counted; /* counted in queue->unread */
+	int64_t closed_ms;   /* if final: when the segment was closed, on the servers' clock */
+	uint32_t tasks_gone; /* number of tasks that have left it */
+	bool in_tree;        /* present in the listing of tasks/ that is being processed */
+	bool counted;        /* counted in queue->unread */
 	/* list->sent when leader/class_cleanup.c asked for a fresh listing, to prove classes unused */
 	uint32_t unused_mark;
 	int64_t retry_bytes;   /* server memory used by the retry records of the tasks */

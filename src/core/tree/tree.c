@@ -10,6 +10,7 @@
 
 #include "core/tree/age.h"
 #include "core/tree/awaited_lookup.h"
+#include "core/tree/budget_record.h"
 #include "core/tree/job_gate.h"
 #include "core/tree/limit.h"
 #include "core/tree/queue.h"
@@ -53,8 +54,10 @@ check_workers(struct tree *tree)
 			return;
 	tree->workers_ready = true;
 	tree->place_due = true;
-	if (!tree->no_queues)
-		read_want(tree, tree->queue_list);
+	if (tree->no_queues)
+		return;
+	read_want(tree, tree->queue_list);
+	budget_record_start(tree);
 }
 
 void
@@ -73,6 +76,7 @@ tree_stop(struct tree *tree)
 	read_free_all(tree);
 	worker_forget_numbers(tree);
 	free(tree->round.workers);
+	arena_free(&tree->budget_arena);
 	assert(!tree->waiting && !tree->claimed && !tree->frozen);
 	assert(!tree->held && !tree->bound && !tree->quarantined);
 	assert(!tree->delayed.count && !tree->times.count);

@@ -6,10 +6,13 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "core/model/budget.h"
 #include "lib/diagnosis/finding.h"
 
-#define INBOX_OLD_MS 60000 /* a leader moves tasks within seconds */
+#define INBOX_OLD_MS 60000   /* a leader moves tasks within seconds */
+#define MEAN_RESULTS_MIN 100 /* the mean size of fewer results is not typical */
 
 #define ROOT(facts) TEXT("path", (facts)->root)
 #define KEY_ADVICE(facts) TEXT("key_advice", (facts)->key_advice)
@@ -273,6 +276,24 @@ check_schedules(const struct checker *checker)
 	if (json_array_size(all))
 		REPORT(checker, LEVEL_OK, "SchedulesOk", "schedules", "{schedules}, {paused} of them paused",
 		    .values = { NUMBER("schedules", json_array_size(all)), NUMBER("paused", others + 1) });
+}
+
+void
+check_memory(const struct checker *checker)
+{
+	const struct rec_budget *record = &checker->facts->budget;
+	const struct budget budget = budget_of_queue(record, "");
+	const int64_t room = budget_history_room(budget.limit, record->used_bytes - record->result_bytes);
+	int64_t result_bytes = RESULT_TYPICAL_BYTES;
+
+	if (record->result_count >= MEAN_RESULTS_MIN)
+		result_bytes = MAX(record->result_bytes / record->result_count, ZNODE_BYTES);
+	REPORT(checker, LEVEL_OK, "MemoryOk", "memory",
+	    "{used_percent}% of --tree-memory={tree_mib}M in use; the history holds about {results} results, "
+	    "which is a week of {daily_tasks} tasks a day",
+	    .values = { NUMBER("used_percent", record->used_bytes * 100 / budget.limit),
+		NUMBER("tree_mib", budget.limit >> 20), NUMBER("results", budget_round_count(room / result_bytes)),
+		NUMBER("daily_tasks", budget_round_count(room / result_bytes / 7)) });
 }
 
 void

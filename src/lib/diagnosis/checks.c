@@ -42,6 +42,7 @@ static const struct {
 	{ "release", NEEDS_TREE, check_release, SETUP },
 	{ "queues", NEEDS_TREE, check_queues, INCIDENT },
 	{ "schedules", NEEDS_TREE, check_schedules, SETUP },
+	{ "memory", NEEDS_TREE, check_memory, SETUP },
 	{ "quotas", NEEDS_TREE, check_quotas, SETUP },
 	{ "children", NEEDS_TREE, check_parents, INCIDENT },
 	{ "foreign", NEEDS_TREE, check_foreign_znodes, INCIDENT },

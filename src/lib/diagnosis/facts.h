@@ -9,6 +9,7 @@
 #include <stdint.h>
 
 #include "base/members.h"
+#include "core/model/record.h"
 #include "core/util/arena.h"
 #include "zk/trust.h"
 
@@ -96,6 +97,8 @@ struct facts {
 	struct fact_znodes open_schedules;
 	int64_t unchecked_acls;     /* znodes whose ACLs were not read because of the size of the tree; a lower bound */
 	struct fact_znodes foreign; /* znodes whose names do not belong in the tree */
+
+	struct rec_budget budget;
 
 	int stalled;            /* tasks that could start, but that the leader does not assign */
 	int64_t stalled_ms;     /* how long they were watched */

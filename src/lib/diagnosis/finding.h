@@ -82,6 +82,7 @@ void check_enforcement(const struct checker *checker);
 void check_release(const struct checker *checker);
 void check_queues(const struct checker *checker);
 void check_schedules(const struct checker *checker);
+void check_memory(const struct checker *checker);
 void check_parents(const struct checker *checker);
 void check_foreign_znodes(const struct checker *checker);
 

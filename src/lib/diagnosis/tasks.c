@@ -11,6 +11,7 @@
 #include "core/tree/task.h"
 #include "lib/diagnosis/doctor.h"
 #include "lib/diagnosis/problems.h"
+#include "lib/reader/budget.h"
 #include "lib/reader/describe.h"
 
 #define PAUSE_FIRST_MS 500 /* between two snapshots; it doubles each time */
@@ -95,7 +96,7 @@ doctor_read_tasks(struct doctor *doctor)
 	struct facts *facts = &doctor->facts;
 	struct diagnosis diagnosis;
 	struct survey survey = { .facts = facts, .snapshot = &diagnosis.list.snapshot };
-	const int error = diagnosis_run(doctor->call, 0, &diagnosis);
+	int error = diagnosis_run(doctor->call, 0, &diagnosis);
 
 	if (error == ZKQ_OK)
 		observer_evaluate(survey.snapshot->observer, evaluate_first, &survey);
@@ -106,6 +107,8 @@ doctor_read_tasks(struct doctor *doctor)
 	facts->queues = json_incref(diagnosis.parts.queues);
 	facts->schedules = json_incref(diagnosis.parts.schedules);
 	diagnosis_free(&diagnosis);
+	if (error == ZKQ_OK)
+		error = budget_read(doctor->call, &facts->budget);
 	if (error != ZKQ_OK || survey.count == 0 || json_array_size(facts->dispatchers) == 0)
 		return error;
 	return watch_ready_tasks(doctor->call, &survey);

@@ -11,6 +11,7 @@ import { liveTasks, liveWatch } from './tasks.js';
 import { factSection, link, notice, objectHeading } from './widgets.js';
 
 const SHOWN_SETTINGS = 'limit waiting_max weight policy retain_age retain_count retain_bytes'.split(' ');
+const NO_LIMIT = 1e12; // the default of retain_count and retain_bytes
 const S = T.queuePage;
 
 export const watches = () => ({
@@ -55,10 +56,13 @@ const limitSection = (queue, limits) =>
 function settings(queue) {
 	const config = queue.config instanceof Object ? queue.config : {};
 	const { retain_age, retain_count, retain_bytes } = config;
+	const limit = (value) => (value < NO_LIMIT ? value : null);
+	const size = limit(retain_bytes) && bytes(retain_bytes);
+	const retention = S.kept(duration(retain_age * SECOND), limit(retain_count), size);
 	return factSection(T.definition.settings, [
 		[S.weight, queue.weight],
 		[S.policy, queue.policy],
-		[S.retention, retain_age && S.kept(duration(retain_age * SECOND), retain_count, bytes(retain_bytes))],
+		[S.retention, retain_age && retention],
 		[T.definition.alerts, alerts(config)],
 		[T.definition.options, options(config, SHOWN_SETTINGS)],
 		[T.definition.changed, T.changed(queue.changed, config.by)],

@@ -319,7 +319,7 @@ export const T = {
 		capacity: ({ workers, slots, free_slots }) =>
 			`${number(workers)}, with ${number(free_slots)} of ${count(slots, 'slot')} free`,
 		atMost: n => (n ? `at most ${tasks(n)}` : 'no limit'),
-		kept: (time, n, size) => `${time}, at most ${count(n, 'result')} or ${size}`,
+		kept: (time, n, size) => [time, n && count(n, 'result'), size].filter(Boolean).join(', at most '),
 		usage: 'Usage',
 		held: 'Held',
 		results: 'Results',

@@ -109,8 +109,8 @@ plan_creation(struct plan *plan, const char *name, const struct hooks *hooks, co
 	const struct record defaults = { .kind = REC_QUEUE,
 		.queue = { .hooks = *hooks,
 		    .retain_age_ms = RETAIN_AGE_MS,
-		    .retain_count = RETAIN_COUNT,
-		    .retain_bytes = RETAIN_BYTES,
+		    .retain_count = RETAIN_ANY,
+		    .retain_bytes = RETAIN_ANY,
 		    .waiting_max = WAITING_DEFAULT_MAX } };
 	const struct zk_reply *retired = remains->retired;
 	const uint32_t first_segment = has_record(retired) ? retired->record.tail.tail : 0;

@@ -31,6 +31,8 @@
  * them are sent in vain.
  */
 #define PARTS_TOGETHER 64
+/* The leader publishes the room that a job has left within this time after its end. */
+#define ROOM_DELAY_MS 1100
 
 /* ---- validating ---- */
 
@@ -288,6 +290,10 @@ create_job(struct job_submission *job)
 	int error = run_steps(job, JOB_BEGIN, 0, 1);
 
 	assert(!job->existed);
+	if (error == ZKQ_EFULL && call_sleep(job->call, ROOM_DELAY_MS) == ZKQ_OK) {
+		json_object_clear(job->call->error);
+		error = run_steps(job, JOB_BEGIN, 0, 1);
+	}
 	if (error != ZKQ_OK)
 		return error;
 	const struct task_id begun = job->id;
@@ -319,11 +325,6 @@ job_submit(struct zkq_call *call, const char *queue, const struct job_plan *plan
 		error = check_inputs(&job);
 	if (error == ZKQ_OK && !job.existed)
 		error = create_job(&job);
-	if (error == ZKQ_EFULL)
-		return call_fail(call, error,
-		    "queue %s has no room for a job of %d tasks, and none of them was accepted; try again later, or "
-		    "raise the queue's waiting_max and the dispatchers' --tree-memory",
-		    queue, plan->size);
 	if (error != ZKQ_OK)
 		return error;
 	id_write(&job.id, id);

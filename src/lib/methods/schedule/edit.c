@@ -18,9 +18,11 @@
 #include "lib/methods/schedule/run.h"
 #include "lib/methods/schedule/workers.h"
 #include "lib/methods/store/input.h"
+#include "lib/reader/budget.h"
 
 #define REMOVAL_POLL_MS 100
 #define CHAIN_SHOWN_MAX 10
+#define SMALL_EDIT_BYTES 1000 /* a correction that adds no more than this needs no room in the memory budget */
 
 struct edit {
 	struct zkq_call *call;
@@ -282,6 +284,36 @@ runs_the_same(struct edit *edit, const char *old, const char *wanted)
 	    comparable_record(arena, wanted, strlen(wanted), false));
 }
 
+/* Refuses a record for which the memory budget has no room, or whose job could never start. */
+static int
+check_budget(const struct edit *edit, const char *text)
+{
+	struct zkq_call *call = edit->call;
+	int64_t growth = (int64_t)strlen(text);
+	struct budget budget;
+	struct record record;
+	const char *why;
+	const int error = budget_read_queue(call, edit->queue, &budget);
+
+	if (error != ZKQ_OK)
+		return error;
+	if (record_decode(&call->arena, REC_SCHEDULE, text, strlen(text), &record, &why) && record.schedule.job) {
+		why = budget_check_job_size(&call->arena, &budget, record.schedule.job);
+		if (why)
+			return call_fail(call, ZKQ_ESIZE, "%s: %s", edit->name, why);
+	}
+	if (edit->text)
+		growth -= (int64_t)edit->len;
+	else
+		growth += SCHEDULE_TYPICAL_BYTES;
+	if (growth <= MAX(budget_room(&budget, ACCOUNT_SCHEDULES), SMALL_EDIT_BYTES))
+		return ZKQ_OK;
+	return call_fail(call, ZKQ_EFULL,
+	    "%s: the schedules of queue %s have used up their share of ZooKeeper's memory; remove some, or raise the "
+	    "dispatchers' --tree-memory",
+	    edit->name, edit->queue);
+}
+
 static int
 store_record(struct edit *edit, const char *text, bool *changed)
 {
@@ -303,8 +335,11 @@ store_record(struct edit *edit, const char *text, bool *changed)
 			return call_fail(edit->call, ZKQ_ESIZE,
 			    "the queue %s has the maximum of %d schedules; remove some, or use another queue",
 			    edit->queue, SCHEDULES_MAX);
-		if (same || get_bool(edit->call->request, "dry_run"))
+		if (same)
 			return ZKQ_OK;
+		error = check_budget(edit, text);
+		if (error != ZKQ_OK || get_bool(edit->call->request, "dry_run"))
+			return error;
 		const char *data = text;
 		if (edit->text)
 			data = schedule_keep_creation(arena, text, arena_copy(arena, edit->text, edit->len),

@@ -17,6 +17,7 @@
 #include "lib/methods/schedule/merge.h"
 #include "lib/methods/schedule/record.h"
 #include "lib/methods/schedule/table.h"
+#include "lib/reader/budget.h"
 
 #define DAY_SECONDS 86400
 
@@ -214,12 +215,19 @@ check_room(struct runs *runs)
 	const struct zk_reply *queue = call_get(runs->call, node_of_queue(NODE_QUEUE, runs->queue), REC_QUEUE);
 	const struct job_plan *job = runs->schedule.record.job;
 	const long long needed = (long long)runs->count * (job ? job->size + 1 : 1);
-	const int error = call_await(runs->call);
+	struct budget budget;
+	const int error = budget_read_queue(runs->call, runs->queue, &budget);
 
 	if (error != ZKQ_OK || !has_record(queue))
 		return error;
-	const long long room = MAX(0, queue->record.queue.waiting_max - runs->waiting.queue_tasks);
+	long long room = queue->record.queue.waiting_max - runs->waiting.queue_tasks;
 
+	if (job) {
+		const int64_t bytes = MIN(budget_job_room(&budget), budget_job_limit(&budget));
+
+		room = MIN(room, bytes / budget_job_bytes(job) * (job->size + 1));
+	}
+	room = MAX(room, 0);
 	if (needed <= room)
 		return ZKQ_OK;
 	return call_fail(runs->call, ZKQ_ESIZE,

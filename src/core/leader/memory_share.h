@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * memory_share.h: which queue must remove results because of the memory budget. There is one function for each kind of
+ * result (result_set.h). They only compare the estimates of other rules.
+ */
+#pragma once
+
+#include "core/leader/rule.h"
+
+/* Ordinary results and their aliases may use what the rest of the tree leaves. */
+bool memory_share_exceeded_by_history(const struct dispatcher *d, const struct queue *queue);
+/* Open failures may use a quarter of the budget, or less if unfinished work needs it. */
+bool memory_share_exceeded_by_failures(const struct dispatcher *d, const struct queue *queue);
+/* Kept results are removed only if the tree would exceed the budget otherwise. */
+bool memory_share_exceeded_by_kept(const struct dispatcher *d, const struct queue *queue);

@@ -1,0 +1,357 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * result_set.c: measures the results of a segment. It reads done/<seg>, lists it if its children have changed, and
+ * then reads the sizes of a few results.
+ */
+#include "core/leader/result_set.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "core/tree/job.h"
+#include "core/tree/queue.h"
+#include "core/tree/read.h"
+#include "core/tree/segment.h"
+#include "core/util/array.h"
+
+/* ---- kinds and sizes ---- */
+
+static bool
+is_unfinished_job(const struct queue *queue, const char *token)
+{
+	const struct job *job = job_find(queue, token);
+
+	return job && job->entry;
+}
+
+static enum result_group
+find_group(const struct queue *queue, const struct listed_result *result)
+{
+	const char *token = result->node->task.token;
+	uint32_t number;
+
+	if (!token_is_member(token, NULL, &number))
+		return result->unsuccessful ? GROUP_FAILED_TASKS : GROUP_TASKS;
+	const struct job *job = job_find(queue, token);
+
+	/* A cancelled member has no label. */
+	if (result->unsuccessful || (job && job_has_end_mark(job, number)))
+		return GROUP_FAILED_MEMBERS;
+	return GROUP_MEMBERS;
+}
+
+bool
+result_set_keeps(const struct result_set *set, const struct listed_result *result)
+{
+	const enum result_group group = find_group(set->queue, result);
+	const char *token = result->node->task.token;
+
+	/* A retry needs the results of the earlier tries and of their successful members, but not their failures. */
+	if (group == GROUP_FAILED_MEMBERS)
+		return set->wanted && is_unfinished_job(set->queue, token);
+	if (set->wanted)
+		return true;
+	if (group != GROUP_MEMBERS)
+		return false;
+	for (int i = 0; i < set->job_count; i++)
+		if (set->jobs[i].succeeded > 0 && strncmp(set->jobs[i].token, token, TOKEN_LEN) == 0)
+			return true;
+	return is_unfinished_job(set->queue, token);
+}
+
+static int64_t
+count_group_bytes(const struct result_set *set, enum result_group group)
+{
+	return set->groups[group].count * (ZNODE_BYTES + set->groups[group].mean_bytes);
+}
+
+void
+result_set_update_kept(const struct dispatcher *d, struct result_set *set)
+{
+	int keepers = 0, failed = 0;
+
+	set->kept_count = 0;
+	set->kept_bytes = set->job_bytes = 0;
+	if (set->stamp.removing || set->listed_pzxid == 0)
+		return;
+	for (int i = 0; i < set->job_count; i++) {
+		struct job_results *job = &set->jobs[i];
+
+		if (!is_unfinished_job(set->queue, job->token))
+			job->succeeded = job->failed = 0;
+		keepers += job->succeeded > 0;
+		set->kept_count += job->succeeded;
+		failed += job->failed;
+	}
+	set->kept_bytes = set->job_bytes = set->kept_count * (ZNODE_BYTES + set->groups[GROUP_MEMBERS].mean_bytes);
+	if (set->wanted) {
+		keepers++;
+		set->kept_count = set->count - set->groups[GROUP_FAILED_MEMBERS].count + failed;
+		set->kept_bytes = count_group_bytes(set, GROUP_MEMBERS) + count_group_bytes(set, GROUP_TASKS) +
+		    count_group_bytes(set, GROUP_FAILED_TASKS);
+		set->kept_bytes += failed * (2 * ZNODE_BYTES + set->groups[GROUP_FAILED_MEMBERS].mean_bytes);
+	}
+	if (keepers < set->keepers || set->released)
+		set->since_ms = MAX(set->since_ms, clock_now(d->tree));
+	set->keepers = keepers;
+	set->released = false;
+}
+
+void
+result_set_forget_failures(struct result_set *set)
+{
+	set->failures.count = 0;
+	set->oldest = (struct creation){ 0 };
+}
+
+int64_t
+result_set_bytes(const struct result_set *set)
+{
+	int64_t bytes = set->label_count * (int64_t)ZNODE_BYTES;
+
+	for (enum result_group group = 0; group < RESULT_GROUPS; group++)
+		bytes += count_group_bytes(set, group);
+	return bytes;
+}
+
+int
+result_set_ordinary_count(const struct result_set *set)
+{
+	/* A failure can also be kept. */
+	return MAX(set->count - set->kept_count - set->failures.count, 0);
+}
+
+int64_t
+result_set_ordinary_bytes(const struct result_set *set)
+{
+	const int count = result_set_ordinary_count(set);
+	const int64_t bytes = result_set_bytes(set) - set->kept_bytes - set->failures.count * set->failures.mean_bytes;
+
+	if (count == 0)
+		return 0;
+	return MAX(bytes, count * (int64_t)ZNODE_BYTES);
+}
+
+/* ---- measuring ---- */
+
+static enum set_state
+find_state(const struct result_set *set)
+{
+	const struct segment *segment = segment_find(set->queue, set->seg);
+
+	if (set->seg >= set->queue->tail_seg)
+		return SET_OPEN;
+	if (!segment || segment->gone)
+		return SET_COMPLETE;
+	return segment->final ? SET_LIVE : SET_OPEN;
+}
+
+static uint32_t
+count_ended_tasks(const struct result_set *set)
+{
+	const struct segment *segment = segment_find(set->queue, set->seg);
+
+	return segment ? segment->tasks_gone : 0;
+}
+
+bool
+result_set_is_known(const struct result_set *set)
+{
+	return set->measure == MEASURE_DONE && set->state == find_state(set);
+}
+
+bool
+result_set_is_current(const struct result_set *set)
+{
+	return result_set_is_known(set) && set->tasks_gone == count_ended_tasks(set);
+}
+
+/* The read has a low priority, because there may be many segments, and a new leader has more urgent reads. */
+static struct read *
+start_read(struct tree *tree, struct result_set *set, enum zk_request_kind kind, struct node node,
+    read_callback *callback)
+{
+	struct read *read = read_new(tree, kind, node, kind == REQ_GET ? REC_STAMP : REC_NONE, false, callback, set);
+
+	read->late = true;
+	read_want(tree, read);
+	return read;
+}
+
+static void
+free_reads(struct tree *tree, struct result_set *set)
+{
+	read_free(tree, set->read);
+	set->read = NULL;
+	for (struct group_size *group = set->groups; group < set->groups + RESULT_GROUPS; group++) {
+		for (int i = 0; i < RESULT_SAMPLES; i++) {
+			read_free(tree, group->reads[i]);
+			group->reads[i] = NULL;
+		}
+	}
+}
+
+static void
+finish_measurement(struct tree *tree, struct result_set *set, bool succeeded)
+{
+	assert(set->measure == MEASURE_RUNNING && set->samples_left == 0);
+	free_reads(tree, set);
+	set->measure = succeeded ? MEASURE_DONE : MEASURE_DUE;
+	set->on_measured(tree->leader, set);
+}
+
+static void
+on_sampled(struct tree *tree, struct read *read, const struct zk_reply *reply)
+{
+	struct result_set *set = read->owner;
+
+	for (struct group_size *group = set->groups; group < set->groups + RESULT_GROUPS; group++) {
+		for (int i = 0; i < RESULT_SAMPLES; i++) {
+			if (group->reads[i] != read || reply->rc != RC_OK)
+				continue;
+			group->sampled++;
+			group->mean_bytes += (reply->stat.length - group->mean_bytes) / group->sampled;
+		}
+	}
+	if (--set->samples_left == 0)
+		finish_measurement(tree, set, true);
+}
+
+/* Reads the sizes of results at even distances within each group. */
+static void
+start_samples(struct tree *tree, struct result_set *set, const struct listed_result *results)
+{
+	int seen[RESULT_GROUPS] = { 0 };
+
+	for (int i = 0; i < set->count; i++) {
+		const enum result_group kind = find_group(set->queue, &results[i]);
+		struct group_size *group = &set->groups[kind];
+		struct read **read = &group->reads[seen[kind]++ * RESULT_SAMPLES / group->count];
+
+		if (*read)
+			continue;
+		*read = start_read(tree, set, REQ_EXISTS, *results[i].node, on_sampled);
+		set->samples_left++;
+	}
+}
+
+/* The members of a job must be added one after another. */
+static void
+add_member(struct result_set *set, const char *token, bool succeeded)
+{
+	if (set->job_count == 0 || strncmp(set->jobs[set->job_count - 1].token, token, TOKEN_LEN) != 0) {
+		struct job_results *job = array_add(&set->jobs, &set->job_count, &set->job_room, sizeof *job);
+
+		*job = (struct job_results){ 0 };
+		memcpy(job->token, token, TOKEN_LEN);
+	}
+	if (succeeded)
+		set->jobs[set->job_count - 1].succeeded++;
+	else
+		set->jobs[set->job_count - 1].failed++;
+}
+
+static void
+count_results(struct result_set *set, const struct listed_result *results)
+{
+	int open_failures = 0;
+
+	set->job_count = 0;
+	for (int i = 0; i < RESULT_GROUPS; i++)
+		set->groups[i].count = set->groups[i].sampled = 0;
+	for (const struct listed_result *result = results; result < results + set->count; result++) {
+		const enum result_group group = find_group(set->queue, result);
+
+		set->groups[group].count++;
+		open_failures += result->open_failure;
+		if (group != GROUP_MEMBERS && group != GROUP_FAILED_MEMBERS)
+			continue;
+		if (is_unfinished_job(set->queue, result->node->task.token))
+			add_member(set, result->node->task.token, group == GROUP_MEMBERS);
+	}
+	if (open_failures < set->failures.open_count)
+		result_set_forget_failures(set);
+	set->failures.open_count = open_failures;
+}
+
+static void
+on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
+{
+	struct result_set *set = read->owner;
+
+	if (reply->rc != RC_OK) {
+		finish_measurement(tree, set, false);
+		return;
+	}
+	/* Otherwise a job that is new in the listing could hide the end of another. */
+	result_set_update_kept(tree->leader, set);
+	const struct listed_result *results = sweep_list_results(&tree->plan->arena, reply, &set->count);
+
+	set->listed_pzxid = reply->stat.pzxid;
+	set->label_count = reply_count_children(reply, NODE_LABEL);
+	count_results(set, results);
+	start_samples(tree, set, results);
+	if (set->samples_left == 0)
+		finish_measurement(tree, set, true);
+}
+
+static void
+take_stamp(struct result_set *set, const struct zk_reply *reply)
+{
+	const struct segment *segment = segment_find(set->queue, set->seg);
+
+	set->stat = reply->stat;
+	if (reply->bad)
+		set->stamp = (struct rec_stamp){ .removing = reply->stat.version > 1 };
+	else
+		set->stamp = reply->record.stamp;
+	if (set->state != SET_COMPLETE)
+		set->stamp.removing = false;
+	if (set->stamp.since_ms == 0)
+		set->stamp.since_ms = segment ? segment->closed_ms : reply->stat.mtime_ms;
+	set->since_ms = MAX(set->since_ms, set->stamp.since_ms);
+	/* If fewer keepers are found than the previous leader has recorded, one of them has just ended. */
+	if (set->listed_pzxid == 0)
+		set->keepers = set->stamp.keepers;
+}
+
+static void
+on_stamp_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
+{
+	struct result_set *set = read->owner;
+
+	if (reply->rc != RC_OK) {
+		finish_measurement(tree, set, false);
+		return;
+	}
+	take_stamp(set, reply);
+	if (reply->stat.children == 0 && set->count + set->label_count == 0)
+		set->listed_pzxid = reply->stat.pzxid;
+	if (reply->stat.pzxid == set->listed_pzxid) {
+		finish_measurement(tree, set, true);
+		return;
+	}
+	set->read = start_read(tree, set, REQ_LIST, read->node, on_listed);
+	read_free(tree, read);
+}
+
+void
+result_set_measure(struct dispatcher *d, struct result_set *set)
+{
+	assert(set->measure != MEASURE_RUNNING && set->on_measured);
+	set->measure = MEASURE_RUNNING;
+	set->state = find_state(set);
+	set->tasks_gone = count_ended_tasks(set);
+	set->read = start_read(d->tree, set, REQ_GET, node_of_segment(NODE_DONE_SEG, set->queue->name, set->seg),
+	    on_stamp_read);
+}
+
+void
+result_set_free(struct dispatcher *d, struct result_set *set)
+{
+	free_reads(d->tree, set);
+	free(set->jobs);
+	free(set);
+}

@@ -1,0 +1,105 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * result_set.h: what the leader knows about the results in one done/<seg>: their number, their size, and which of them
+ * must stay. This file only reads; retention.c decides what is removed.
+ *
+ * Each result is of one of three kinds:
+ *
+ *     kept          an unfinished job or task needs it; see "Kept results" in PROTOCOL.md
+ *     open failure  a sweep has spared it; see "Retention of failures" there
+ *     ordinary      the limits of the queue apply to it
+ */
+#pragma once
+
+#include "core/leader/sweep.h"
+
+#define RESULT_SAMPLES 8 /* results of each group whose size is read; only the sum over many segments matters */
+
+enum set_state {
+	SET_OPEN,     /* the segment accepts tasks; its results are counted, but never removed */
+	SET_LIVE,     /* the segment is closed, and can still get results */
+	SET_COMPLETE, /* the segment has been deleted */
+};
+
+/* Results are sampled in groups, whose sizes differ widely: an unsuccessful result contains its task. */
+enum result_group {
+	GROUP_MEMBERS, /* successful members of jobs */
+	GROUP_FAILED_MEMBERS,
+	GROUP_TASKS, /* other tasks and jobs that have no label of a failure */
+	GROUP_FAILED_TASKS,
+	RESULT_GROUPS
+};
+
+struct result_set {
+	uint32_t seg;
+	UT_hash_handle hh;
+	struct queue *queue;
+
+	/* The measurement: */
+	enum {
+		MEASURE_DUE,
+		MEASURE_RUNNING,
+		MEASURE_DONE
+	} measure;
+	void (*on_measured)(struct dispatcher *d, struct result_set *set);
+	struct read *read;
+	enum set_state state; /* when it began */
+	uint32_t tasks_gone;  /* segment.tasks_gone when it began */
+	struct znode_stat stat;
+	struct rec_stamp stamp; /* the data of done/<seg>; since_ms is set unless the segment is open */
+	int64_t listed_pzxid;   /* stat.pzxid of the listing that the following members describe */
+	int count, label_count;
+	struct group_size {
+		int count;
+		int64_t mean_bytes; /* of the data */
+		struct read *reads[RESULT_SAMPLES];
+		int sampled;
+	} groups[RESULT_GROUPS];
+	int samples_left;
+	struct job_results {
+		char token[TOKEN_LEN + 1];
+		int succeeded, failed; /* both become 0 when the job ends */
+	} * jobs;                      /* the members of each job that was unfinished at that time */
+	int job_count, job_room;
+
+	/* From result_set_update_kept(): */
+	int keepers;      /* as in struct rec_stamp */
+	int64_t since_ms; /* likewise */
+	int kept_count;
+	int64_t kept_bytes;
+	int64_t job_bytes; /* the part of kept_bytes that belongs to unfinished jobs */
+
+	/* For retention.c: */
+	bool in_tree;
+	bool wanted;   /* an unfinished task has a CONDITION_KEEP for the segment */
+	bool released; /* a job that has kept these results has just ended */
+	bool evicted;  /* the next sweep removes open failures too, because they exceed their bounds */
+	struct swept_failures failures;
+	struct creation {
+		int64_t zxid, time_ms;
+	} oldest;         /* no ordinary result is older; zeros = unknown */
+	int64_t swept_ms; /* when the last sweep ended */
+	int64_t not_before_ms;
+};
+
+/* Returns whether the set has been measured, and its segment has been neither closed nor deleted since. */
+bool result_set_is_known(const struct result_set *set);
+/* Returns whether, in addition, no task of the segment has ended since. */
+bool result_set_is_current(const struct result_set *set);
+/* Starts a measurement, at whose end set->on_measured is called. If done/<seg> is unreadable, the set stays unknown. */
+void result_set_measure(struct dispatcher *d, struct result_set *set);
+/* Frees the set, which must not be in a hash table, and aborts its measurement. */
+void result_set_free(struct dispatcher *d, struct result_set *set);
+
+/* Returns whether a result of this set is kept now, or was at the last result_set_update_kept(). */
+bool result_set_keeps(const struct result_set *set, const struct listed_result *result);
+/* Counts the kept results again, and restarts the age of the set if some have been released. */
+void result_set_update_kept(const struct dispatcher *d, struct result_set *set);
+/* Makes the spared failures ordinary results, so that the next sweep decides about each of them again. */
+void result_set_forget_failures(struct result_set *set);
+
+/* Returns the server memory of all results and their labels. */
+int64_t result_set_bytes(const struct result_set *set);
+/* Return the number and the server memory of the ordinary results. */
+int result_set_ordinary_count(const struct result_set *set);
+int64_t result_set_ordinary_bytes(const struct result_set *set);

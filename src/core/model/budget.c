@@ -1,0 +1,215 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * budget.c: the shares of the memory budget, and the admission of jobs and idempotency keys.
+ */
+#include "core/model/budget.h"
+
+#include <assert.h>
+#include <string.h>
+#include <sys/param.h>
+
+#define MIB (1024 * 1024)
+
+/* In percent of the budget: */
+#define TOTAL_PERCENT 85       /* all accounts of all queues; a job and the reserve fit beside the keys of a queue */
+#define JOB_PERCENT 60         /* one job; it then fits beside a few other tasks and the reserve */
+#define RESERVE_PERCENT 5      /* jobs of users leave this much for schedules and single tasks */
+#define HISTORY_MAX_PERCENT 95 /* results fill the tree up to here; the rest is for znodes that have fixed bounds */
+#define HISTORY_MIN_PERCENT 10 /* results may always use this much, so that waiting clients can read them */
+
+/* The limits of an account, in percent of the budget. */
+static const struct share {
+	int queue;      /* for this account of one queue */
+	int account;    /* for this account of all queues */
+	int guaranteed; /* divided equally among the queues, and available whatever the others use */
+} shares[ACCOUNTS] = {
+	[ACCOUNT_TASKS] = { 70, 80, 10 },
+	[ACCOUNT_KEYS] = { 18, 25, 2 },
+	[ACCOUNT_RANDOM_KEYS] = { 18, 25, 2 },
+	[ACCOUNT_SCHEDULES] = { 20, 25, 2 },
+};
+
+static int64_t
+percent_of(int64_t bytes, int percent)
+{
+	return bytes * percent / 100;
+}
+
+struct budget
+budget_of_queue(const struct rec_budget *record, const char *queue)
+{
+	struct budget budget = { .limit = record->limit, .queue_count = MAX(record->queue_count, 1) };
+
+	if (budget.limit == 0)
+		budget.limit = TREE_BYTES;
+	memcpy(budget.all, record->bytes, sizeof budget.all);
+	for (int i = 0; i < record->usage_count; i++) {
+		if (strcmp(record->usage[i].queue, queue) != 0)
+			continue;
+		memcpy(budget.own, record->usage[i].bytes, sizeof budget.own);
+		budget.lost_ms = record->usage[i].lost_ms;
+	}
+	return budget;
+}
+
+int64_t
+budget_committed(const struct budget *budget)
+{
+	int64_t bytes = 0;
+
+	for (int account = 0; account < ACCOUNTS; account++)
+		bytes += budget->all[account];
+	return bytes;
+}
+
+static int64_t
+find_room(const struct budget *budget, enum account account, int64_t reserve)
+{
+	assert(account < ACCOUNTS && budget->limit > 0 && budget->queue_count > 0);
+
+	const struct share *share = &shares[account];
+	const int64_t guaranteed = percent_of(budget->limit, share->guaranteed) / budget->queue_count;
+	int64_t room = percent_of(budget->limit, share->queue) - budget->own[account];
+
+	room = MIN(room, percent_of(budget->limit, share->account) - budget->all[account]);
+	room = MIN(room, percent_of(budget->limit, TOTAL_PERCENT) - budget_committed(budget));
+	return MAX(room - reserve, guaranteed - budget->own[account]);
+}
+
+int64_t
+budget_room(const struct budget *budget, enum account account)
+{
+	return find_room(budget, account, 0);
+}
+
+int64_t
+budget_job_room(const struct budget *budget)
+{
+	return find_room(budget, ACCOUNT_TASKS, percent_of(budget->limit, RESERVE_PERCENT));
+}
+
+int64_t
+budget_job_limit(const struct budget *budget)
+{
+	return percent_of(budget->limit, JOB_PERCENT);
+}
+
+int64_t
+budget_history_room(int64_t limit, int64_t other_bytes)
+{
+	return MAX(percent_of(limit, HISTORY_MAX_PERCENT) - other_bytes, percent_of(limit, HISTORY_MIN_PERCENT));
+}
+
+int64_t
+budget_round_count(int64_t count)
+{
+	int64_t unit = 1;
+
+	assert(count >= 0);
+	while (count / unit >= 100)
+		unit *= 10;
+	return count - count % unit;
+}
+
+/* ---- jobs ---- */
+
+static int64_t
+text_bytes(const char *text)
+{
+	return text ? (int64_t)strlen(text) : 0;
+}
+
+/* Returns the memory for the entry and the two records of a job. */
+static int64_t
+count_record_bytes(const struct job_plan *job)
+{
+	return 3 * ZNODE_BYTES + job->condition_count * CONDITION_BYTES + (int64_t)job->entry.len +
+	    text_bytes(job->shared) + text_bytes(job->stages) + text_bytes(job->outline) + text_bytes(job->numbers);
+}
+
+static int64_t
+count_member_bytes(const struct job_plan *job)
+{
+	int64_t bytes = (int64_t)job->size * RESULT_TYPICAL_BYTES;
+
+	for (const struct job_part *part = job->parts; part < job->parts + job->part_count; part++) {
+		bytes += (int64_t)part->data_bytes + part->block_count * ZNODE_BYTES;
+		for (int i = 0; i < part->member_count; i++)
+			bytes += part->members[i].stage->condition_count * CONDITION_BYTES;
+	}
+	return bytes;
+}
+
+int64_t
+budget_job_bytes(const struct job_plan *job)
+{
+	return count_record_bytes(job) + count_member_bytes(job);
+}
+
+/*
+ * Returns how many members of this job's kind fit into room. The number has a margin of 1 %, because
+ * the size of a job is not exactly proportional to its members.
+ */
+static long long
+count_fitting_members(const struct job_plan *job, int64_t room)
+{
+	assert(job->size > 0);
+
+	const int64_t each = count_member_bytes(job) / job->size;
+
+	return budget_round_count(MAX(percent_of(room, 99) - count_record_bytes(job), 0) / each);
+}
+
+const char *
+budget_check_job_size(struct arena *arena, const struct budget *budget, const struct job_plan *job)
+{
+	const int64_t bytes = budget_job_bytes(job);
+
+	if (bytes <= budget_job_limit(budget))
+		return NULL;
+	return arena_printf(arena,
+	    "a job of %d tasks is too large, because ZooKeeper keeps all of their results in memory; at most %lld such "
+	    "tasks fit. Split the job, let each task process several items, or give the dispatchers "
+	    "--tree-memory=%lldM",
+	    job->size, count_fitting_members(job, budget_job_limit(budget)),
+	    (long long)(bytes * 100 / JOB_PERCENT / MIB + 1));
+}
+
+const char *
+budget_check_job_room(struct arena *arena, const struct budget *budget, const struct job_plan *job)
+{
+	const int64_t earlier_bytes = job->kept_members * RESULT_TYPICAL_BYTES;
+	const int64_t room = budget_job_room(budget), task_bytes = budget->all[ACCOUNT_TASKS];
+
+	/* The results of earlier tries exist already, so they must not prevent a retry in an empty queue. */
+	if (MIN(budget_job_bytes(job) + earlier_bytes, budget_job_limit(budget)) <= room)
+		return NULL;
+	return arena_printf(arena,
+	    "no room for a job of %d tasks and its results, only for %lld: unfinished tasks take %d%% of the memory, "
+	    "and idempotency keys and schedules %d%%; try again later, or raise the dispatchers' --tree-memory",
+	    job->size, count_fitting_members(job, room - earlier_bytes), (int)(task_bytes * 100 / budget->limit),
+	    (int)((budget_committed(budget) - task_bytes) * 100 / budget->limit));
+}
+
+/* ---- idempotency keys ---- */
+
+enum account
+budget_key_account(const char *key)
+{
+	if (strncmp(key, RANDOM_KEY_PREFIX, strlen(RANDOM_KEY_PREFIX)) == 0)
+		return ACCOUNT_RANDOM_KEYS;
+	return ACCOUNT_KEYS;
+}
+
+const char *
+budget_check_key_room(const struct budget *budget, enum account account)
+{
+	assert(account == ACCOUNT_KEYS || account == ACCOUNT_RANDOM_KEYS);
+	if (budget_room(budget, account) > 0)
+		return NULL;
+	if (account == ACCOUNT_RANDOM_KEYS)
+		return "no room for more of the idempotency keys that --url and Python add to each submission, and "
+		       "that stay for an hour; submit many tasks as one job, or raise the dispatchers' --tree-memory";
+	return "no room for more idempotency keys, which stay for seven days, and which retries and backfills need "
+	       "too; submit without a key, or raise the dispatchers' --tree-memory";
+}

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * budget_record.c: reads and copies the published memory budget.
+ */
+#include "core/tree/budget_record.h"
+
+#include <assert.h>
+
+#include "core/tree/read.h"
+
+void
+budget_record_set(struct tree *tree, const struct rec_budget *record)
+{
+	struct arena *arena = &tree->budget_arena;
+
+	assert(record != &tree->budget);
+	arena_free(arena);
+	struct rec_usage *usage = arena_alloc(arena, ((size_t)record->usage_count + 1) * sizeof *usage);
+
+	for (int i = 0; i < record->usage_count; i++) {
+		usage[i] = record->usage[i];
+		usage[i].queue = arena_string(arena, usage[i].queue);
+	}
+	tree->budget = *record;
+	tree->budget.usage = usage;
+}
+
+static void
+on_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
+{
+	if (reply->rc == RC_OK && !reply->bad)
+		budget_record_set(tree, &reply->record.budget);
+	tree->budget_read = tree->size_changed = true;
+	read_free(tree, read);
+}
+
+void
+budget_record_start(struct tree *tree)
+{
+	read_start(tree, REQ_GET, node_plain(NODE_QUEUES), REC_BUDGET, false, on_read, NULL);
+}

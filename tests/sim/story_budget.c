@@ -1,0 +1,412 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Random runs and scenarios of retention and the memory budget, which ledger.h checks. A day lasts ten minutes. With
+ * ZKQ_TEST_ALL=1 there are more runs, and the first quiet one has days of 24 hours.
+ */
+#include "story.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "codec/path.h"
+#include "instants.h"
+#include "ledger.h"
+#include "tests/unit/support.h"
+
+#define SHORT_DAY_MS 600000
+#define SMALL_BUDGET 600000
+#define SETTLE_MS 20000 /* longer than a failover, and than a few passes of retention */
+#define FAILS "\"ends\":\"2\""
+
+static struct cluster_conf conf;
+static struct story *story;
+static struct cluster *cluster;
+static struct actor *user;
+static struct ledger *ledger;
+static struct rng rng;
+static int keep_days, key_count;
+
+/* The last job, if it has a failed member and has not been retried. */
+static struct {
+	uint64_t serial; /* 0 = none */
+	uint32_t first_seg;
+} failed_job;
+
+static int
+between(int low, int high)
+{
+	return low + (int)rng_below(&rng, (uint64_t)(high - low + 1));
+}
+
+static void
+configure(int run, int64_t tree_bytes)
+{
+	story_conf(&conf);
+	conf.seed = story_seed(77000 + 10 * (uint64_t)run);
+	rng_seed(&rng, conf.seed);
+	conf.day_ms = SHORT_DAY_MS;
+	conf.tree_bytes = tree_bytes;
+	conf.slots = 8;
+	conf.segment_size = between(5, 40);
+	keep_days = between(2, 12);
+	failed_job.serial = 0;
+}
+
+static void
+begin(void)
+{
+	char settings[100];
+
+	story = story_begin(&conf);
+	cluster = story_cluster(story);
+	user = story_actor(story, "s1");
+	ledger = ledger_new(cluster, keep_days * conf.day_ms);
+	snprintf(settings, sizeof settings, "{\"v\":1,\"retain_age\":%lld}",
+	    (long long)(keep_days * conf.day_ms / 1000));
+	person_configure(cluster, "default", settings);
+}
+
+static void
+end(void)
+{
+	ledger_check(ledger);
+	ledger_free(ledger);
+	story_leave(story);
+}
+
+static void
+pass_time(int64_t ms)
+{
+	do {
+		story_run_ms(story, ms < conf.day_ms / 4 ? ms : conf.day_ms / 4);
+		story_forget(story);
+		ledger_check(ledger);
+		ms -= conf.day_ms / 4;
+	} while (ms > 0);
+}
+
+static bool
+find_id(uint64_t serial, struct task_id *id)
+{
+	char text[64];
+
+	return invariant_accepted(cluster->invariant, serial, text) && id_parse(text, id);
+}
+
+static const struct znode *
+find_result(const struct task_id *id)
+{
+	const struct node node = node_result(id);
+	char path[PATH_BUFFER];
+
+	path_write(SIM_ROOT, &node, false, path, sizeof path);
+	return tree_find(ensemble_tree(cluster->ensemble), path);
+}
+
+/* ---- what users do ---- */
+
+/* Returns a delay in seconds that is often longer than results are kept. */
+static long long
+choose_delay(void)
+{
+	return between(0, 2) == 0 ? 1 : between(1, 2 * keep_days * 24) * conf.day_ms / 24000;
+}
+
+static void
+replace_leader(void)
+{
+	struct actor *leader = cluster_leader(cluster);
+
+	if (!leader)
+		return;
+	actor_kill(leader);
+	actor_start(leader);
+}
+
+/* Submits a job whose last member starts after delay_s and exits with status. */
+static uint64_t
+submit_job(int size, long long delay_s, int status)
+{
+	char text[300];
+
+	snprintf(text, sizeof text,
+	    "{'stages':[{'numbers':'1-%d','task':{'ends':'0'}},"
+	    "{'numbers':'9000','task':{'start_in':%lld,'ends':'%d'}}]}",
+	    size, delay_s, status);
+	const uint64_t serial = user_submit_job(user, text);
+
+	story_run_ms(story, 1000);
+	return serial;
+}
+
+static void
+submit_random_job(int size_max)
+{
+	const int status = failed_job.serial ? 0 : between(0, 1);
+	const uint64_t serial = submit_job(between(2, size_max), choose_delay(), status);
+	struct task_id id;
+
+	if (status != 0 && find_id(serial, &id) && find_id(serial + 1, &id)) {
+		failed_job.serial = serial;
+		failed_job.first_seg = id.seg;
+	}
+}
+
+/* Submits a job that keeps the segments of the failed one, as libzkq does for a retry. */
+static void
+retry_job(void)
+{
+	struct task_id job, retry;
+	char text[300];
+
+	if (!failed_job.serial || strcmp(user_knows(user, failed_job.serial), "failed") != 0)
+		return;
+	ck_assert(find_id(failed_job.serial, &job));
+	const bool has_members = find_id(failed_job.serial + 1, &retry) && find_result(&retry);
+
+	failed_job.serial = 0;
+	if (!has_members)
+		return;
+	snprintf(text, sizeof text, "{'keep':'%u-%u','stages':[{'numbers':'9000','task':{'start_in':%lld}}]}",
+	    failed_job.first_seg, job.seg, choose_delay());
+	const uint64_t serial = user_submit_job(user, text);
+
+	story_run_ms(story, 500);
+	if (find_id(serial, &retry))
+		ledger_add_retry(ledger, job.token, retry.token);
+}
+
+static uint64_t
+submit_with_key(const char *prefix, const char *fields)
+{
+	char key[64];
+
+	snprintf(key, sizeof key, "%s%032d", prefix, ++key_count);
+	return user_submit_as(user,
+	    &(struct wanted){ .count = 1, .priority = PRIORITY_DEFAULT, .key = key, .asks = fields });
+}
+
+/* Performs one random action, which submits at most count_max tasks. */
+static void
+act(int count_max)
+{
+	const int action = between(0, 9), count = between(1, count_max);
+	char delay[50];
+
+	snprintf(delay, sizeof delay, ",\"start_in\":%lld", choose_delay());
+	if (action <= 1)
+		submit_random_job(2 * count_max);
+	else if (action == 2)
+		retry_job();
+	else if (action == 3)
+		submit_with_key(RANDOM_KEY_PREFIX, delay);
+	else if (action == 4)
+		user_submit_fields(user, (count + 3) / 4, false, FAILS);
+	else if (action == 5)
+		user_submit(user, count, true, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
+	for (int i = 0; action >= 6 && i < count; i++) {
+		if (action == 6)
+			person_inbox(cluster, between(0, 19) != 0);
+		else
+			submit_with_key(action == 7 ? RANDOM_KEY_PREFIX : "", NULL);
+		story_run_ms(story, 10);
+	}
+	story_run_ms(story, between(0, 2000));
+	if (between(0, 5) == 0)
+		replace_leader();
+}
+
+/* ---- random runs ---- */
+
+/* Two months with a few tasks a day, beside one that is held and, in every other run, a service. */
+START_TEST(quiet_queue_expires_in_time)
+{
+	configure(_i, TREE_BYTES);
+	if (_i == 0 && test_all())
+		conf.day_ms = 24 * HOUR_MS;
+	if (_i % 2 == 0)
+		conf.segment_size = 500;
+	begin();
+	user_submit_held(user, between(1, conf.segment_size - 1), true);
+	const uint64_t service = _i % 2 ? user_submit_fields(user, 1, false, "\"restart\":\"always\"") : 0;
+
+	while (cluster->agenda.now_us < 60 * conf.day_ms * 1000) {
+		act(5);
+		pass_time(SETTLE_MS + between(0, 36) * conf.day_ms / 24);
+	}
+	user_cancel(user, service);
+	end();
+}
+END_TEST
+
+START_TEST(busy_tree_stays_within_its_budget)
+{
+	configure(_i, SMALL_BUDGET + 100000 * (_i % 5));
+	begin();
+	user_submit_held(user, 1, false);
+	for (int i = 0; i < 80; i++) {
+		act(200);
+		pass_time(SETTLE_MS + (between(0, 9) == 0 ? between(1, 4) * conf.day_ms : 0));
+	}
+	pass_time(15 * conf.day_ms);
+	end();
+}
+END_TEST
+
+/* ---- scenarios ---- */
+
+START_TEST(idle_queue_writes_nothing)
+{
+	configure(0, TREE_BYTES);
+	keep_days = 2;
+	begin();
+	submit_with_key(RANDOM_KEY_PREFIX, NULL);
+	submit_job(3, 100 * SHORT_DAY_MS / 1000, 0);
+	pass_time(4 * SHORT_DAY_MS);
+	const uint64_t writes = ledger_count_writes(ledger);
+
+	replace_leader();
+	pass_time(4 * SHORT_DAY_MS);
+	ck_assert_uint_eq(ledger_count_writes(ledger), writes);
+	end();
+}
+END_TEST
+
+static void
+kill_leader_at_end_of_job(void *context, struct actor *actor)
+{
+	if (!find_result(context))
+		return;
+	cluster->on_commit = NULL;
+	actor_kill(actor);
+}
+
+/* The leader dies before it has the reply to the transaction that ends a long job. */
+START_TEST(age_from_the_end_of_a_job_survives_the_leader)
+{
+	struct task_id job;
+
+	configure(0, TREE_BYTES);
+	keep_days = 2;
+	begin();
+	ck_assert(find_id(submit_job(100, 5 * SHORT_DAY_MS / 1000, 0), &job));
+	cluster->on_commit = kill_leader_at_end_of_job;
+	cluster->commit_context = &job;
+	pass_time(9 * SHORT_DAY_MS);
+	ck_assert(!cluster->on_commit);
+	end();
+}
+END_TEST
+
+static const char *
+await_outcome(uint64_t serial)
+{
+	story_run_ms(story, 1000);
+	return user_knows(user, serial);
+}
+
+START_TEST(too_many_keys_refuse_only_new_keys)
+{
+	struct task_id id;
+
+	configure(0, SMALL_BUDGET);
+	begin();
+	person_schedule(cluster, "s", "{\"v\":1,\"times\":\"@every 60s\",\"task\":{\"argv\":[\"true\"]}}");
+	user_submit_key(user, "first");
+	while (strcmp(await_outcome(submit_with_key("", NULL)), "refused") != 0)
+		ck_assert_int_lt(key_count, SMALL_BUDGET / ZNODE_BYTES / 4);
+	ck_assert_int_gt(key_count, SMALL_BUDGET / ZNODE_BYTES / 10);
+	replace_leader();
+	for (int i = 0; i < 30; i++)
+		ck_assert_str_eq(await_outcome(submit_with_key("", NULL)), "refused");
+	ck_assert_str_eq(await_outcome(user_submit_key(user, "first")), "done");
+	ck_assert_str_eq(await_outcome(submit_with_key(RANDOM_KEY_PREFIX, NULL)), "done");
+	ck_assert_str_eq(await_outcome(submit_job(3, 1, 0)), "done");
+	const uint64_t rejected = person_inbox_with(cluster, true, ",\"idempotency_key\":\"new\"");
+	const uint64_t accepted = person_inbox(cluster, true);
+
+	pass_time(SETTLE_MS);
+	ck_assert(find_id(accepted, &id) && find_result(&id));
+	ck_assert(!find_id(rejected, &id) || strstr(find_result(&id)->blob->data, "QueueFull"));
+	pass_time(8 * SHORT_DAY_MS);
+	ck_assert_str_eq(await_outcome(submit_with_key("", NULL)), "done");
+	ck_assert_int_eq(instants_cursor(ensemble_tree(cluster->ensemble), SIM_ROOT, "s").missed, 0);
+	end();
+}
+END_TEST
+
+/* The keys that clients generate go with their results, so they never fill their share at a steady rate. */
+START_TEST(steady_random_keys_are_never_refused)
+{
+	configure(0, SMALL_BUDGET);
+	begin();
+	for (int i = 0; i < 2000; i++)
+		ck_assert_str_eq(await_outcome(submit_with_key(RANDOM_KEY_PREFIX, NULL)), "done");
+	end();
+}
+END_TEST
+
+/* History has filled the budget before the first job. */
+START_TEST(largest_jobs_are_complete_one_after_another)
+{
+	const int size = SMALL_BUDGET * 58 / 100 / RESULT_TYPICAL_BYTES;
+	struct task_id id;
+
+	configure(_i, SMALL_BUDGET);
+	begin();
+	for (int i = 0; i < 20; i++)
+		await_outcome(user_submit(user, 60, true, PRIORITY_DEFAULT, CLASS_EXCLUSIVE));
+	pass_time(SETTLE_MS);
+	ck_assert_str_eq(user_knows(user, submit_job(size + size / 10, 1, 0)), "refused");
+	for (int round = 0; round < 3; round++) {
+		const uint64_t job = submit_job(size, 30, 0);
+
+		ck_assert_str_eq(user_knows(user, submit_job(size / 4, 1, 0)), "refused");
+		pass_time(60000);
+		ck_assert_str_eq(user_knows(user, job), "done");
+		for (int i = 0; i <= size + 1; i++)
+			ck_assert(find_id(job + (uint64_t)i, &id) && find_result(&id));
+	}
+	end();
+}
+END_TEST
+
+/* The job keeps its successful members, which share their segments with far too many failures. */
+START_TEST(failures_of_an_unfinished_job_are_bounded)
+{
+	char job[4000];
+
+	configure(0, SMALL_BUDGET);
+	conf.fail_ppm = 800000;
+	begin();
+	snprintf(job, sizeof job,
+	    "{'stages':[{'numbers':'1-250','task':{'env':{'A':'%03000d'}}},"
+	    "{'numbers':'9000','task':{'hold':true}}]}",
+	    0);
+	ck_assert_str_eq(await_outcome(user_submit_job(user, job)), "accepted");
+	pass_time(SHORT_DAY_MS);
+	end();
+}
+END_TEST
+
+Suite *story_budget(void);
+
+Suite *
+story_budget(void)
+{
+	Suite *suite = suite_create("budget");
+	TCase *tcase = tcase_create("budget");
+	const int runs = test_all() ? 20 : 2;
+
+	tcase_set_timeout(tcase, 120);
+	tcase_add_loop_test(tcase, quiet_queue_expires_in_time, 0, runs);
+	tcase_add_loop_test(tcase, busy_tree_stays_within_its_budget, 0, runs);
+	tcase_add_test(tcase, idle_queue_writes_nothing);
+	tcase_add_test(tcase, age_from_the_end_of_a_job_survives_the_leader);
+	tcase_add_test(tcase, too_many_keys_refuse_only_new_keys);
+	tcase_add_test(tcase, steady_random_keys_are_never_refused);
+	tcase_add_loop_test(tcase, largest_jobs_are_complete_one_after_another, 0, 2);
+	tcase_add_test(tcase, failures_of_an_unfinished_job_are_bounded);
+	suite_add_tcase(suite, tcase);
+	return suite;
+}
