@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "codec/signature.h"
 #include "core/util/alloc.h"
@@ -813,6 +814,7 @@ submit_job(const struct rebuild *rebuild, json_t *job, json_t *reply)
 	if (error != ZKQ_OK || rebuild->set->dry_run)
 		return error;
 	plan.replaces = rebuild->old->id;
+	plan.kept_members = MIN(get_count(json_object_get(job, "lineage"), "kept_members"), JOB_SIZE_MAX);
 	error = job_submit(call, rebuild->old->id.queue, &plan, reply);
 	if (error == ZKQ_EKEYREUSED)
 		return call_fail(call, ZKQ_EBUSY, "it has just been retried in another way, as %s; wait for that job",

@@ -49,13 +49,19 @@ keep_segments(struct check *check, uint32_t first, uint32_t last)
 }
 
 static void
+keep_job(struct check *check, const struct job_info *job)
+{
+	keep_segments(check, MIN(job_first_segment(&job->data), job->id.seg), job->id.seg);
+}
+
+static void
 on_job(void *context, const struct job_info *job)
 {
 	struct check *check = context;
 	json_auto_t *stages = job->data.stages ? parse_json(job->data.stages, 0, NULL) : NULL;
 	int64_t defined = 0;
 
-	keep_segments(check, MIN(job_first_segment(&job->data), job->id.seg), job->id.seg);
+	keep_job(check, job);
 	EACH_ITEM (stage, stages) {
 		check->may_return |= json_object_get(json_object_get(stage, "task"), "return") != NULL;
 		defined += numbers_count(get_string_or(stage, "numbers", ""));
@@ -250,6 +256,27 @@ check_earlier_members(struct check *check, const json_t *stages, const struct jo
 	    json_string_value(json_array_get(lost, 0)), options);
 }
 
+/* The members that a retry does not repeat have their results in the earlier tries, as far as those still exist. */
+static int
+keep_earlier_tries(struct check *check, const char *retry_of)
+{
+	struct job_info job = { 0 };
+	struct task_id id;
+	int error = ZKQ_OK;
+
+	for (int length = 0; retry_of && length < RETRY_CHAIN_MAX; length++) {
+		if (!id_parse(retry_of, &id) || strcmp(id.queue, check->sources.queue) != 0)
+			break;
+		error = job_read(check->sources.call, &id, &job);
+		if (error != ZKQ_OK)
+			break;
+		keep_job(check, &job);
+		retry_of = job.data.retry_of;
+	}
+	job_info_free(&job);
+	return error == ZKQ_ENOENT ? ZKQ_OK : error;
+}
+
 int
 receive_prepare_job(struct zkq_call *call, const char *queue, const json_t *job, struct job_plan *plan,
     receive_check_fn *check_files)
@@ -279,6 +306,10 @@ receive_prepare_job(struct zkq_call *call, const char *queue, const json_t *job,
 	}
 	if (error == ZKQ_OK && plan->passes_files && plan->retry_of)
 		error = check_earlier_members(&check, stages, plan);
+	if (error == ZKQ_OK && plan->retry_of)
+		error = call_connect(call);
+	if (error == ZKQ_OK)
+		error = keep_earlier_tries(&check, plan->retry_of);
 	finish_check(&check, &plan->conditions, &plan->condition_count);
 	return error;
 }
