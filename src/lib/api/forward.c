@@ -223,7 +223,7 @@ has_keys(json_t *request)
 	return true;
 }
 
-/* A key is a znode that stays for a week, and tasks with keys cannot share a transaction, so a batch gets none. */
+/* A key is a znode of its own, and tasks with keys cannot share a transaction, so a batch gets none. */
 static void
 add_key(struct forward *forward)
 {
@@ -236,7 +236,7 @@ add_key(struct forward *forward)
 	json_t *copy = xcheck(json_copy(original));
 
 	forward->own_key =
-	    arena_printf(&forward->call->arena, "request %016" PRIx64 "%016" PRIx64, random[0], random[1]);
+	    arena_printf(&forward->call->arena, RANDOM_KEY_PREFIX "%016" PRIx64 "%016" PRIx64, random[0], random[1]);
 	put_string(copy, "idempotency_key", forward->own_key);
 	if (tasks)
 		json_array_set_new(tasks, 0, copy);
@@ -386,7 +386,8 @@ fail_unknown(const struct forward *forward, int error)
 	json_object_clear(call->error);
 	json_object_set(call->error, "id", id);
 	if (forward->own_key)
-		put_format(call->error, "hint", "submit it again with --idempotency-key='%s': it cannot be added twice",
+		put_format(call->error, "hint",
+		    "submit it again within an hour with --idempotency-key='%s': it cannot be added twice",
 		    forward->own_key);
 	else
 		put_string(call->error, "hint", "check whether it has taken effect before you repeat it");

@@ -12,7 +12,7 @@ import uuid
 from typing import Any, Callable, Hashable, NamedTuple, Union
 
 from . import _runner
-from ._definition import DURATION_FIELDS, to_seconds
+from ._definition import DURATION_FIELDS, make_random_key, to_seconds
 from ._errors import Json
 from ._future import STREAMS, CallTask, Future, Outcomes
 from ._modules import RUNNER, Bundle, get_script
@@ -164,7 +164,7 @@ class Settings:
         task: Json = {"name": first.function.name, **self.task, "argv": self.make_command(first.function.name)}
         # The key makes it safe to repeat an unconfirmed submission. A lookup by id would not do: HTTP may lose the id,
         # and the transaction of an earlier session may still be in flight.
-        task["idempotency_key"] = uuid.uuid4().hex
+        task["idempotency_key"] = make_random_key()
         delay = task.pop("start_in", 0) + max(call.function.submitted for call in batch.calls) - time.monotonic()
         if first.attempts:
             task["retries"] -= first.attempts

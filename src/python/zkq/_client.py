@@ -9,13 +9,22 @@ import os
 import sys
 import time
 import urllib.parse
-import uuid
 import warnings
 import weakref
 from typing import TYPE_CHECKING, Any, AsyncGenerator, Callable, Iterable, Mapping
 
 from ._async import Stream, operation
-from ._definition import Command, Duration, make_graph, make_single_stage_job, make_task, to_json, to_request, to_seconds
+from ._definition import (
+    Command,
+    Duration,
+    make_graph,
+    make_random_key,
+    make_single_stage_job,
+    make_task,
+    to_json,
+    to_request,
+    to_seconds,
+)
 from ._errors import Error, Invalid, Json, NotFound, OutcomeUnknown, Timeout, check_item, escape, make_error
 from ._http import HttpTransport
 from ._library import LibraryTransport
@@ -182,7 +191,7 @@ class Client:
         await upload_input(self, request["queue"], definition)
         # The server chooses the id, so only a key can identify the task if the response is lost.
         if self._over_http:
-            definition.setdefault("idempotency_key", uuid.uuid4().hex)
+            definition.setdefault("idempotency_key", make_random_key())
         try:
             reply = await self._call(method, request)
         except OutcomeUnknown as error:

@@ -235,3 +235,8 @@ def make_single_stage_job(options: Mapping[str, Any]) -> Json:
     defaults = make_task(options)
     stage = {name: defaults.pop(name) for name in {"array", "items"} & defaults.keys()}
     return make_job([stage], defaults)
+
+
+def make_random_key() -> str:
+    """Return an idempotency key for one submission. Its prefix lets the leader remove it after an hour."""
+    return "zkq-request-" + os.urandom(16).hex()
