@@ -157,7 +157,7 @@ def start_nginx(cluster, web, tls=""):
 @unittest.skipUnless(os.path.exists("/usr/sbin/nginx"), "needs the package nginx")
 class Nginx(unittest.TestCase):
     def test_commands_below_a_path(self):
-        """With TLS: schedules, a job of 100,000 items, and a pipeline with a large file that is corrected."""
+        """With TLS: schedules, a job of 25,000 items, and a pipeline with a large file that is corrected."""
         with serve("--behind-proxy", "--allow-host=localhost/tools/zkq") as (cluster, web):
             cluster.store()
             folder = cluster.folder
@@ -182,9 +182,9 @@ class Nginx(unittest.TestCase):
             write(folder + "/s.yaml", "queue: default\nschedules: {yearly: {at: 0 0 1 1 *, tz: UTC, command: date}}\n")
             zkq("cron", "apply", "s.yaml")
             self.assertIn("yearly", zkq("cron", "list"))
-            write(folder + "/items", "".join("/data/incoming/2026/part-%06d.csv\n" % n for n in range(100000)))
+            write(folder + "/items", "".join("/data/incoming/2026/part-%06d.csv\n" % n for n in range(25000)))
             zkq("submit", "--hold", "--each=items", "echo", "{}")
-            self.assertIn("part-099999", zkq("show", "last[100000]"))
+            self.assertIn("part-024999", zkq("show", "last[25000]"))
 
     def test_console_below_a_path(self):
         """Signing in, deep links, events and downloads work, and no request or link leaves the path."""

@@ -18,6 +18,7 @@ EXTRA_DIST += \
 	%D%/badinput.py \
 	%D%/blocked.py \
 	%D%/browser.py \
+	%D%/budget.py \
 	%D%/cancel.py \
 	%D%/check-guarantees \
 	%D%/churn.py \

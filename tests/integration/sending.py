@@ -157,18 +157,20 @@ class Stored(Cases, unittest.TestCase):
 class Expired(unittest.TestCase):
     @stories.slow
     def test_retry_reports_files_that_it_cannot_deliver(self):
-        """The tree has room for fewer results than the job has members."""
+        """The queue keeps fewer results than the job has members."""
         with stories.Cluster() as cluster:
-            cramped = cluster.dispatcher("d1", extra=["--tree-memory=1M"])
+            cramped = cluster.dispatcher("d1")
             cluster.worker("w1", 4)
             cluster.ready(1).store()
             first, other = files.Client(cluster, "first"), files.Client(cluster, "other")
             command = "test {} != 2000 -o -e %s/ok; mkdir out; echo {} >out/{}" % cluster.folder
             first.zkq("run", "--array=1-2000", "--return=out/{}", "--shell", command, code=1)
             job = json.loads(first.zkq("show", "--json", "last").stdout)["items"][0]["id"]
+            cluster.client.set(stories.QUEUE, b'{"v":1,"retain_count":1000}')
             cluster.wait(lambda: cluster.zkq("show", job + "[1]").returncode != 0, 120, "retention removes the first result")
             # No further result may disappear while a retry reads it.
             cramped.terminate()
+            cluster.client.set(stories.QUEUE, b'{"v":1}')
             cluster.dispatcher("d2")
             self.assertIn("may be missing here", other.zkq("retry", "--follow", job, code=125).stderr)
             first.write("../ok", "")

@@ -55,17 +55,16 @@ class Sharing(unittest.TestCase):
 
     @stories.slow
     def test_keys_and_schedules_leave_room_for_others(self):
-        """One queue has all the schedules that it may have, and idempotency keys that exceed the memory budget."""
+        """One queue has all the schedules and idempotency keys that it may have."""
         with Cluster() as cluster:
-            self.start(cluster, "--tree-memory=1M")
+            self.start(cluster)
             text = "schedules:\n" + "".join("  s%d: {at: '@yearly', tz: UTC, shell: echo}\n" % number for number in range(1000))
             self.assertEqual(cluster.zkq("cron", "apply", "-", text=text, seconds=120).returncode, 0)
             self.assertIn("maximum of 1000 schedules", cluster.zkq("cron", "set", "extra", "--at=@yearly", "true").stderr)
-            for batch in range(10):
-                tasks = [{"noop": True, "idempotency_key": "%0100d" % (batch * 300 + number)} for number in range(300)]
-                self.zkq(cluster, "wait", *cluster.submit_many(tasks))
+            lines = "".join('{"noop":true,"idempotency_key":"%01000d"}\n' % number for number in range(20000))
+            self.assertIn("no room for more idempotency keys", cluster.zkq("submit", "--stream=-", text=lines, seconds=600).stderr)
             self.zkq(cluster, "cron", "set", "-Q", "other", "extra", "--at=@yearly", "true")
-            self.zkq(cluster, "submit", "--wait", "-Q", "other", "--idempotency-key=%0100d" % 0, "true")
+            self.zkq(cluster, "submit", "--wait", "-Q", "other", "--idempotency-key=%01000d" % 0, "true")
 
     def test_nailed_down_znode(self):
         """A team creates znodes that zkq can neither read nor delete."""
