@@ -350,7 +350,7 @@ record_encode(struct arena *arena, const struct record *record, size_t *len)
 	case REC_TASK:
 		if (record->task.hook_task)
 			return encode_hook_task(arena, record->task.hook_task, len);
-		if (record->task.set_time_limit || record->task.schedule)
+		if (record->task.set_time_limit || record->task.set_at || record->task.schedule)
 			return encode_changed_task(arena, &record->task, len);
 		*len = record->task.len;
 		return arena_copy(arena, record->task.text, record->task.len);

@@ -301,8 +301,9 @@ bool task_name_ok(const char *text);
 /* Decodes a task into *task, allocating in arena. An invalid task sets task->invalid instead of failing. */
 void decode_task(struct arena *arena, const char *data, size_t len, struct rec_task *task);
 /*
- * Returns the task's JSON in arena, without its signature and with the changes in *task applied: a new time limit, and
- * for a task that a schedule creates, the schedule's name, scheduled time, missed runs and start deadline.
+ * Returns the task's JSON in arena, without its signature and with the changes in *task applied: a new time limit or
+ * submission time, and for a task that a schedule creates, the schedule's name, scheduled time, missed runs and start
+ * deadline.
  */
 const char *encode_changed_task(struct arena *arena, const struct rec_task *task, size_t *len);
 /* Returns the target and the events of a decoded task, in arena, or NULL unless it is a valid notification. */

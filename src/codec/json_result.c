@@ -10,7 +10,6 @@
 #include "codec/json.h"
 #include "codec/json_fields.h"
 #include "codec/path.h"
-#include "codec/time.h"
 
 #define RECORDED_SIGNAL_MAX 1000
 
@@ -234,13 +233,10 @@ read_task(struct reader *reader, void *record)
 	result->class_hash = read_class_hash(reader);
 	result->return_spec = read_json(reader, "return_spec", JSON_OBJECT);
 	if (read_object(reader, "task", &task)) {
-		const char *at = json_string_value(read_field(&task, "at")); /* user-supplied, so possibly invalid */
 		const char *value = value_of(reader->data, reader->len, "\"task\"", &len);
 
 		if (value)
 			result->task = arena_copy(reader->arena, value, len);
-		if (!at || !time_parse(at, &result->submitted_wall_ms))
-			result->submitted_wall_ms = 0;
 	} else {
 		result->task = read_base64(reader, "task_base64", &len);
 	}
@@ -265,12 +261,13 @@ const struct field result_fields[] = { { ROW(rec_result, "id", FIELD_ID, id) }, 
 	FIELD(rec_result, "reason", outcome.reason), OWN(write_run, read_run),
 	LIST(rec_result, "attempts", attempts, attempt_count, attempt_fields), FIELD(rec_result, "message", message),
 	FIELD(rec_result, "error_line", error_line), FIELD(rec_result, "submitter", submitter),
-	FIELD(rec_result, "command", command), OWN(write_item, read_item), FIELD(rec_result, "hook_of", hook_of),
-	FIELD(rec_result, "schedule", schedule), FIELD(rec_result, "scheduled_time", scheduled_time),
-	FIELD(rec_result, "description", description), FIELD(rec_result, "held", held),
-	FIELD(rec_result, "skipped_for", skipped_for), FIELD(rec_result, "cancelled_by", cancelled_by),
-	FIELD(rec_result, "by", by), TIME(rec_result, "at", at_wall_ms), OWN(write_task, read_task),
-	OWN(encode_job_result, decode_job_result), END };
+	TIME(rec_result, "submitted", submitted_wall_ms), FIELD(rec_result, "command", command),
+	OWN(write_item, read_item), FIELD(rec_result, "hook_of", hook_of), FIELD(rec_result, "schedule", schedule),
+	FIELD(rec_result, "scheduled_time", scheduled_time), FIELD(rec_result, "description", description),
+	FIELD(rec_result, "held", held), FIELD(rec_result, "skipped_for", skipped_for),
+	FIELD(rec_result, "cancelled_by", cancelled_by), FIELD(rec_result, "by", by),
+	TIME(rec_result, "at", at_wall_ms), OWN(write_task, read_task), OWN(encode_job_result, decode_job_result),
+	END };
 
 /* ---- retry records ---- */
 

@@ -1359,6 +1359,7 @@ decode_parsed_task(struct arena *arena, const char *data, size_t len, json_t *pa
 	task->priority = spec.priority;
 	task->name = task_label(&spec);
 	task->submitter = spec.by && remark_ok(spec.by) ? spec.by : NULL;
+	task->at_wall_ms = spec.at_wall_ms;
 	task->command = task_command(arena, &spec);
 	task->workload = hash_command(&spec);
 	task->item = !spec.item && spec.has_index ? arena_printf(arena, "%d", spec.index) : spec.item;
@@ -1403,6 +1404,12 @@ apply_changes(json_t *object, const struct rec_task *task)
 		json_object_del(object, "time_limit");
 	else if (task->set_time_limit)
 		jansson_set(object, "time_limit", json_real((double)task->time_limit_ms / 1000));
+	if (task->set_at) {
+		char at[25];
+
+		time_write(task->at_wall_ms, at);
+		jansson_set(object, "at", json_string(at));
+	}
 	if (!task->schedule)
 		return;
 	time_write(task->scheduled_ms, scheduled_time);

@@ -137,6 +137,7 @@ def tree_znodes(tasks=TASKS, leaders=0, workers=True, lost=False, queue=None, ta
                   "max_rss_bytes": 3250000, "stdout_bytes": len(tail.encode()), "stderr_bytes": 0, "dropped_bytes": 0,
                   "log_complete": True, "tail": tail or None, **(result or {})}
         record["at"] = record["ended"]
+        record.setdefault("submitted", PAST)
         if state != "done":
             record.update({"task": signed(task_id, payload), "class": class_hash(needs), "priority": 5})
         znodes["%s/done/%s/%s" % (QUEUE, segment, token)] = record

@@ -155,15 +155,12 @@ START_TEST(results)
 	round_trip(&record, &again, NULL);
 	ck_assert(!again.result.outcome.has_exit && again.result.outcome.signal == 9);
 
-	record.result.task = "{\"argv\":[\"x\"],\"at\":\"2026-11-20T08:31:02.114Z\"}";
+	record.result.submitted_wall_ms = NOW - 5000;
 	round_trip(&record, &again, NULL);
-	ck_assert_int_eq(again.result.submitted_wall_ms, NOW);
-	record.result.task = "{\"at\":\"2026-13-20\"}";
-	round_trip(&record, &again, NULL);
-	ck_assert_int_eq(again.result.submitted_wall_ms, 0);
+	ck_assert_int_eq(again.result.submitted_wall_ms, NOW - 5000);
 	record.result.task = "{\"at\":[1]}";
 	round_trip(&record, &again, NULL);
-	ck_assert_int_eq(again.result.submitted_wall_ms, 0);
+	ck_assert_int_eq(again.result.submitted_wall_ms, NOW - 5000);
 }
 END_TEST
 

@@ -420,6 +420,7 @@ add_rejection(struct dispatcher *d, struct txn *txn, const struct entry *entry)
 		.name = "hook",
 		.hook_of = arena_printf(&d->plan->arena, "%s.%s", queue->name, entry->name),
 		.command = command,
+		.submitted_wall_ms = d->wall_ms,
 		.by = d->by,
 		.at_wall_ms = d->wall_ms };
 

@@ -503,6 +503,7 @@ add_rejection(struct dispatcher *d, struct txn *txn, const struct inbox_task *ta
 		.outcome.reason = arena_printf(arena, "%s%s", task->refused ? "" : "invalid: ", task->invalid),
 		.by = d->by,
 		.at_wall_ms = d->wall_ms,
+		.submitted_wall_ms = task->ctime_ms,
 		.task = task->changed || task->refused ? NULL : arena_copy(arena, task->text, task->len),
 	};
 
@@ -530,6 +531,8 @@ add_task(struct dispatcher *d, struct txn *txn, struct inbox_task *task, uint32_
 	} else {
 		const struct rec_task made = { .text = arena_copy(&d->plan->arena, task->text, task->len),
 			.len = task->len,
+			.set_at = true,
+			.at_wall_ms = task->ctime_ms,
 			.priority = task->priority,
 			.class_hash = task->class_hash,
 			.key_hash = task->key_hash,

@@ -74,6 +74,9 @@ update_change(struct dispatcher *d, struct txn *txn, const struct request_item *
 		record.task.len = item->text->len;
 		record.task.set_time_limit = wanted->time_limit_ms >= 0;
 		record.task.time_limit_ms = wanted->time_limit_ms;
+		/* The creation time of a new znode is not that of the submission. */
+		record.task.set_at = !item->text->invalid;
+		record.task.at_wall_ms = item->text->submitted_ms;
 	}
 	const struct record *data = record.task.text ? &record : NULL;
 	txn_sign(txn, task->segment->queue);

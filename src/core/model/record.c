@@ -95,6 +95,12 @@ report_highest(const struct rec_report *report)
 	return last > report->low ? last : report->low;
 }
 
+int64_t
+task_submission_time(int64_t at_wall_ms, int64_t ctime_ms)
+{
+	return at_wall_ms > 0 && at_wall_ms < ctime_ms ? at_wall_ms : ctime_ms;
+}
+
 bool
 report_from_future(const struct rec_report *report, int64_t mtime_ms)
 {

@@ -88,6 +88,8 @@ struct rec_task {
 	const char *return_spec; /* a JSON object with the fields "return" and "script_returns"; NULL = no patterns */
 	int64_t time_limit_ms;   /* 0 = none */
 	bool set_time_limit;     /* encoding only: replace the time limit in the text with time_limit_ms */
+	int64_t at_wall_ms;      /* the field "at"; 0 = none. See task_submission_time(). */
+	bool set_at;             /* encoding only: replace that field in the text with at_wall_ms */
 	uint32_t workload;       /* hash of the command, for a task outside a job; 0 if the task is invalid */
 	/*
 	 * Encoding only: name of the schedule that creates the task. If not NULL, then schedule, scheduled_ms, date,
@@ -306,7 +308,7 @@ struct rec_result {
 	/* The files for standard output and standard error, or NULL. Encoding derives them from task or definition. */
 	const char *output_files[2];
 	const char *definition;    /* encoding only: the task's JSON as the runner gets it; may be NULL */
-	int64_t submitted_wall_ms; /* decoded only: submission time on the submitter's clock; 0 = unknown */
+	int64_t submitted_wall_ms; /* from task_submission_time(); 0 = unknown */
 	int64_t ctime_ms;          /* decoded only: creation time of the znode, server clock; 0 = unknown */
 };
 
@@ -1082,6 +1084,11 @@ bool report_returned(const struct rec_report *report, uint64_t n);
  * Returns whether running tasks of a class may be preempted. At-most-once tasks may not, as they could not run again.
  */
 bool class_is_preemptible(const struct placing *placing, enum class_mode mode);
+/*
+ * Returns when a task was submitted. at_wall_ms is its field "at", or 0, and ctime_ms is the creation time of the znode
+ * that holds its JSON. That znode is newer than the submission after an update, an import or a move from the inbox.
+ */
+int64_t task_submission_time(int64_t at_wall_ms, int64_t ctime_ms);
 /* Returns whether a queue that has count classes may add the class whose canonical JSON is text. */
 bool class_has_room(const char *text, int64_t count);
 /* Returns whether claim number n had not started when the report was written. */

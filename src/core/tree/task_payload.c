@@ -100,10 +100,12 @@ on_job_data_read(struct tree *tree, struct read *read, const struct zk_reply *re
 }
 
 static void
-keep_payload(struct tree *tree, struct task_payload *text, enum rc rc, const struct rec_task *task)
+keep_payload(struct tree *tree, struct task_payload *text, enum rc rc, const struct rec_task *task, int64_t ctime_ms)
 {
 	assert(!text->known && !text->text);
 	text->rc = rc;
+	if (task)
+		text->submitted_ms = task_submission_time(task->at_wall_ms, ctime_ms);
 	if (task && task->text && task->len) {
 		text->text = xcalloc(1, task->len + 1);
 		memcpy(text->text, task->text, task->len);
@@ -177,7 +179,8 @@ on_batch_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 		leave_batch(tree, text);
 		token_is_batch(text->task->token, NULL, &index);
 		bool there = reply->rc == RC_OK && !reply->bad && index < (uint32_t)reply->record.batch.count;
-		keep_payload(tree, text, there ? RC_OK : RC_OTHER, there ? &reply->record.batch.tasks[index] : NULL);
+		keep_payload(tree, text, there ? RC_OK : RC_OTHER, there ? &reply->record.batch.tasks[index] : NULL,
+		    reply->stat.ctime_ms);
 	}
 	free(batch);
 }
@@ -210,7 +213,8 @@ static void
 on_task_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
 	assert(((const struct task_payload *)read->owner)->out == read);
-	keep_payload(tree, read->owner, reply->rc, reply->rc == RC_OK && !reply->bad ? &reply->record.task : NULL);
+	keep_payload(tree, read->owner, reply->rc, reply->rc == RC_OK && !reply->bad ? &reply->record.task : NULL,
+	    reply->stat.ctime_ms);
 }
 
 void
@@ -263,6 +267,7 @@ task_payload_result(struct tree *tree, const struct task_payload *text, const st
 		.id = task_id_of(task->segment->queue->name, task->segment->seg, task->token),
 		.name = arena_string(arena, text->name),
 		.submitter = arena_string(arena, text->submitter),
+		.submitted_wall_ms = text->submitted_ms,
 		.command = arena_string(arena, text->command),
 		.at_wall_ms = tree->wall_ms,
 		.attempts = past.attempts,

@@ -32,6 +32,7 @@ struct task_payload {
 	char *invalid;                /* why the payload is not a valid task, or NULL */
 	char *name;                   /* display name, or NULL */
 	char *submitter, *command;    /* as in struct rec_task */
+	int64_t submitted_ms;         /* from task_submission_time(); 0 = unknown */
 	struct history *retry_record; /* the retry record, or NULL */
 	const struct hooks *hooks;    /* in arena; NULL = none */
 	struct arena arena;

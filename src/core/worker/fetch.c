@@ -215,6 +215,7 @@ keep_batch(struct batch *batch, const struct zk_reply *reply)
 	const char *shared = kind == REC_JOB_DATA ? reply->record.job_data.shared : NULL;
 
 	batch->gone = kind != REC_BYTES && kind != REC_JOB_DATA;
+	batch->ctime_ms = reply->stat.ctime_ms;
 	if (kind == REC_JOB_DATA)
 		batch->job_seg = reply->record.job_data.seg;
 	if (shared) {
@@ -281,7 +282,7 @@ task_reply(struct worker *worker, const struct zk_reply *reply)
 	else if (reply->rc != RC_OK || reply->bad || reply->record.kind != REC_TASK)
 		claim->own.invalid = xstrdup("it cannot be read");
 	else
-		payload_keep(claim, &reply->record.task);
+		payload_keep(claim, &reply->record.task, reply->stat.ctime_ms);
 	check_complete(worker, claim);
 }
 

@@ -17,7 +17,7 @@
  */
 #define CLAIM_BYTES 300
 #define PATH_BYTES 160
-#define RESULT_BYTES 760
+#define RESULT_BYTES 800
 #define REPORT_BYTES 20000
 #define GATHER_MS 20 /* minimum interval between transactions while claims wait; batching reduces the load */
 /* The minimum interval for very short tasks, while more claims are waiting than have ended. */
@@ -115,6 +115,7 @@ build_result(struct worker *worker, const struct claim *claim)
 		.worker = worker->name,
 		.name = payload_of(claim)->name,
 		.submitter = payload_of(claim)->submitter,
+		.submitted_wall_ms = payload_of(claim)->submitted_ms,
 		.command = payload_of(claim)->command,
 		.definition = payload_of(claim)->redirects ? payload_text(worker, claim, &(size_t){ 0 }) : NULL,
 		.message = claim->message,

@@ -34,7 +34,7 @@ payload_of(const struct claim *claim)
 }
 
 void
-payload_keep(struct claim *claim, const struct rec_task *task)
+payload_keep(struct claim *claim, const struct rec_task *task, int64_t ctime_ms)
 {
 	struct payload *own = &claim->own;
 
@@ -47,6 +47,7 @@ payload_keep(struct claim *claim, const struct rec_task *task)
 	own->job_files = task->job_files;
 	own->redirects = task->redirects;
 	own->hooks = hooks_copy(&claim->own_arena, task->hooks);
+	own->submitted_ms = task_submission_time(task->at_wall_ms, ctime_ms);
 	own->start_by_ms = task->when.by_ms;
 	own->name = xstrdup(task->name);
 	own->submitter = xstrdup(task->submitter);
@@ -157,7 +158,7 @@ payload_text(struct worker *worker, const struct claim *claim, size_t *len)
 }
 
 static const struct payload *
-copy_task(struct arena *arena, const struct rec_task *task)
+copy_task(struct arena *arena, const struct rec_task *task, int64_t ctime_ms)
 {
 	struct payload *payload = arena_alloc(arena, sizeof *payload);
 	const size_t len = task->text ? task->len : 0;
@@ -175,6 +176,7 @@ copy_task(struct arena *arena, const struct rec_task *task)
 		.job_files = task->job_files,
 		.redirects = task->redirects,
 		.hooks = hooks_copy(arena, task->hooks),
+		.submitted_ms = task_submission_time(task->at_wall_ms, ctime_ms),
 		.start_by_ms = task->when.by_ms,
 		.policy = task->policy ? (void *)arena_copy(arena, task->policy, sizeof *task->policy) : NULL };
 	return payload;
@@ -207,7 +209,8 @@ decode_claimed_tasks(struct worker *worker, struct batch *batch, int position)
 		part.count = 0;
 	for (int i = 0; i < count; i++)
 		if (!batch->items[first + i])
-			batch->items[first + i] = i < part.count ? copy_task(&batch->arena, &part.tasks[i]) : &absent;
+			batch->items[first + i] =
+			    i < part.count ? copy_task(&batch->arena, &part.tasks[i], batch->ctime_ms) : &absent;
 	arena_free(&scratch);
 }
 

@@ -30,6 +30,7 @@ struct payload {
 	bool job_files;                         /* the task needs the shared fields of its job (claim.shared) */
 	const struct retry_policy *policy;      /* NULL = the task is not retried */
 	const struct hooks *hooks;              /* NULL = none */
+	int64_t submitted_ms;                   /* from task_submission_time() */
 	int64_t start_by_ms; /* deadline for starting the first attempt, on the servers' clock; 0 = none */
 };
 
@@ -40,6 +41,7 @@ struct batch {
 	char token[TOKEN_MAX + 1];
 	enum reading reading;
 	bool gone;
+	int64_t ctime_ms; /* of the znode */
 	uint32_t job_seg; /* for the shared fields of a job: the segment in the job's id */
 	int refs;         /* number of claims that refer to the batch */
 	const char *data; /* the undecoded batch, or the JSON of the shared fields; NULL = none */
@@ -63,8 +65,8 @@ struct cached_class {
 /* ---- payload.c ---- */
 /* Returns the claim's task. All members are zero until it has been read. */
 const struct payload *payload_of(const struct claim *claim);
-/* Copies a task that is not in a batch into the claim. */
-void payload_keep(struct claim *claim, const struct rec_task *task);
+/* Copies a task that is not in a batch into the claim. ctime_ms is the creation time of its znode. */
+void payload_keep(struct claim *claim, const struct rec_task *task, int64_t ctime_ms);
 /* Frees the claim's own payload, and releases its references to batches. */
 void payload_drop(struct worker *worker, struct claim *claim);
 /*

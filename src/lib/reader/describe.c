@@ -372,7 +372,6 @@ describe_definition(json_t *task, const char *json, size_t len, int64_t created_
 	const json_t *words = json_object_get(definition, "argv");
 	const char **plain = arena_alloc(&arena, (json_array_size(words) + 1) * sizeof *plain);
 	struct task_spec command = { .argv = plain };
-	const int64_t submitted_ms = get_time(definition, "at");
 
 	for (size_t i = 0; i <= json_array_size(words); i++)
 		plain[i] = json_string_value(json_array_get(words, i));
@@ -395,8 +394,7 @@ describe_definition(json_t *task, const char *json, size_t len, int64_t created_
 	put_string(task, "submitter", get_string(definition, "by"));
 	put_string(task, "schedule", get_string(definition, "schedule"));
 	put_string(task, "scheduled_time", get_string(definition, "scheduled_time"));
-	/* An updated task is in a newer znode, but its definition still has the time of submission. */
-	put_time(task, "submitted", submitted_ms && submitted_ms < created_ms ? submitted_ms : created_ms);
+	put_time(task, "submitted", task_submission_time(get_time(definition, "at"), created_ms));
 	arena_free(&arena);
 }
 

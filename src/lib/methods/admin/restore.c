@@ -295,6 +295,7 @@ emit_lost(struct restore *restore, int index, const struct node *claim)
 		.attempt = claim->run,
 		.fence = claim->fence,
 		.worker = claim->worker,
+		.submitted_wall_ms = restore->znodes[index].stat.ctime_ms,
 		.by = restore->by,
 		.at_wall_ms = restore->wall_ms,
 	};
@@ -309,6 +310,7 @@ emit_lost(struct restore *restore, int index, const struct node *claim)
 	if (dump_record(&restore->arena, &restore->znodes[index], REC_TASK, &task) && !task.task.invalid) {
 		end.task_hooks = task.task.hooks;
 		result.name = task.task.name;
+		result.submitted_wall_ms = task_submission_time(task.task.at_wall_ms, result.submitted_wall_ms);
 		result.task = restore->znodes[index].data;
 	}
 	/* The task was never created in this tree, so its end consists of creates only. */
