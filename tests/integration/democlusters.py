@@ -204,7 +204,7 @@ class Office:
                 task_id = "%s.%s.%s%04d" % (queue, segment, name.replace("-", "")[:8], age)
                 length = round(seconds * (1 + math.sin(age) / 5))
                 result = {**(failed if age < failures else done), "id": task_id, "name": name, "run_seconds": length,
-                          "schedule": name, "scheduled_time": iso(due), "started": iso(due + 1),
+                          "schedule": name, "scheduled_time": iso(due), "submitted": iso(due), "started": iso(due + 1),
                           "ended": iso(due + 1 + length), "at": iso(due + 1 + length)}
                 if "task" in result:
                     result["task"] = clitree.signed(task_id, {**result["task"], "schedule": name, "scheduled_time": iso(due)}, key)

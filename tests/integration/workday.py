@@ -129,7 +129,8 @@ class Workday:
             self.rewrite(run.id, self.cluster.result(run.id), run.start, run.end)
 
     def rewrite(self, task_id, result, start, end):
-        times = {"started": iso(start), "ended": iso(end), "at": iso(end), "run_seconds": round(end - start, 3)}
+        times = {"submitted": iso(start), "started": iso(start), "ended": iso(end), "at": iso(end),
+                 "run_seconds": round(end - start, 3)}
         result.update((key, value) for key, value in times.items() if key in result)
         if "job" in result:
             result["job"]["started"] = iso(start)

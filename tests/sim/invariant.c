@@ -11,6 +11,7 @@
 
 #include "codec/json.h"
 #include "codec/path.h"
+#include "codec/time.h"
 #include "core/model/numbers.h"
 #include "needs.h"
 
@@ -70,6 +71,8 @@ struct itask {
 	int64_t lost_hold_zxid; /* when it was last held because its worker was lost */
 	bool taken_back;        /* in this transaction: such a claim goes away, and not by its own worker */
 	int64_t created_ms;
+	int64_t submitted_ms;         /* when its first znode was created, in a segment or in the inbox */
+	bool client_clock;            /* its submitter has recorded a time, on a clock that may be behind */
 	bool claimed_now;             /* in this transaction */
 	bool held;                    /* c.<token>.hold is there */
 	char on[WORKER_NAME_MAX + 1]; /* of its condition; "" = it has none */
@@ -114,6 +117,12 @@ struct waiting_batch {     /* payloads of a batch znode: of each index */
 	UT_hash_handle hh;
 };
 
+struct inbox_entry {
+	UT_hash_handle hh;
+	int64_t created_ms;
+	char name[];
+};
+
 struct fifo_debt {
 	struct itask *task;
 	int64_t claimed_ms;
@@ -127,6 +136,8 @@ struct invariant {
 	struct itask **order; /* as created, for the FIFO check */
 	int order_count, order_room;
 	struct folder *folders;
+	struct inbox_entry *inbox;
+	bool client_clock; /* in this transaction, a client writes tasks with the field "at" */
 	struct waiting_batch *batches;
 	struct ijob *jobs;
 	struct itask *touched;
@@ -187,6 +198,11 @@ invariant_free(struct invariant *invariant)
 		for (struct wait *wait; (wait = task->waits); free(wait))
 			task->waits = wait->next;
 		free(task);
+	}
+	struct inbox_entry *entry, *next_entry;
+	HASH_ITER (hh, invariant->inbox, entry, next_entry) {
+		HASH_DEL(invariant->inbox, entry);
+		free(entry);
 	}
 	struct folder *folder, *next_folder;
 	HASH_ITER (hh, invariant->folders, folder, next_folder) {
@@ -1402,6 +1418,71 @@ check_retry_label(struct invariant *invariant, const struct blob *key)
 }
 
 static void
+note_inbox_entry(struct invariant *invariant, const char *name, int64_t time_ms)
+{
+	struct inbox_entry *entry;
+
+	HASH_FIND_STR(invariant->inbox, name, entry);
+	if (!entry) {
+		entry = need(calloc(1, sizeof *entry + strlen(name) + 1));
+		strcpy(entry->name, name);
+		HASH_ADD_STR(invariant->inbox, name, entry);
+	}
+	entry->created_ms = time_ms;
+}
+
+/* A task from the inbox was submitted when its entry was created. */
+static void
+note_move(struct invariant *invariant, const char *name, const struct blob *moved)
+{
+	const struct inbox_entry *entry;
+	struct arena arena = { 0 };
+	struct record record;
+	const char *why;
+
+	HASH_FIND_STR(invariant->inbox, name, entry);
+	if (entry && record_decode(&arena, REC_MOVED, moved->data, moved->len, &record, &why)) {
+		const struct task_id *id = &record.moved.id;
+		struct itask *task = task_find(invariant, id->queue, id->seg, id->token);
+
+		/* An entry with a used idempotency key refers to an older task. */
+		if (task && task->is_touched && task->submitted_ms == invariant->time_ms)
+			task->submitted_ms = entry->created_ms;
+	}
+	arena_free(&arena);
+}
+
+static bool
+writes_task_with_time(const struct txn *txn)
+{
+	for (const struct change *change = txn->changes; change < txn->changes + txn->change_count; change++)
+		if (change->blob && strstr(change->path, "/tasks/") && strstr(change->blob->data, "\"at\":"))
+			return true;
+	return false;
+}
+
+static void
+check_submission_time(struct invariant *invariant, const struct itask *task, const struct blob *result)
+{
+	const char *field = strstr(result->data, "\"submitted\":\"");
+	char time[25];
+
+	time_write(task->submitted_ms, time);
+	/* An unsuccessful result lacks its task if that could not be read, and the time is then unknown too. */
+	if (!field && !strstr(result->data, "\"state\":\"done\"") && !strstr(result->data, "\"task"))
+		return;
+	if (!field) {
+		invariant_break(invariant, "the result of %s has no submission time", task->key);
+		return;
+	}
+	const int order = strncmp(field + strlen("\"submitted\":\""), time, strlen(time));
+	const bool is_exact = !task->client_clock && !invariant_has_jumped(invariant);
+
+	if (task->submitted_ms && (order > 0 || (order < 0 && is_exact)))
+		invariant_break(invariant, "%s was submitted at %s, but its result has %.38s", task->key, time, field);
+}
+
+static void
 look_at_change(struct invariant *invariant, const struct change *change, const struct txn *txn, int *inbox_gone,
     int *inbox_kept)
 {
@@ -1416,6 +1497,10 @@ look_at_change(struct invariant *invariant, const struct change *change, const s
 		task = task_touch(invariant, &node);
 		if (create) {
 			task->created_ms = txn->time_ms;
+			if (!task->submitted_ms) {
+				task->submitted_ms = txn->time_ms;
+				task->client_clock = invariant->client_clock;
+			}
 			task_created(invariant, task, &node, change->blob);
 		} else if (delete) {
 			task->in_tasks = false;
@@ -1453,6 +1538,7 @@ look_at_change(struct invariant *invariant, const struct change *change, const s
 			task->ended_failed = !task->ended_done && !task->ended_skipped && !task->ended_cancelled;
 			if (!task->ended_done)
 				check_label(invariant, &node, task, change->blob);
+			check_submission_time(invariant, task, change->blob);
 			job_task_ended(invariant, task, change->blob);
 		} else if (delete) {
 			task->in_done = false;
@@ -1529,11 +1615,15 @@ look_at_change(struct invariant *invariant, const struct change *change, const s
 			queue_changed(invariant, &node, change->blob);
 		break;
 	case NODE_INBOX_TASK:
+		if (create)
+			note_inbox_entry(invariant, node.text, txn->time_ms);
 		*inbox_gone += delete &&!queue_says(invariant, node.queue, "\"deleted\":true");
 		if (delete &&change->version > 0)
 			spoilt_gone(invariant, change, txn);
 		break;
 	case NODE_MOVED_TASK:
+		if (!delete &&change->blob)
+			note_move(invariant, node.text, change->blob);
 		*inbox_kept += create;
 		invariant->counts.moved += create;
 		break;
@@ -1811,6 +1901,7 @@ invariant_txn(struct invariant *invariant, const struct txn *txn, bool from_disp
 
 	invariant->zxid = txn->zxid;
 	invariant->time_ms = txn->time_ms;
+	invariant->client_clock = !from_dispatcher && writes_task_with_time(txn);
 	invariant->from_dispatcher = from_dispatcher;
 	if (!invariant->first_ms)
 		invariant->first_ms = txn->time_ms;
@@ -2022,6 +2113,9 @@ invariant_copy(const struct invariant *from)
 {
 	struct invariant *copy = duplicate(from, sizeof *from);
 
+	copy->inbox = NULL;
+	for (const struct inbox_entry *entry = from->inbox; entry; entry = entry->hh.next)
+		note_inbox_entry(copy, entry->name, entry->created_ms);
 	assert(!from->fifo);
 	copy->tasks = copy->by_serial = NULL;
 	copy->folders = NULL;
