@@ -51,6 +51,9 @@ const struct table_column task_columns[TASK_COLUMNS] = {
 	{ .title = "HASH", .field = "error_hash", .extra = true },
 	{ .title = "ERROR", .field = "error", .extra = true },
 	{ .title = "ITEM", .field = "item", .extra = true, .whole = true },
+	{ .title = "WAIT", .field = "wait", .right = true, .extra = true },
+	{ .title = "DATE", .field = "date", .extra = true },
+	{ .title = "TASK ID", .field = "task_id", .extra = true },
 };
 
 static bool
@@ -374,9 +377,45 @@ format_usage(const json_t *task, char cpu[32], char memory[32])
 	snprintf(memory, 32, "%s%s", bound, size_short((uint64_t)bytes, size));
 }
 
-void
-task_add_row(struct table *table, const json_t *task)
+int64_t
+task_wait_ms(const json_t *task)
 {
+	const int64_t submitted_ms = get_time(task, "submitted");
+	const json_t *attempts = json_object_get(task, "attempts");
+	int64_t started_ms = get_time(task, "started");
+
+	/* A list omits the earlier attempts of a running task. */
+	if (!attempts && !task_has_ended(task) && get_count(task, "attempt") > 1)
+		return -1;
+	EACH_ITEM (attempt, attempts) {
+		if (get_time(attempt, "started") || has_string(attempt, "state", "lost")) {
+			started_ms = get_time(attempt, "started");
+			break;
+		}
+	}
+	if (!submitted_ms || !started_ms)
+		return -1;
+	/* The two times come from different clocks. */
+	return started_ms > submitted_ms ? started_ms - submitted_ms : 0;
+}
+
+/* Returns the date of a run, or else the day of the submission. */
+static const char *
+format_day(const json_t *task, char buffer[32])
+{
+	if (get_string(task, "date"))
+		return get_string(task, "date");
+	if (!get_time(task, "submitted"))
+		return NULL;
+	cli_format_time(get_time(task, "submitted"), buffer);
+	buffer[strcspn(buffer, " ")] = '\0';
+	return buffer;
+}
+
+void
+task_format_cells(const json_t *task, task_cells_fn *use, void *context)
+{
+	const int64_t wait_ms = task_wait_ms(task);
 	const int64_t submitted_ms = get_time(task, "submitted"), ended_ms = get_time(task, "ended");
 	const int64_t started_ms = get_time(task, get_string(task, "started") ? "started" : "claimed");
 	const int64_t scheduled_ms = get_time(task, "scheduled_time");
@@ -391,7 +430,7 @@ task_add_row(struct table *table, const json_t *task)
 		append_clause(outcome, "", "orphaned processes killed");
 	char *summary = summarize(task, outcome, line, message);
 	format_usage(task, cpu, memory);
-	table_row(table,
+	use(context,
 	    (const char *[TASK_COLUMNS]){
 		TASK_ID(task),
 		get_string(task, "name"),
@@ -422,11 +461,26 @@ task_add_row(struct table *table, const json_t *task)
 		get_string(task, "error_hash"),
 		get_string(task, "error_line"),
 		item,
+		wait_ms >= 0 ? duration_clock(wait_ms, text[11]) : NULL,
+		format_day(task, text[12]),
+		get_string(task, "id"),
 	    });
-	table_color(table, STATE_COLUMN, task_color(task));
-	cli_table_limit(table);
 	free(line);
 	free(message);
 	free(item);
 	free(summary);
+}
+
+static void
+add_cells(void *table, const char *const *cells)
+{
+	table_row(table, cells);
+}
+
+void
+task_add_row(struct table *table, const json_t *task)
+{
+	task_format_cells(task, add_cells, table);
+	table_color(table, STATE_COLUMN, task_color(task));
+	cli_table_limit(table);
 }

@@ -9,7 +9,7 @@
 /* The buffer size for texts about a task. It is large because the reason of a task can contain paths. */
 #define TASK_TEXT_SIZE 768
 #define TASK_ID_SIZE (ZKQ_ID_SIZE + 144) /* has room for the longest name of a stage, and an index */
-#define TASK_COLUMNS 28
+#define TASK_COLUMNS 31
 #define SCHEDULED_COLUMN 4
 /* The totals of a larger job take more than a few seconds. */
 #define TOTALS_MAX 50000
@@ -39,6 +39,12 @@ int task_color(const json_t *task);
 char *task_last_line(const json_t *task);
 /* Prints a summary on one line of standard output. */
 void task_print_line(const json_t *task);
+/* Returns the time from the submission to the start of the first attempt, or -1 if either is unknown. */
+int64_t task_wait_ms(const json_t *task);
+/* cells has a text or NULL for each of task_columns, and is valid only during the call. */
+typedef void task_cells_fn(void *context, const char *const *cells);
+/* Formats the cells of a task, and passes them to use. */
+void task_format_cells(const json_t *task, task_cells_fn *use, void *context);
 /* Adds a row to a table of task_columns. */
 void task_add_row(struct table *table, const json_t *task);
 

@@ -4,20 +4,39 @@
  */
 #include "config.h"
 
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
-
 #include "base/exit_codes.h"
 #include "base/output.h"
 #include "cli/common/selector.h"
 #include "cli/common/task_view.h"
-#include "core/util/alloc.h"
+#include "cli/task/results_csv.h"
 
-static const struct option_row options[] = { SELECTOR_ROWS, { 0 } };
+#define ENDED_STATES "done,cancelled,skipped," FAILED_STATES
 
+static bool all, ended, as_csv;
+static int max_count;
+
+static const struct option_row options[] = {
+	SELECTOR_ROWS,
+	{ .letter = 'a', .name = "all", .kind = OPTION_FLAG, .into = &all, .help = "all tasks, ended or not" },
+	{ .name = "ended", .kind = OPTION_FLAG, .into = &ended, .help = "tasks that have ended; there may be none" },
+	{ .name = "failed",
+	    .kind = OPTION_FLAG,
+	    .into = &choice.failed,
+	    .help = "failed tasks: not DONE, CANCELLED or SKIPPED" },
+	{ .name = "count",
+	    .argument = "N",
+	    .kind = OPTION_NUMBER,
+	    .into = &max_count,
+	    .max = 100000000,
+	    .help = "list at most N tasks, or 0 for all" },
+	{ .name = "csv", .kind = OPTION_FLAG, .into = &as_csv, .help = "print the columns of --output as CSV" },
+	{ 0 },
+};
+
+/* With --json, it has neither a table nor CSV. */
 struct printer {
-	struct table *table; /* NULL unless columns were chosen */
+	struct table *table;
+	struct csv *csv;
 	struct zkq_call *call;
 	json_t *reply;
 	int64_t count;
@@ -25,62 +44,10 @@ struct printer {
 };
 
 static void
-write_text(FILE *out, const json_t *task, const char *key)
-{
-	size_t len;
-	char *text = get_bytes(task, key, &len);
-
-	if (text)
-		output_csv(out, text, len);
-	putc(',', out);
-	free(text);
-}
-
-static void
-write_csv(FILE *out, const json_t *task)
-{
-	const int64_t signal = get_int(task, "signal", 0), code = get_int(task, "exit", -1);
-	const char *id = TASK_ID(task);
-
-	output_csv(out, id, strlen(id));
-	putc(',', out);
-	write_text(out, task, "name");
-	write_text(out, task, "state");
-	if (signal > 0 || code >= 0)
-		fprintf(out, "%d", (int)(signal > 0 ? EXIT_SIGNAL + signal : code));
-	putc(',', out);
-	if (task_has_ended(task) && get_string(task, "started"))
-		fprintf(out, "%.3f", get_real(task, "run_seconds"));
-	putc(',', out);
-	write_text(out, get_bool(task, "tail_masked") ? NULL : task, "tail");
-	fputs(get_bool(task, "orphans_killed") ? "true\n" : "\n", out);
-}
-
-static void
-print_csv(const json_t *task, bool first)
-{
-	static bool terminal;
-	char *line;
-	size_t size;
-
-	if (first)
-		terminal = isatty(STDOUT_FILENO);
-	if (!terminal) {
-		write_csv(stdout, task);
-		return;
-	}
-	FILE *out = xcheck(open_memstream(&line, &size));
-	write_csv(out, task);
-	fclose(out);
-	terminal_write(stdout, line, size, true);
-	free(line);
-}
-
-static void
 print_header(const struct printer *printer)
 {
-	if (!printer->table && !settings.json && !settings.no_header)
-		puts("id,name,state,exit,seconds,tail,orphans_killed");
+	if (printer->csv && !settings.no_header)
+		csv_print_header(printer->csv);
 }
 
 static void
@@ -89,6 +56,8 @@ on_task(void *context, json_t *task)
 	struct printer *printer = context;
 	int code = task_has_ended(task) ? EXIT_OK : EXIT_NO;
 
+	if (max_count && printer->count == max_count)
+		return;
 	if (printer->count++ == 0)
 		print_header(printer);
 	if (json_object_get(task, "error")) {
@@ -97,7 +66,7 @@ on_task(void *context, json_t *task)
 		if (!settings.json)
 			put_string(task, "state", "unknown");
 	}
-	if (!settings.json && !printer->table && get_bool(task, "tail_masked"))
+	if (printer->csv && get_bool(task, "tail_masked") && csv_has_column(printer->csv, "tail"))
 		code = cli_fail(EXIT_NO, "OutputIncomplete", TASK_ID(task), true,
 		    "%s: the tail is left out because it contains part of a secret; 'zkq logs' prints the output",
 		    TASK_ID(task));
@@ -107,7 +76,7 @@ on_task(void *context, json_t *task)
 	else if (printer->table)
 		task_add_row(printer->table, task);
 	else
-		print_csv(task, printer->count == 1);
+		csv_print_task(printer->csv, task);
 	if (output_broken())
 		zkq_call_cancel(printer->call);
 }
@@ -126,7 +95,8 @@ print_results(struct printer *printer, json_t *request)
 {
 	put_string(request, "scope", "all");
 	put_bool(request, "earlier_members", true);
-	put_bool(request, "newest_first", false);
+	put_bool(request, "newest_first", max_count > 0);
+	put_int(request, "count", max_count);
 	printer->call = cli_start("task.list", json_incref(request), on_task, on_reply, printer);
 	while (!printer->reply)
 		cli_poll(-1, -1);
@@ -134,9 +104,38 @@ print_results(struct printer *printer, json_t *request)
 		return cli_report(printer->reply);
 	if (selector_report_unreadable(printer->reply))
 		printer->code = printer->code ? printer->code : EXIT_NO;
-	if (printer->count == 0)
+	if (printer->count == 0 && !ended)
 		return cli_fail(EXIT_NO, "NotFound", NULL, true, "no task matches");
+	if (printer->count == 0)
+		print_header(printer);
 	return printer->code;
+}
+
+static int
+build_request(int argc, char **argv, json_t *request)
+{
+	if (ended && choice.states)
+		return cli_usage("--ended cannot be combined with --state: use --state alone");
+	if (choice.failed && !choice.states)
+		choice.states = FAILED_STATES;
+	else if (ended)
+		choice.states = ENDED_STATES;
+	if (argc == 0 && !all && !max_count && !selector_has_filter())
+		return selector_missing();
+	choice.members = true;
+	return selector_request(argv, request);
+}
+
+static int
+choose_format(struct printer *printer)
+{
+	if (settings.json && as_csv)
+		return cli_usage("--csv cannot be combined with --json");
+	if (settings.json)
+		return EXIT_OK;
+	if (settings.fields && !as_csv)
+		return cli_table_new(task_columns, TASK_COLUMNS, &printer->table);
+	return csv_new(settings.fields, &printer->csv);
 }
 
 static int
@@ -144,15 +143,14 @@ cmd_results(int argc, char **argv)
 {
 	struct printer printer = { 0 };
 	json_auto_t *request = json_object();
+	int code = choose_format(&printer);
 
-	choice.members = true;
-	int code = argc > 0 || selector_has_filter() ? selector_request(argv, request) : selector_missing();
-
-	if (code == EXIT_OK && settings.fields && !settings.json)
-		code = cli_table_new(task_columns, TASK_COLUMNS, &printer.table);
+	if (code == EXIT_OK)
+		code = build_request(argc, argv, request);
 	if (code == EXIT_OK)
 		code = print_results(&printer, request);
 	cli_table_print(printer.table);
+	csv_free(printer.csv);
 	json_decref(printer.reply);
 	return code;
 }
@@ -162,12 +160,13 @@ const struct command command_results = {
 	.about = "print results as CSV or JSON lines",
 	.usage = "zkq results [OPTIONS] ID...\n"
 		 "zkq results [OPTIONS] [-Q QUEUE] [--name=PATTERN] [-s STATE]",
-	.everyday = "Selection: queue name state since\n"
-		    "Output: json output",
+	.everyday = "Selection: queue name state since failed ended\n"
+		    "Output: json csv output",
 	.examples = "zkq results --since=1h >results.csv\n"
+		    "zkq results --ended --csv -o id,user,date,wait,cpu\n"
 		    "zkq results --json last",
-	.notes = "ID may be a name, 'last', or '-' for stdin. -o prints a table. Exit status: 1 if some tasks have "
-		 "not ended or do not exist, or if a tail is left out.",
+	.notes = "ID may be a name, 'last', or '-' for stdin. Without --csv, -o prints a table. "
+		 "Exit status: 1 if some tasks have not ended or do not exist, or if a tail is left out.",
 	.options = options,
 	.reads = true,
 	.columns = task_columns,
