@@ -28,9 +28,10 @@
 #include "lib/reader/member_names.h"
 #include "lib/reader/retry_key.h"
 
-#define SLICE_SIZE 250   /* results that are read together */
-#define NAMES_MAX 100    /* stages that an item offers for "from" */
-#define INDEXES_SHOWN 60 /* bytes of a list of changed members */
+#define SLICE_SIZE 250      /* results that are read together */
+#define NAMES_MAX 100       /* stages that an item offers for "from" */
+#define INDEXES_SHOWN 60    /* bytes of a list of changed members */
+#define KEPT_BYTES_MAX 1024 /* a longer list of kept members is recorded as their whole stage */
 #define SUCCEEDED_MESSAGE "it has succeeded; to repeat a stage and all that depends on it, add --from=STAGE"
 
 /* What the new job does with a member. */
@@ -55,6 +56,7 @@ struct rebuild {
 	/* By member number: */
 	uint8_t *states;  /* the end state of an unsuccessful member, or 0 */
 	uint8_t *changed; /* the bits of lineage_compare() */
+	bool *was_kept;   /* an earlier retry has kept its result although it had changed */
 	uint8_t *actions; /* enum action */
 	struct number_list left_out;
 	/* While results are read: */
@@ -451,11 +453,24 @@ find_unstored_member(const struct rebuild *rebuild)
 	return -1;
 }
 
+/* The table has the digests of the present definition, also for the members that an earlier retry has kept. */
+static void
+read_kept(const struct rebuild *rebuild)
+{
+	EACH_ITEM (record, json_object_get(json_object_get(rebuild->next, "lineage"), "kept"))
+		EACH_NUMBER (number, get_string(record, "numbers")) {
+			rebuild->was_kept[number] = true;
+			if (get_bool(rebuild->request, "rerun_changed"))
+				rebuild->changed[number] |= 1 << DIGEST_TASK;
+		}
+}
+
 static int
 plan_members(struct rebuild *rebuild)
 {
 	bool any = false;
 
+	read_kept(rebuild);
 	EACH_NUMBER (number, get_string(get_shared(rebuild), "left_out"))
 		rebuild->actions[number] = rebuild->states[number] ? MEMBER_LEAVE_OUT : MEMBER_OMIT;
 	EACH_ITEM (stage, get_stages(rebuild))
@@ -476,8 +491,8 @@ plan_members(struct rebuild *rebuild)
 
 /* ---- kept results ---- */
 
-/* Returns the number of members in a row of the table that keep their results. Describes those that have changed. */
-static int
+/* Describes the members in a row of the table that keep their results although they have changed. */
+static void
 find_changed(const struct rebuild *rebuild, const json_t *row, json_t *changed)
 {
 	struct number_list indexes = { 0 };
@@ -495,7 +510,7 @@ find_changed(const struct rebuild *rebuild, const json_t *row, json_t *changed)
 			numbers_add(&rebuild->call->arena, &indexes, index, index);
 	}
 	if (count == 0)
-		return kept;
+		return;
 	json_t *entry = add_value(changed, copy_members(json_object(), row, "stage"));
 
 	put_int(entry, "members", count);
@@ -504,7 +519,6 @@ find_changed(const struct rebuild *rebuild, const json_t *row, json_t *changed)
 		    (int)numbers_count(indexes.text) < count ? ",..." : "");
 	if (parts & 1 << DIGEST_ITEM)
 		put_bool(entry, "items", true);
-	return kept;
 }
 
 static int
@@ -525,6 +539,21 @@ refuse_changed(const struct rebuild *rebuild, json_t *changed)
 	    others || get_count(first, "members") > 1 ? "them" : "it");
 }
 
+/* Returns the members of a row that keep the result of another definition, in the arena of the call, or NULL. */
+static const char *
+list_outdated(const struct rebuild *rebuild, const json_t *row)
+{
+	struct number_list list = { 0 };
+
+	EACH_NUMBER (number, get_string(row, "numbers")) {
+		if (rebuild->actions[number] == MEMBER_OMIT && (rebuild->changed[number] || rebuild->was_kept[number]))
+			numbers_add(&rebuild->call->arena, &list, number, number);
+		if (list.len > KEPT_BYTES_MAX)
+			return get_string(row, "numbers");
+	}
+	return list.text;
+}
+
 /* Refuses to keep the results of changed members unless the request says so, and records that choice in the job. */
 static int
 check_kept(const struct rebuild *rebuild)
@@ -534,17 +563,26 @@ check_kept(const struct rebuild *rebuild)
 
 	EACH_ITEM (row, get_table(rebuild)) {
 		const size_t before = json_array_size(changed);
-		const int kept = find_changed(rebuild, row, changed);
+		const char *outdated = list_outdated(rebuild, row);
+
+		if (!outdated)
+			continue;
+		find_changed(rebuild, row, changed);
 		json_t *record = json_array_get(changed, before);
 
 		if (record) {
 			record = add_value(records, json_copy(record));
 			put_string(record, "by", rebuild->call->by);
 			put_time(record, "at", link_wall_ms());
+			put_string(record, "numbers", outdated);
+			continue;
 		}
-		EACH_ITEM (earlier, kept && !record ? json_object_get(lineage, "kept") : NULL)
-			if (strcmp(get_string_or(earlier, "stage", ""), get_string_or(row, "stage", "")) == 0)
-				json_array_append(records, earlier);
+		EACH_ITEM (earlier, json_object_get(lineage, "kept"))
+			if (strcmp(get_string_or(earlier, "stage", ""), get_string_or(row, "stage", "")) == 0 &&
+			    json_is_object(earlier)) {
+				put_string(add_value(records, json_copy(earlier)), "numbers", outdated);
+				break;
+			}
 	}
 	if (json_array_size(changed) && !get_bool(rebuild->request, "keep_results"))
 		return refuse_changed(rebuild, changed);
@@ -839,6 +877,7 @@ job_retry(struct retry_set *set, const struct retry_task *old, json_t *job, json
 	rebuild->states = job_member_states(&rebuild->job);
 	rebuild->actions = xcalloc(MEMBER_NUMBER_MAX + 1, sizeof *rebuild->actions);
 	rebuild->changed = xcalloc(MEMBER_NUMBER_MAX + 1, sizeof *rebuild->changed);
+	rebuild->was_kept = xcalloc(MEMBER_NUMBER_MAX + 1, sizeof *rebuild->was_kept);
 	rebuild->next = job;
 	if (error == ZKQ_OK)
 		error = rebuild->job.summary ? read_stages(rebuild) : ZKQ_EBUSY;
@@ -852,6 +891,7 @@ job_retry(struct retry_set *set, const struct retry_task *old, json_t *job, json
 		error = submit_job(rebuild, job, reply);
 	job_info_free(&rebuild->job);
 	json_decref(rebuild->stored);
+	free(rebuild->was_kept);
 	free(rebuild->changed);
 	free(rebuild->actions);
 	free(rebuild->states);
