@@ -153,7 +153,7 @@ class Files(unittest.TestCase):
         self.cron("remove etl")
         self.cron("apply checkout/schedules.yaml")
         self.assertIn("0\n2\n4\n7\nlibrary\nown\n", self.output("etl"))
-        self.write("out/s0/lib/stale", "")
+        self.write("out/schedules.d/s0/lib/stale", "")
         self.assertIn("the export of s0 differs", self.cron("export --force out", 1).stderr)
 
     def test_export_of_a_script_as_data(self):
@@ -171,12 +171,12 @@ class Files(unittest.TestCase):
                    "  p: {stages: [{command: ./lines.sh}, {command: ./lines.sh, send: lib}, {command: ./job.sh}]}")
         self.cron("apply s.yaml")
         self.cron("export out/")
-        for name in "out/s/lines.sh", "out/p/lines.sh", "out/p/stage-2/lines.sh":
+        for name in "out/schedules.d/s/lines.sh", "out/schedules.d/p/lines.sh", "out/schedules.d/p/stage-2/lines.sh":
             for text in script % "new", SCRIPT:
                 self.write(name, text)
                 self.assertIn("would have no effect", self.cron("apply out/schedules.yaml", 65).stderr)
             self.write(name, script % "old" + "true\n")
-        self.write("out/p/stage-3/job.sh", script % "added")
+        self.write("out/schedules.d/p/stage-3/job.sh", script % "added")
         self.assertIn("+ stages.stage-3.env.A: added", self.cron("apply out/schedules.yaml").stdout)
 
     @stories.sanitized

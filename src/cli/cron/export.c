@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * zkq cron export: writes the schedules of a queue as YAML, and their files into directories beside it.
+ * zkq cron export: writes the schedules of a queue as YAML, and their files into a directory beside it.
  */
 #include "config.h"
 
@@ -20,6 +20,9 @@
 #include "cli/cron/apply.h"
 #include "cli/submit/files.h"
 #include "core/util/alloc.h"
+
+/* The name of a schedule comes from the cluster, so it must not choose one of the user's own directories. */
+#define FILES_DIRECTORY "schedules.d"
 
 static bool force;
 static bool incomplete;        /* a file of a schedule was left out */
@@ -50,7 +53,7 @@ check_directory(json_t *mapping, const char *stage, const json_t *files, void *s
 		return cli_usage("the schedule %s has files, which cannot be printed; name a file to write, as in "
 				 "zkq cron export schedules.yaml",
 		    (char *)schedule);
-	char *target = xasprintf("%s%s", directory, (char *)schedule);
+	char *target = xasprintf("%s" FILES_DIRECTORY "/%s", directory, (char *)schedule);
 	const int code = check_unused(target);
 	free(target);
 	return code;
@@ -76,7 +79,8 @@ static int
 write_files(json_t *mapping, const char *stage, const json_t *files, void *schedule)
 {
 	json_auto_t *names = json_array();
-	char *target = xasprintf("%s%s%s", (char *)schedule, stage ? "/stage-" : "", stage ? stage : "");
+	char *target =
+	    xasprintf(FILES_DIRECTORY "/%s%s%s", (char *)schedule, stage ? "/stage-" : "", stage ? stage : "");
 	int fd, code = files_open_directory(directory, target, &fd);
 
 	if (code == 0)
@@ -85,7 +89,7 @@ write_files(json_t *mapping, const char *stage, const json_t *files, void *sched
 		incomplete = true;
 		code = 0;
 	}
-	put_string(mapping, "local-dir", basename(target));
+	put_string(mapping, "local-dir", stage ? basename(target) : target);
 	describe_sent(mapping, names);
 	EACH_ITEM (input, json_object_get(files, "inputs"))
 		if (code == 0 && has_string(input, "as", "stdin"))
@@ -253,7 +257,7 @@ const struct command command_cron_export = {
 	.about = "write the schedules of a queue as YAML, with their scripts",
 	.usage = "zkq cron export [OPTIONS] [FILE]",
 	.examples = "zkq cron export ops/schedules.yaml",
-	.notes = "The files of each schedule go into a directory with its name, beside FILE. Without FILE, the YAML is "
+	.notes = "The files of each schedule go into schedules.d/NAME, beside FILE. Without FILE, the YAML is "
 		 "printed, which is possible only if no schedule has files.",
 	.options = options,
 	.reads = true,
