@@ -27,7 +27,7 @@
 /* A stopped process that holds the lock delays a submission by at most five seconds. */
 #define LOCK_TRIES 1000
 #define LOCK_PAUSE_US 5000
-#define NOTES_MAX (1 << 20) /* a larger file of notes replaces the previous one */
+#define NOTES_MAX (2 << 20) /* a larger file of notes replaces the previous one */
 
 /*
  * Determines the file's path: $ZKQ_LAST, $XDG_STATE_HOME/zkq/last or ~/.local/state/zkq/last. With make, creates
@@ -207,11 +207,12 @@ last_id_read(const char *servers, const char *root, char *id, size_t size)
 
 /* Opens one of the two files of notes, and sets path. Returns -1 unless only the user can write it. */
 static int
-open_notes(char path[PATH_MAX + 32], const char *suffix, int flags, struct stat *stat)
+open_notes(char path[PATH_MAX + 32], const char *file, const char *suffix, int flags, struct stat *stat)
 {
 	if (!path_of(path, flags & O_CREAT) || !is_replaceable(path))
 		return -1;
-	const int fd = open(strcat(path, suffix), flags | O_NONBLOCK | O_NOFOLLOW | O_NOCTTY | O_CLOEXEC, 0600);
+	snprintf(path + strlen(path), 32, "-%s%s", file, suffix);
+	const int fd = open(path, flags | O_NONBLOCK | O_NOFOLLOW | O_NOCTTY | O_CLOEXEC, 0600);
 
 	if (fd < 0 ||
 	    (fstat(fd, stat) == 0 && S_ISREG(stat->st_mode) && stat->st_uid == geteuid() &&
@@ -222,11 +223,11 @@ open_notes(char path[PATH_MAX + 32], const char *suffix, int flags, struct stat 
 }
 
 void
-last_id_add_note(const char *key, const char *text)
+last_id_add_note(const char *file, const char *key, const char *text)
 {
 	char path[PATH_MAX + 32];
 	struct stat stat;
-	const int fd = open_notes(path, "-notes", O_WRONLY | O_CREAT | O_APPEND, &stat);
+	const int fd = open_notes(path, file, "", O_WRONLY | O_CREAT | O_APPEND, &stat);
 
 	if (fd < 0)
 		return;
@@ -240,28 +241,29 @@ last_id_add_note(const char *key, const char *text)
 	close(fd);
 }
 
-char *
-last_id_find_note(const char *key)
+void
+last_id_read_notes(const char *file, void (*on_note)(void *context, const char *key, const char *text), void *context)
 {
-	static const char *const suffixes[] = { "-notes", "-notes.1" };
-	const size_t key_len = strlen(key);
-	char path[PATH_MAX + 32], *line = NULL, *text = NULL;
+	static const char *const suffixes[] = { ".1", "" }; /* the older file first */
+	char path[PATH_MAX + 32], *line = NULL;
 	size_t size = 0;
 	struct stat stat;
 
-	for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes && !text; i++) {
-		const int fd = open_notes(path, suffixes[i], O_RDONLY, &stat);
-		FILE *in = fd >= 0 ? xcheck(fdopen(fd, "r")) : NULL;
+	for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes; i++) {
+		const int fd = open_notes(path, file, suffixes[i], O_RDONLY, &stat);
 
-		while (in && getline(&line, &size, in) > 0) {
-			if (strncmp(line, key, key_len) == 0 && line[key_len] == ' ') {
-				free(text);
-				text = xstrdup(line + key_len + 1);
-			}
+		if (fd < 0)
+			continue;
+		FILE *in = xcheck(fdopen(fd, "r"));
+
+		while (getline(&line, &size, in) > 0) {
+			char *text = line;
+			const char *key = strsep(&text, " ");
+
+			if (text)
+				on_note(context, key, strsep(&text, "\n"));
 		}
-		if (in)
-			fclose(in);
+		fclose(in);
 	}
 	free(line);
-	return text;
 }

@@ -17,9 +17,10 @@ void last_id_save(const char *servers, const char *root, const char *id);
 bool last_id_read(const char *servers, const char *root, char *id, size_t size);
 
 /*
- * Appends a note about a submission to a second file, which keeps at least the last megabyte of notes. Neither key nor
- * text may have a newline, and key has no space. Errors are ignored.
+ * Appends a note to the file beside that of the ids whose name ends with this short word. It keeps at least the last
+ * 2 MiB of notes. Neither key nor text may have a newline, and key has no space. Errors are ignored.
  */
-void last_id_add_note(const char *key, const char *text);
-/* Returns the newest text for a key, which the caller frees, or NULL. */
-char *last_id_find_note(const char *key);
+void last_id_add_note(const char *file, const char *key, const char *text);
+/* Calls on_note for each note in such a file, the oldest first. */
+void last_id_read_notes(const char *file, void (*on_note)(void *context, const char *key, const char *text),
+    void *context);

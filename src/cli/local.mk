@@ -67,6 +67,7 @@ libcli_a_SOURCES = \
 	%D%/submit/job_preview.c %D%/submit/job_preview.h \
 	%D%/submit/job_progress.c %D%/submit/job_progress.h \
 	%D%/submit/layer.c %D%/submit/layer.h \
+	%D%/submit/local_options.c %D%/submit/local_options.h \
 	%D%/submit/origin.c %D%/submit/origin.h \
 	%D%/submit/reread.c %D%/submit/reread.h \
 	%D%/submit/run.c \

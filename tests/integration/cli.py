@@ -1188,7 +1188,7 @@ def schedules():
         '"zone":"Europe/Berlin","upcoming":[{"at":"%d-01-01T00:00:00.000+01:00"},' % year])
     expect("cron set: nobody leads", cron([*nightly, "true"]), 0,
            err_has="nightly: no dispatcher is the leader; tasks will be created once there is one\n")
-    expect("cron set: overdue", cron(["cron", "set", "nightly", "--at=@daily", "true"], late=True, leaders=1), 0,
+    expect("cron set: overdue", cron(["cron", "set", "nightly", "--at=@daily"], late=True, leaders=1), 0,
            err_has="nightly: the runs of the old schedule from Wed 2025-01-01 00:00 (Europe/Berlin) until now are not "
            "caught up: there was no leader at that time\n")
     expect("cron set: overdue, same times", cron([*nightly, "--start-within=10m", "true"], late=True, leaders=1), 0,
@@ -1212,18 +1212,18 @@ def schedules():
                err_has=["new: set; ", "warning: no worker can run the tasks of new now: " + remedy])
     expect("cron apply: no worker", run(["cron", "apply", "-"], stdin="schedules: {a: {at: daily, tz: UTC, shell: a, where: role==b}}"), 0,
            err_has="warning: no worker can run the tasks of a now: a worker must have the label role")
-    expect("cron set: paused", cron(["cron", "set", "hourly", "--at=@daily", "true"], leaders=1), 0,
+    expect("cron set: paused", cron(["cron", "set", "hourly", "--at=@daily"], leaders=1), 0,
            err_has="the schedule is paused; to resume it: zkq cron resume hourly")
     table(cron, [
-        (["cron", "set", "nightly", "--at=0 0 30 2 *", "true"], 64,
+        (["cron", "set", "nightly", "--replace", "--at=0 0 30 2 *", "true"], 64,
          "option '--at': day of month: there is no such day"),
-        (["cron", "set", "nightly", "--at=@daily", "--tz=Berlin", "true"], 64, "option '--tz': "),
+        (["cron", "set", "nightly", "--replace", "--at=@daily", "--tz=Berlin", "true"], 64, "option '--tz': "),
         (["cron", "set", "nightly", "--tz=GMT+8"], 64, "8 hours ahead of UTC all year is Etc/GMT-8"),
         (["cron", "set", "new", "--at=@daily"], 64, "a command is missing: there is no schedule new"),
         (["cron", "set", "new", "true"], 64, "--at is missing"),
         (["cron", "set", "a.b", "--at=@daily", "true"], 64, "invalid name 'a.b': expected at most 64 letters"),
-        (["cron", "set", "nightly", "--at=@daily", "-Q", "defaul", "true"], 65, "no such queue; did you mean 'default'?"),
-        (["cron", "set", "nightly", "--at=@daily", "true"], 77, "not allowed", {"inject": "schedule.set=ENOAUTH"}),
+        (["cron", "set", "nightly", "--replace", "--at=@daily", "-Q", "defaul", "true"], 65, "no such queue; did you mean 'default'?"),
+        (["cron", "set", "nightly", "--replace", "--at=@daily", "true"], 77, "not allowed", {"inject": "schedule.set=ENOAUTH"}),
         (["cron", "show", "nightl"], 1, "nightl: no such schedule; did you mean 'nightly'?"),
         (["cron", "show", "x"], 1, "x: no such schedule; see 'zkq cron list'"),
         (["cron", "show", "a.b"], 64, "invalid name 'a.b'"),

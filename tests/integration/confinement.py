@@ -133,10 +133,10 @@ class Confinement(unittest.TestCase):
         queue = self.set_schedule("git", {"files_base64": archive(*((name, tarfile.REGTYPE, b"x") for name in PROTECTED + HARMLESS))})
         client, elsewhere = self.new_client(), self.new_client()
         self.assertIn("--trust-file", client.zkq("cron", "export", queue, "s.yaml", code=1).stderr)
-        self.assertEqual(list_files(client.path("s")), [".profile"] + HARMLESS)
-        for name in "s", "s.yaml":
+        self.assertEqual(list_files(client.path("schedules.d/s")), [".profile"] + HARMLESS)
+        for name in "schedules.d", "s.yaml":
             linked = self.new_client()
-            os.symlink(elsewhere.path("." if name == "s" else "new"), linked.path(name))
+            os.symlink(elsewhere.path("." if name == "schedules.d" else "new"), linked.path(name))
             self.assertIn("--trust-file", linked.zkq("cron", "export", "--force", queue, "s.yaml", code=74).stderr)
         self.assertEqual(list_files(elsewhere.directory), [])
 
@@ -154,7 +154,7 @@ class Confinement(unittest.TestCase):
         client = self.new_client()
         client.write("../outside.sh", "#!/bin/sh\n#ZKQ --name s3cret\n")
         client.write("../p.yaml", "shell: echo s3cret")
-        queue = self.set_schedule("reader", {"argv": ["./../../outside.sh"], "script": True, "files_base64": archive(("x", tarfile.REGTYPE, b""))})
+        queue = self.set_schedule("reader", {"argv": ["./../../../outside.sh"], "script": True, "files_base64": archive(("x", tarfile.REGTYPE, b""))})
         done = client.zkq("cron", "export", queue, "s.yaml", code=65)
         self.assertNotIn("s3cret", client.read("s.yaml") + done.stderr)
         client.write("s.yaml", "schedules: {s: {at: '@yearly', file: ../p.yaml}}")
@@ -173,6 +173,63 @@ class Confinement(unittest.TestCase):
         client.zkq("run", "--array=1", "false", code=1)
         client.write("p.yaml", "{shell: 'false', send: ../p.yaml}")
         self.assertIn("--trust-file", client.zkq("retry", "--file=p.yaml", "last", code=65).stderr)
+
+    def new_projects(self):
+        """Returns two directories whose file "data" says which one it is."""
+        own, other = self.new_client(), self.new_client()
+        own.write("data", "own")
+        other.write("data", "other")
+        return own, other
+
+    def test_stored_paths_are_read_only_where_they_were_submitted(self):
+        own, other = self.new_projects()
+        command = "submit", "-w", "--send=.", "--shell=cat data; false"
+        other.zkq(*command, code=1)
+        own.zkq(*command, code=1)
+        own.zkq("retry", "--reread", own.zkq("status", "--no-header", "-oid", "last").stdout.strip(),
+                env={"ZKQ_LAST": other.path("last")}, code=66)
+        for options, seen in ([], "own"), (["--stdin=-"], "own"), (["--reread", "--trust-file"], "other"):
+            self.assertIn("--send=.", other.zkq("retry", "--reread", "last", code=66).stderr)
+            self.assertEqual(other.zkq("retry", "-f", *options, "last", code=1).stdout, seen)
+        other.zkq("retry", "--send=data", "last", code=66)
+        self.assertEqual(own.zkq("retry", "-f", "--reread", "last", code=1).stdout, "own")
+
+    def test_copied_origin_chooses_no_other_file(self):
+        own, _ = self.new_projects()
+        own.write("secret", "s3cret")
+        own.zkq("run", "--send=data", "false", code=1)
+        lineage = json.loads(own.zkq("show", "--json", "last").stdout)["items"][0]["task"]["lineage"]
+        lineage["origin"]["local"]["stdin"] = ["secret"]
+        forged = own.zkq("submit", "--stream=-", text=json.dumps({"argv": ["false"], "lineage": lineage})).stdout.strip()
+        own.zkq("wait", forged, code=1)
+        self.assertIn("--stdin=secret", own.zkq("retry", "--reread", forged, code=66).stderr)
+
+    def test_only_own_retry_replaces_files(self):
+        own, other = self.new_projects()
+        own.zkq("run", "--return=data", "--shell=test $OK; printf task >data", code=1)
+        failed = other.zkq("retry", "-w", "last", code=1).stdout.strip()
+        message = other.zkq("retry", "-f", "-eOK=1", failed, code=125).stderr
+        own.zkq("retry", "-f", "--again", "-eOK=1", failed)
+        self.assertEqual((own.read("data"), other.read("data")), ("task", "other"))
+        other.zkq("get", "--force", message.partition("'zkq get --force ")[2].partition("'")[0])
+        self.assertEqual(other.read("data"), "task")
+
+    def test_partial_change_keeps_the_owner_of_a_schedule(self):
+        own, other = self.new_projects()
+        whole = "cron", "set", "owned", "--at=@yearly", "--send=data", "--return=data", "--shell=test $OK; printf + >>data"
+        own.zkq(*whole)
+        other.zkq("cron", "set", "owned", "--mem=50M")
+        for option in "--shell=true", "--exclude=x":
+            self.assertIn("--send=data", other.zkq("cron", "set", "owned", option, code=66).stderr)
+        other.zkq("cron", "run", "-f", "-eOK=1", "owned", code=125)
+        run = other.zkq("cron", "run", "-w", "owned", code=1).stdout.strip()
+        other.zkq("retry", "-f", "--reread", "-eOK=1", run, code=125)
+        own.zkq("retry", "-f", "--again", "-eOK=1", run)
+        own.zkq("cron", "set", "owned", "--exclude=x")
+        other.zkq(*whole)
+        other.zkq("cron", "run", "-f", "-eOK=1", "owned")
+        own.zkq("cron", "set", "owned", "--exclude=y", code=66)
+        self.assertEqual((own.read("data"), other.read("data")), ("own+", "other+"))
 
     def test_bombs_in_schedules(self):
         deep = archive(*(("%d/" % i + "d/" * 1500, tarfile.DIRTYPE, "") for i in range(100)))

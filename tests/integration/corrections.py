@@ -54,8 +54,7 @@ class Corrections(unittest.TestCase):
         zkq = self.client.zkq
         self.fail_pipeline()
         warnings = zkq("retry", "-q", "--dry-run", "last").stderr
-        self.assertIn("job.sh has changed", warnings)
-        self.assertNotIn("p.yaml", warnings)
+        self.assertIn("as they were submitted", warnings)
         self.assertIn("final stage clean has run", warnings)
         again, keep = self.proposals("--reread", "last")
         self.assertIn("extract (1)", zkq(*again, "--dry-run").stdout)
@@ -168,6 +167,58 @@ class Corrections(unittest.TestCase):
                 client.write(names[-2], "edited")
                 self.assertIn("would run true (1)", zkq("retry", "--dry-run", "--rerun-changed", job).stdout)
 
+    def test_kept_members_can_be_repeated_later(self):
+        zkq = self.client.zkq
+        zkq("run", "--array=1-3", "-eTRY=1", "--shell=echo {}-$TRY; [ {} -le $TRY ] || [ -s %s ]" % self.client.path("log"), code=1)
+        zkq("retry", "-w", "-eTRY=2", "--keep-results", "last", code=1)
+        self.client.write("log", "fixed")
+        self.assertEqual(sorted(zkq("retry", "-f", "--rerun-changed", "last").stdout.split()), ["1-2", "3-2"])
+        self.assertNotIn("Kept", zkq("show", "last").stdout)
+
+    @stories.sanitized
+    def test_one_pipe_corrects_several_tasks(self):
+        client, zkq = self.client, self.client.zkq
+        client.write("job.sh", "#!/bin/sh\ngrep new\n")
+        commands = ["./job.sh"], ["./job.sh"], ["./job.sh", "other"], ["grep", "new"]
+        tasks = [zkq("submit", "-w", *command, code=1).stdout.strip() for command in commands]
+        self.assertEqual(zkq("retry", "-f", "--stdin=-", *tasks, text="new\n").stdout, "new\n" * 4)
+
+    def test_redirection_is_kept_with_a_warning(self):
+        self.client.zkq("run", "grep", "new", text="old\n", code=1)
+        self.assertIn("--stdin=FILE", self.client.zkq("retry", "-q", "--reread", "last").stderr)
+
+    def test_large_environment_is_stored_once(self):
+        self.client.zkq("run", "--here", "--shell=echo ${#LONG}; exit 3", env={"LONG": "x" * 40000}, code=3)
+        self.assertEqual(self.client.zkq("retry", "-f", "--reread", "last", code=3).stdout, "40000\n")
+
+    def test_relative_output_file(self):
+        client, zkq = self.client, self.client.zkq
+        client.write("job.sh", "#!/bin/sh\necho text; exit 3\n")
+        os.mkdir(client.path("sub"))
+        for place, options in (".", []), ("sub", ["--chdir=./sub"]):
+            zkq("run", *options, "./job.sh", code=3)
+            zkq("retry", "-w", "--stdout=plain", "last", code=3)
+            zkq("retry", "-w", "--reread", "--stdout=reread", "last", code=3)
+            zkq("cron", "set", "s", "--replace", "--at=@yearly", *options, "./job.sh")
+            zkq("cron", "set", "s", "--stdout=run")
+            zkq("cron", "run", "-w", "s", code=3)
+            self.assertEqual([client.read(place + name) for name in ("/plain", "/reread", "/run")], ["text\n"] * 3)
+
+    def test_program_of_a_virtual_environment(self):
+        client = self.client
+        client.write(".venv/main", "false")
+        os.symlink("/bin/sh", client.path(".venv/python"))
+        client.zkq("run", "--send=.", ".venv/python", ".venv/main", code=1)
+        client.write(".venv/main", "true")
+        client.zkq("retry", "-w", "--reread", "last")
+
+    def test_schedule_from_a_file_is_replaced_only_as_a_whole(self):
+        self.client.write("s.yaml", "schedules: {s: {at: '@yearly', command: cat log, send: log}}")
+        self.client.zkq("cron", "apply", "s.yaml")
+        self.assertIn("--replace", self.client.zkq("cron", "set", "s", "wc", "log", code=64).stderr)
+        self.client.zkq("cron", "set", "s", "--mem=50M")
+        self.client.zkq("cron", "run", "-w", "s")
+
     def test_default_is_no_change(self):
         self.client.zkq("run", "--array=0-1", "--shell=exit {}", code=1)
         self.client.zkq("retry", "--umask=22", "last")
@@ -178,8 +229,8 @@ class Corrections(unittest.TestCase):
         job = zkq("submit", "-w", "../job.sh", code=3).stdout.strip()
         self.assertNotIn("warning", zkq("retry", "--dry-run", job).stderr)
         client.write("../job.sh", "#!/bin/sh\necho new\n")
-        self.assertIn("../job.sh has changed", zkq("retry", "--dry-run", job).stderr)
-        self.assertIn("is not checked", Client(self.cluster, "other").zkq("retry", "--dry-run", job).stderr)
+        for anywhere in client, Client(self.cluster, "other"):
+            self.assertIn("as they were submitted", anywhere.zkq("retry", "--dry-run", job).stderr)
         self.assertEqual(zkq("retry", "-f", "--reread", "--trust-file", job).stdout, "new\n")
 
     def test_name_means_the_latest_run(self):

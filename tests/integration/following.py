@@ -75,7 +75,7 @@ class Following(unittest.TestCase):
         second = cluster.zkq("submit", "--receive=" + first, *task).stdout.strip()
         cluster.zkq("cancel", first)
         cluster.result(second)
-        client.zkq("retry", "-f", first)
+        Client(cluster, "versions").zkq("retry", "-f", first)
         # Names that differ only in bytes that are not UTF-8 do not collide.
         client.zkq("run", "--array=1-2", "--return=*", r"--shell=touch $(printf '\37{}')")
 

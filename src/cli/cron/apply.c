@@ -268,7 +268,7 @@ compare_records(const char *name, const json_t *stored, const json_t *wanted, js
 
 /* Reads the top level of the pipeline that the field "file" of a schedule names. */
 static int
-read_pipeline(const json_t *schedule, json_t **layer)
+read_pipeline(struct layer *schedule, struct layer **layer)
 {
 	char *path = layer_path(schedule, layer_text(schedule, "file"));
 	int code = layer_check_path(schedule, "file", layer_text(schedule, "file"));
@@ -280,17 +280,17 @@ read_pipeline(const json_t *schedule, json_t **layer)
 		code = mapping_read_pipeline(root, path, cron_options, layer);
 	if (code == 0 && get_string(root, "queue") && !has_string(root, "queue", cron_queue))
 		code = layer_fail(*layer, "queue", "must be the queue of the schedule that runs this file");
-	json_object_del(json_object_get(schedule, "local"), "file");
+	json_object_del(schedule->local, "file");
 	free(path);
 	return code;
 }
 
 static int
-make_request(json_t *top, const char *name, struct definition *definition, json_t *request)
+make_request(struct layer *top, const char *name, struct definition *definition, json_t *request)
 {
 	static const struct mapping_kind kind = { cron_options, "file stages paused pause-reason", NULL };
 	json_t *schedules = json_array_get(layer_values(top, "schedules"), 0);
-	json_auto_t *own = NULL, *pipeline = NULL;
+	struct layer *own = NULL, *pipeline = NULL;
 	int code = mapping_read(json_object_get(schedules, name), document_locate(schedules, name), top, &kind, &own);
 
 	if (code == 0 && layer_text(own, "file"))
@@ -303,10 +303,10 @@ make_request(json_t *top, const char *name, struct definition *definition, json_
 		put_bool(request, "paused", true);
 		put_string(request, "reason", layer_text(own, "pause-reason"));
 	}
-	json_auto_t *weaker = json_pack("[OO*]", top, pipeline), *stack = stack_push(weaker, own);
-	if (!stack_find(stack, LAYER_TIMES))
+	const struct stack stack = stack_push(STACK(top, pipeline), own);
+	if (!stack_find(&stack, LAYER_TIMES))
 		return layer_fail(own, "at", "missing; write the times to run, such as 'at: 02:30'");
-	if ((code = cron_add_options(stack, request)) || (code = definition_from_stack(definition, stack, 1)))
+	if ((code = cron_add_options(&stack, request)) || (code = definition_from_stack(definition, &stack, 1)))
 		return code;
 	cron_add_definition(definition, request);
 	return 0;
@@ -314,7 +314,7 @@ make_request(json_t *top, const char *name, struct definition *definition, json_
 
 /* existing is the item of schedule.list, or NULL. */
 static int
-plan_schedule(json_t *top, const char *name, const json_t *existing, json_t *step)
+plan_schedule(struct layer *top, const char *name, const json_t *existing, json_t *step)
 {
 	json_t *request = put_value(step, "request", cli_request("name", name)), *reply;
 	const json_t *stored = get_string(existing, "invalid_reason") ? NULL : json_object_get(existing, "schedule");
@@ -346,7 +346,7 @@ plan_schedule(json_t *top, const char *name, const json_t *existing, json_t *ste
 }
 
 static int
-read_top_level(const char *path, bool dry_run, json_t **top)
+read_top_level(const char *path, bool dry_run, struct layer **top)
 {
 	static const struct mapping_kind kind = { cron_options, "queue schedules", NULL };
 	json_t *root;
@@ -379,7 +379,7 @@ read_top_level(const char *path, bool dry_run, json_t **top)
  * cycle that would remain. existing has the items of schedule.list.
  */
 static int
-order_steps(const json_t *top, const json_t *existing, json_t *plan)
+order_steps(const struct layer *top, const json_t *existing, json_t *plan)
 {
 	json_auto_t *pending = json_copy(plan), *follows = json_object();
 
@@ -412,7 +412,8 @@ order_steps(const json_t *top, const json_t *existing, json_t *plan)
 int
 apply_plan(const char *path, bool dry_run, json_t *plan)
 {
-	json_auto_t *top = NULL, *existing = json_object();
+	struct layer *top = NULL;
+	json_auto_t *existing = json_object();
 	int code = read_top_level(path, dry_run, &top);
 	json_t *schedules = json_array_get(layer_values(top, "schedules"), 0), *value;
 	const char *name;
@@ -481,8 +482,6 @@ execute_step(json_t *step, bool check_workers)
 	copy_members(step, reply, CRON_LEFT_BEHIND);
 	if (!get_bool(reply, "has_leader") && !settings.quiet)
 		cli_message_once("no dispatcher is the leader; the changes take effect once there is one");
-	if (permit_is_needed(json_object_get(step, "request")))
-		cron_save_permit(name);
 	return 0;
 }
 
@@ -509,6 +508,8 @@ cmd_cron_apply(int argc, char **argv)
 				print_step(step);
 			cron_warn_left_behind(step, has_string(step, "change", "removed"));
 		}
+		if (!dry && permit_is_needed(json_object_get(step, "request")))
+			cron_save_permit(get_string(step, "name"), NULL);
 		json_object_del(step, "request");
 	}
 	put_time(reply, "time", cli_wall());

@@ -80,7 +80,7 @@ const struct option_hint cron_hints[] = {
 };
 
 static int64_t
-find_duration(const json_t *stack, const char *name)
+find_duration(const struct stack *stack, const char *name)
 {
 	const char *text = stack_text(stack, name);
 	int64_t ms = 0;
@@ -91,9 +91,9 @@ find_duration(const json_t *stack, const char *name)
 }
 
 int
-cron_add_options(const json_t *stack, json_t *request)
+cron_add_options(const struct stack *stack, json_t *request)
 {
-	const json_t *layer = stack_find(stack, LAYER_TIMES);
+	const struct layer *layer = stack_find(stack, LAYER_TIMES);
 	const char *times = layer_text(layer, "at"), *mistake = times ? times_find_mistake(times) : NULL;
 	const int64_t every_ms = find_duration(stack, "every"), start_within_ms = find_duration(stack, "start-within");
 	char interval[DURATION_SIZE];
@@ -169,12 +169,18 @@ cron_find(const char *name, json_t **schedule)
 }
 
 void
-cron_save_permit(const char *name)
+cron_save_permit(const char *name, const json_t *earlier)
 {
 	json_auto_t *schedule = NULL;
 
-	if (cron_find(name, &schedule) == 0 && permit_is_needed(json_object_get(schedule, "schedule")))
-		permit_save_schedule(json_object_get(schedule, "schedule"));
+	if (cron_find(name, &schedule) != 0)
+		return;
+	json_auto_t *key = permit_identify_schedule(schedule), *earlier_key = permit_identify_schedule(earlier);
+
+	if (earlier)
+		permit_inherit(PERMIT_SCHEDULE, key, earlier_key);
+	else
+		permit_save(PERMIT_SCHEDULE, key);
 }
 
 void

@@ -33,7 +33,7 @@ extern const struct option_hint cron_hints[];
 /* Returns a new request with cron_queue and the name, which may be NULL. */
 json_t *cron_request(const char *name);
 /* Adds the cron_options of a stack of layers to a request for schedule.set. */
-int cron_add_options(const json_t *stack, json_t *request);
+int cron_add_options(const struct stack *stack, json_t *request);
 /* Adds the task or job, and the options, to such a request. */
 void cron_add_definition(const struct definition *definition, json_t *request);
 /* Validates cron_queue, or sets it to the default queue. */
@@ -55,7 +55,10 @@ void cron_print_yaml(const char *text);
 const char *cron_clock(const char *time, char text[CRON_TEXT]);
 /* Like cron_clock(), but formats a wall-clock time in this machine's zone. */
 const char *cron_clock_here(int64_t wall_ms, char text[CRON_TEXT]);
-/* Records that a schedule, as it is stored now, is the user's own; see returned/permit.h. */
-void cron_save_permit(const char *name);
+/*
+ * Records that a schedule, as it is stored now, is the user's own; see returned/permit.h. Unless earlier is NULL, it
+ * only inherits what was recorded for that item of schedule.list.
+ */
+void cron_save_permit(const char *name, const json_t *earlier);
 /* Prints a warning if a reply of schedule.set shows that the followed schedule does not exist. */
 void cron_warn_of_missing(const char *name, const json_t *reply);

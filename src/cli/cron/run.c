@@ -141,13 +141,13 @@ add_date(json_t *request, const json_t *schedule)
 static int
 add_options(json_t *request, char **arguments)
 {
-	json_auto_t *layer = layer_new(NULL);
+	struct layer *layer = layer_new(NULL);
 	int count, code = 0;
 	const struct option_use *variables = options_uses(&count);
 
 	for (int i = 0; code == 0 && i < count; i++)
 		code = task_options_set(layer, task_options_find_field("env"), variables[i].argument);
-	copy_members(request, json_object_get(layer, "fields"), "env");
+	copy_members(request, layer->fields, "env");
 	for (; code == 0 && *arguments; arguments++)
 		if (json_array_append_new(ensure_array(request, "args"), json_string(*arguments)) != 0)
 			code = cli_usage("the argument '%s' is not UTF-8", *arguments);
@@ -250,7 +250,7 @@ cmd_cron_run(int argc, char **argv)
 	const struct follow_options watch = { .output = follow,
 		.stored = json_object_get(schedule, "schedule"),
 		.queue = get_string(schedule, "queue"),
-		.is_foreign = follow && !permit_load_schedule(json_object_get(schedule, "schedule")) };
+		.is_foreign = follow && !permit_load_schedule(schedule) };
 	return is_job ? follow_job(id, json_object_get(watch.stored, "job"), &watch) : follow_task(id, NULL, &watch);
 }
 

@@ -20,6 +20,7 @@
 
 static bool dry, replace;
 static bool has_command; /* the command line has a command, script or pipeline */
+static bool has_input;   /* it has a command, or changes the members or the files, so all files are read */
 
 struct change {
 	struct definition definition; /* the first member, so that on_queue() can reach the others */
@@ -27,7 +28,7 @@ struct change {
 	json_t *existing;     /* the item of schedule.list, or NULL */
 	const json_t *record; /* the existing record, unless it is replaced as a whole */
 	json_t *request;
-	json_t *origin;
+	json_t *fields; /* of definition.stored; the library keeps the other options */
 };
 
 static const struct option_row options[] = {
@@ -110,40 +111,20 @@ print_warnings(const char *queue, const char *name, const char *script, const js
 		cli_message("%s: no dispatcher is the leader; tasks will be created once there is one", name);
 }
 
-/* Returns whether the command line changes the members or the files, which are a part of the task or job. */
-static bool
-changes_inputs(void)
+/* Returns the origin of the existing schedule, without its fields. */
+static struct origin
+get_origin(const struct change *change)
 {
-	return options_given("send") || options_given("array") || options_given("each") || options_given("colsep") ||
-	    options_given("null") || options_given("all-workers") || options_given("env-file") ||
-	    options_given("share") || options_given("exclude") || options_given("ignore-directives");
-}
+	const json_t *given = json_object_get(json_object_get(change->existing, "schedule"), "given");
+	struct origin origin = { .kind = PERMIT_SCHEDULE,
+		.name = change->name,
+		.queue = get_string(change->existing, "queue"),
+		.local = json_object_get(given, "local") };
+	json_t *items = json_object_get(get_element(json_object_get(given, "job"), "tasks", 0), "items");
 
-/*
- * Returns the new origin of what the command line leaves of a schedule's task or job. The library keeps the other
- * options, and the items stay as they were read.
- */
-static json_t *
-keep_origin(const json_t *given, struct definition *definition)
-{
-	json_t *origin = json_object(), *local = ensure_object(origin, "local");
-
-	json_object_update(local, json_object_get(given, "local"));
-	json_object_del(local, "stdin");
-	/* The working directory decides what a relative output file means. */
-	copy_members(ensure_object(origin, "fields"), json_object_get(given, "options"), "cwd");
-	if (has_command)
-		delete_members(local, LAYER_COMMANDS " args commands file ignore-directives");
-	if (options_given("send"))
-		json_object_del(local, "send");
-	if (options_given("share"))
-		json_object_del(local, "share");
-	if (options_given("exclude"))
-		json_object_del(local, "exclude");
-	if (json_object_get(local, "each") && !options_given("colsep") && !options_given("null")) {
-		put_value(local, "each", json_pack("[s]", "-"));
-		definition->items = json_object_get(get_element(json_object_get(given, "job"), "tasks", 0), "items");
-	}
+	/* The stored items have already been split. */
+	if (!options_given("colsep") && !options_given("null") && origin_accepts_items(origin.local, items))
+		origin.items = items;
 	return origin;
 }
 
@@ -160,38 +141,29 @@ find_schedule(struct change *change)
 		return code;
 	change->record = json_object_get(existing, "schedule");
 	definition->queue = get_string(existing, "queue");
-	if (!has_command && !changes_inputs())
+	if (!has_input) {
+		definition->stored.fields = change->fields = origin_copy_directory(change->record);
 		return job_options_check_mutex(json_object_get(json_object_get(change->record, "job"), "lineage"));
-	const json_t *given = json_object_get(change->record, "given");
-	if (!has_command && !json_object_get(given, "local"))
-		return cli_usage("%s was not set from a command line, so its files and members cannot change alone; "
-				 "give its command or --file, too",
+	}
+	definition->stored = get_origin(change);
+	if (!definition->stored.local)
+		return cli_usage(
+		    "%s was not set from a command line, so its other files and settings would be lost; "
+		    "change its file and use 'zkq cron apply', or give the whole definition with --replace",
 		    change->name);
-	definition->stored = change->origin = keep_origin(given, definition);
+	const json_t *earlier = json_object_get(json_object_get(change->record, "given"), "options");
+
+	/* These options decide what a relative output file means, and which variables of --env-file apply. */
+	definition->stored.fields = change->fields = copy_members(json_object(), earlier, "cwd env");
 	return 0;
-}
-
-/* As options, which are kept by name, the variables of --env-file would stay after they are deleted from the file. */
-static void
-move_file_variables(const struct definition *definition)
-{
-	json_t *defaults = json_object_get(definition->job, "defaults");
-
-	if (!layer_text(definition->origin, "env-file"))
-		return;
-	json_object_set(defaults ? json_array_get(defaults, json_array_size(defaults) - 1) : definition->task,
-	    "override_env", json_object_get(definition->options, "env"));
-	json_object_del(definition->options, "env");
-	copy_members(definition->options, json_object_get(definition->origin, "fields"), "env");
 }
 
 /* Mistakes in the times are reported without connecting. */
 static int
-on_queue(struct definition *definition, json_t *layer)
+on_queue(struct definition *definition, struct layer *layer)
 {
 	struct change *change = (struct change *)definition;
-	json_auto_t *stack = json_pack("[O]", layer);
-	const int code = cron_add_options(stack, change->request);
+	const int code = cron_add_options(STACK(layer), change->request);
 
 	if (code == 0 && !has_command && !task_options_used() && !job_options_used() &&
 	    !json_object_size(change->request))
@@ -199,6 +171,26 @@ on_queue(struct definition *definition, json_t *layer)
 		    "--at and a command are missing, as in zkq cron set %s --at '30 2 * * *' -- ./backup.sh",
 		    change->name);
 	return code ? code : find_schedule(change);
+}
+
+/* Returns whether the command line has the command and all paths of the schedule. */
+static bool
+is_complete(const struct change *change)
+{
+	return has_command && !change->definition.uses_stored_paths;
+}
+
+/* A complete command line in another directory takes the schedule over. */
+static void
+add_origin(const struct change *change)
+{
+	const struct origin earlier = get_origin(change);
+	json_t *local = json_object_get(change->definition.origin, "local");
+
+	if (!local)
+		return;
+	origin_set_token(local, is_complete(change) && !origin_is_own(&earlier) ? NULL : earlier.local);
+	json_object_set(change->request, "local", local);
 }
 
 static int
@@ -215,13 +207,12 @@ make_request(struct change *change, char **command)
 		return cli_usage("--at is missing; give the times to run, such as --at='30 2 * * *' or --at=@daily");
 	if (job_options_used() && !definition->job && (has_command || !json_object_get(change->record, "job")))
 		return cli_usage("--%s requires a job: add --array, --each, --commands or --file", job_options_used());
-	if (has_command || definition->stored) {
-		move_file_variables(definition);
+	if (has_command || definition->stored.local) {
 		cron_add_definition(definition, request);
-		json_object_set(request, "local", json_object_get(definition->origin, "local"));
-	} else if (task_options_used() || job_options_used()) {
-		json_object_set(request, "options", definition->options);
+		add_origin(change);
 	}
+	if (has_input || task_options_used() || job_options_used())
+		put_value(request, "options", definition_omit_stored(definition, definition->options));
 	put_bool(request, "keep", change->record);
 	json_object_update_new(request, cron_request(change->name));
 	return 0;
@@ -239,10 +230,31 @@ warn_of_namesake(void *context, json_t *schedule)
 		    name, cron_queue, queue, queue, name);
 }
 
-static int
-store(const char *name, const struct definition *definition, json_t *request, bool was_own)
+/* A partial change inherits the ownership of a schedule, and never creates it. */
+static void
+save_permits(const struct change *change, const json_t *reply)
 {
-	json_t *reply;
+	const struct origin earlier = get_origin(change);
+	const bool has_own_paths = is_complete(change) || (has_input && origin_is_own(&earlier));
+	const bool keeps_patterns = contains_string(json_object_get(reply, "kept_fields"), "return");
+	const bool was_own = permit_load_schedule(replace ? NULL : change->existing);
+
+	if (has_own_paths)
+		origin_save(&(struct origin){ .kind = PERMIT_SCHEDULE,
+		    .queue = cron_queue ? cron_queue : earlier.queue,
+		    .local = json_object_get(change->request, "local") });
+	if (was_own || (has_own_paths && !keeps_patterns))
+		cron_save_permit(change->name, NULL);
+	else if (change->existing && !has_input && !options_given("return"))
+		cron_save_permit(change->name, change->existing);
+}
+
+static int
+store(const struct change *change)
+{
+	const struct definition *definition = &change->definition;
+	const char *name = change->name;
+	json_t *request = change->request, *reply;
 
 	put_bool(request, "dry_run", dry);
 	put_bool(request, "check_workers", true);
@@ -258,11 +270,8 @@ store(const char *name, const struct definition *definition, json_t *request, bo
 		cli_message("warning: no worker can run the tasks of %s now: %s", name, get_string(reply, "no_worker"));
 	cron_warn_of_missing(name, reply);
 	const bool existed = get_bool(reply, "existed");
-	/* The settings that remain of another user's schedule must not get this user's permissions. */
-	if (!dry &&
-	    (was_own ||
-		(has_command && permit_is_needed(request) && !json_array_size(json_object_get(reply, "kept_fields")))))
-		cron_save_permit(name);
+	if (!dry)
+		save_permits(change, reply);
 	if (!dry && cron_queue && !options_given("queue") && !existed)
 		cli_try("schedule.list", json_pack("{ss si}", "name", name, "history", 0), warn_of_namesake, NULL,
 		    NULL);
@@ -278,8 +287,8 @@ cmd_cron_set(int argc, char **argv)
 		return cli_usage("the name of the schedule is missing, as in "
 				 "zkq cron set nightly --at '30 2 * * *' -- ./backup.sh");
 	char **command = argv[1] && strcmp(argv[1], "--") == 0 ? argv + 2 : argv + 1;
-	has_command = command[0] || options_given("shell") || options_given("script") || options_given("file") ||
-	    options_given("commands");
+	has_command = command[0] || options_given("shell") || local_option_find_given(READS_COMMANDS);
+	has_input = has_command || local_option_find_given(READS_INPUT);
 	if (command[0] && !options_name_is_certain() && (strchr(argv[0], '/') || cli_in_path(argv[0], path)))
 		return cli_usage("'%s' is a program, so the name of the schedule seems to be missing; "
 				 "put the name first, as in zkq cron set NAME --at=TIMES -- %s ...",
@@ -293,12 +302,11 @@ cmd_cron_set(int argc, char **argv)
 	int code = make_request(&change, command);
 	if (code == EXIT_OK) {
 		script_note_in_place();
-		code = store(argv[0], &change.definition, request,
-		    !replace && permit_load_schedule(json_object_get(change.existing, "schedule")));
+		code = store(&change);
 	}
 	definition_free(&change.definition);
 	json_decref(change.existing);
-	json_decref(change.origin);
+	json_decref(change.fields);
 	return code;
 }
 

@@ -43,15 +43,14 @@ struct delivery {
 	const json_t *patterns; /* of the task */
 	size_t script_patterns; /* so many of the first patterns come from a script, and permit no hidden files */
 
-	/* For zkq get: */
-	bool is_download, force;
+	/* For zkq get, and for following a definition that is not the user's own (permit.h): */
+	bool is_download, force, is_foreign;
 	/* Otherwise: */
 	struct manifest sent;
 	const json_t *excludes, *shared; /* the arrays of --exclude and --share, or NULL */
-	bool is_own;                     /* see permit.h */
 	bool is_old;                     /* see struct versions */
 
-	/* Returns whether this process has created a directory. */
+	/* Returns whether this process has created a directory or, with is_foreign, a file. */
 	bool (*has_created)(const char *path);
 	const char *hidden; /* set to a path that was left out because only a script's pattern covers it */
 };

@@ -69,7 +69,7 @@ fetch_returned(const json_t *ended, struct manifest *returned, bool is_silent)
 }
 
 int
-fetch_sent(const char *queue, const json_t *expected, struct manifest *sent, bool *is_own)
+fetch_sent(const char *queue, const json_t *expected, struct manifest *sent)
 {
 	/* The members of a stage share one manifest, from which each has its own selection. */
 	static struct loaded {
@@ -93,7 +93,6 @@ fetch_sent(const char *queue, const json_t *expected, struct manifest *sent, boo
 		manifest_select(&manifest, NULL, false, &loaded->common);
 		LL_PREPEND(all, loaded);
 	}
-	*is_own |= files_were_packed(files);
 	manifest_select_member(&loaded->manifest, expected, sent);
 	EACH_ENTRY (entry, &loaded->common)
 		manifest_add(sent, entry);

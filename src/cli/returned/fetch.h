@@ -12,9 +12,9 @@ json_t *fetch_request(const json_t *ended);
 /* Reads the manifest of a result. With is_silent, an error is not printed. */
 int fetch_returned(const json_t *ended, struct manifest *returned, bool is_silent);
 /*
- * Finds what was sent to a task or member, which is from returned_expect(). If this process has packed these files,
- * sets *is_own; otherwise reads their manifest from the definition, which is stored in this queue.
+ * Finds what was sent to a task or member, which is from returned_expect(). Unless this process has packed these
+ * files, reads their manifest from the definition, which is stored in this queue.
  */
-int fetch_sent(const char *queue, const json_t *expected, struct manifest *sent, bool *is_own);
+int fetch_sent(const char *queue, const json_t *expected, struct manifest *sent);
 /* Evaluates the reply of task.files or task.output for the files or the result data of a task. */
 int fetch_check_reply(const char *id, json_t *reply);

@@ -1,21 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * permit.c: the named patterns, and the per-user file with a line "HASH PATTERNS" for each submission.
+ * permit.c: the named patterns, and the notes. A note is an object with the patterns by the hash of each directory.
  */
 #include "config.h"
 
 #include "cli/returned/permit.h"
 
-#include <nettle/base16.h>
-#include <nettle/sha2.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "base/last_id.h"
+#include "base/sha256.h"
 #include "core/util/alloc.h"
 
-#define HASH_LEN BASE16_ENCODE_LENGTH(SHA256_DIGEST_SIZE)
+static const char *const note_files[] = { [PERMIT_TASK] = "notes", [PERMIT_SCHEDULE] = "schedules" };
+static json_t *notes[PERMIT_SCHEDULE + 1]; /* of each file that has been read */
 
 static json_t *given; /* on the command line */
 static json_t *named; /* these, and those of permit_load() */
@@ -40,17 +40,38 @@ permit_name(const json_t *patterns)
 	named = json_incref(given);
 }
 
+/* Adds the patterns of a task, or of a job in any form, to a set. Returns the set. */
+static json_t *
+collect_patterns(const json_t *definition, json_t *set)
+{
+	static const char *const parts[] = { "task", "job", "options", "defaults", "tasks", "stages", "definition",
+		"directives" };
+
+	EACH_ITEM (pattern, json_object_get(definition, "return"))
+		if (json_is_string(pattern))
+			put_bool(set, json_string_value(pattern), true);
+	EACH_ITEM (element, definition)
+		collect_patterns(element, set);
+	for (size_t i = 0; json_is_object(definition) && i < sizeof parts / sizeof *parts; i++)
+		collect_patterns(json_object_get(definition, parts[i]), set);
+	return set;
+}
+
 bool
 permit_is_needed(const json_t *definition)
 {
-	static const char *const parts[] = { "task", "job", "options", "defaults", "tasks", "stages", "definition" };
-	bool found = json_object_get(definition, "return") != NULL;
+	json_auto_t *patterns = collect_patterns(definition, json_object());
 
-	EACH_ITEM (element, definition)
-		found = found || permit_is_needed(element);
-	for (size_t i = 0; json_is_object(definition) && i < sizeof parts / sizeof *parts; i++)
-		found = found || permit_is_needed(json_object_get(definition, parts[i]));
-	return found;
+	return json_object_size(patterns) > 0;
+}
+
+bool
+permit_is_within(const json_t *definition, const json_t *other)
+{
+	json_auto_t *patterns = collect_patterns(other, json_object());
+	const size_t count = json_object_size(patterns);
+
+	return json_object_size(collect_patterns(definition, patterns)) == count;
 }
 
 const json_t *
@@ -59,43 +80,91 @@ permit_get_named(void)
 	return named;
 }
 
-/* Identifies a key together with the current directory. Returns false if that has been removed. */
+/* ---- notes ---- */
+
+/* Takes ownership of data. */
+static const char *
+hash_text(char *data, char text[PERMIT_HASH_SIZE])
+{
+	char hex[SHA256_TEXT_SIZE];
+
+	sha256_hex(data, strlen(data), hex);
+	memcpy(text, hex, PERMIT_HASH_SIZE - 1);
+	text[PERMIT_HASH_SIZE - 1] = '\0';
+	free(data);
+	return text;
+}
+
+const char *
+permit_hash(const json_t *value, char text[PERMIT_HASH_SIZE])
+{
+	char *data = json_dumps(value, JSON_COMPACT | JSON_SORT_KEYS | JSON_ENCODE_ANY);
+
+	return hash_text(data ? data : xstrdup(""), text);
+}
+
+/* Returns false if the current directory has been removed. */
 static bool
-hash_key(const char *key, char text[HASH_LEN + 1])
+hash_directory(char text[PERMIT_HASH_SIZE])
 {
 	char *directory = getcwd(NULL, 0);
-	uint8_t digest[SHA256_DIGEST_SIZE];
-	struct sha256_ctx context;
 
-	if (!directory)
-		return false;
-	sha256_init(&context);
-	sha256_update(&context, strlen(directory) + 1, (const uint8_t *)directory);
-	sha256_update(&context, strlen(key), (const uint8_t *)key);
-	sha256_digest(&context, sizeof digest, digest);
-	base16_encode_update(text, sizeof digest, digest);
-	text[HASH_LEN] = '\0';
-	free(directory);
-	return true;
+	return directory && hash_text(directory, text);
+}
+
+static void
+on_note(void *all, const char *key, const char *text)
+{
+	json_object_set_new(all, key, json_string(text));
+}
+
+/* Returns a new object, which is empty if there is no note. */
+static json_t *
+read_note(enum permit_kind kind, const json_t *key)
+{
+	char hash[PERMIT_HASH_SIZE];
+	json_t *note = json_object();
+
+	if (!notes[kind]) {
+		notes[kind] = json_object();
+		last_id_read_notes(note_files[kind], on_note, notes[kind]);
+	}
+	json_object_update_new(note, parse_json(get_string_or(notes[kind], permit_hash(key, hash), "{}"), 0, NULL));
+	return note;
+}
+
+static void
+write_note(enum permit_kind kind, const json_t *key, const json_t *note)
+{
+	char hash[PERMIT_HASH_SIZE];
+	char *text = xcheck(json_dumps(note, JSON_COMPACT));
+
+	if (!has_string(notes[kind], permit_hash(key, hash), text))
+		last_id_add_note(note_files[kind], hash, text);
+	if (notes[kind])
+		put_string(notes[kind], hash, text);
+	free(text);
 }
 
 void
-permit_save(const char *key)
+permit_save(enum permit_kind kind, const json_t *key)
 {
-	char hash[HASH_LEN + 1];
-	char *patterns = json_dumps(named, JSON_COMPACT);
+	/* Only a schedule can come from several directories, so a submission need not read the notes. */
+	json_auto_t *note = kind == PERMIT_SCHEDULE ? read_note(kind, key) : json_object();
+	char directory[PERMIT_HASH_SIZE];
 
-	if (hash_key(key, hash))
-		last_id_add_note(hash, patterns ? patterns : "[]");
-	free(patterns);
+	if (!hash_directory(directory))
+		return;
+	json_array_extend(put_value(note, directory, json_array()), named);
+	write_note(kind, key, note);
 }
 
 bool
-permit_load(const char *key)
+permit_load(enum permit_kind kind, const json_t *key)
 {
-	char hash[HASH_LEN + 1];
-	char *text = hash_key(key, hash) ? last_id_find_note(hash) : NULL;
-	json_auto_t *saved = text ? parse_json(text, 0, NULL) : NULL;
+	json_auto_t *note = read_note(kind, key);
+	char directory[PERMIT_HASH_SIZE];
+	const json_t *saved = hash_directory(directory) ? json_object_get(note, directory) : NULL;
 
 	json_decref(named);
 	named = json_array();
@@ -103,33 +172,30 @@ permit_load(const char *key)
 	EACH_ITEM (pattern, saved)
 		if (json_is_string(pattern) && !contains_string(named, json_string_value(pattern)))
 			json_array_append(named, pattern);
-	free(text);
 	return saved != NULL;
 }
 
-static char *
-format_definition(const json_t *schedule)
+void
+permit_inherit(enum permit_kind kind, const json_t *key, const json_t *earlier)
 {
-	json_auto_t *definition = copy_members(json_object(), schedule, "task job");
+	json_auto_t *note = read_note(kind, earlier);
 
-	return xcheck(json_dumps(definition, JSON_COMPACT | JSON_SORT_KEYS));
+	if (json_object_size(note))
+		write_note(kind, key, note);
 }
 
-void
-permit_save_schedule(const json_t *schedule)
+json_t *
+permit_identify_schedule(const json_t *item)
 {
-	char *key = format_definition(schedule);
+	json_t *key = copy_members(json_object(), item, "queue name");
 
-	permit_save(key);
-	free(key);
+	return copy_members(key, json_object_get(item, "schedule"), "task job");
 }
 
 bool
-permit_load_schedule(const json_t *schedule)
+permit_load_schedule(const json_t *item)
 {
-	char *key = format_definition(schedule);
-	const bool found = permit_load(key);
+	json_auto_t *key = permit_identify_schedule(item);
 
-	free(key);
-	return found;
+	return permit_load(PERMIT_SCHEDULE, key);
 }

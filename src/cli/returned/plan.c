@@ -204,6 +204,16 @@ is_shared(const struct delivery *delivery, const char *path)
 	return false;
 }
 
+/* For a download. A version that this command has created for an earlier task is not the user's file. */
+static bool
+may_replace(const struct delivery *delivery, const struct versions *versions)
+{
+	if (delivery->force)
+		return true;
+	return versions->earlier && delivery->has_created(versions->returned->path) &&
+	    rule_download(versions->earlier, versions->local, false) == DECISION_PRESENT;
+}
+
 /* Applies the rule. Returns false with errno if the local file cannot be read. */
 static bool
 compare(const struct delivery *delivery, struct change *change)
@@ -227,8 +237,9 @@ compare(const struct delivery *delivery, struct change *change)
 	const int error = has_parent && !read_local(delivery, change, parent, &local) ? errno : 0;
 
 	versions.is_untouched = snapshot_matches(path, &change->seen, &local);
-	change->decision =
-	    delivery->is_download ? rule_download(change->entry, &local, delivery->force) : rule_write_back(&versions);
+	change->decision = delivery->is_download
+	    ? rule_download(change->entry, &local, may_replace(delivery, &versions))
+	    : rule_write_back(&versions);
 	if (!has_parent)
 		change->decision = decide_without_parent(delivery, change, parent, change->decision);
 	if (change->decision == DECISION_CONFLICT && local.type == ENTRY_LINK && versions.is_untouched &&
@@ -270,8 +281,6 @@ limit_change(struct delivery *delivery, struct change *change)
 		change->decision = DECISION_KEEP;
 	} else if (is_protected(delivery, path)) {
 		change->decision = is_harmless ? DECISION_KEEP : DECISION_PROTECTED;
-	} else if (is_deletion(change) && !delivery->is_own) {
-		change->decision = DECISION_FOREIGN;
 	} else if (is_deletion(change) && change->place.followed_len > 0) {
 		change->decision = DECISION_THROUGH_LINK;
 	}

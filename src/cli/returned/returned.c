@@ -30,7 +30,7 @@ static struct {
 	json_t *ids;                      /* of its sources */
 	struct manifest_merge superseded; /* from returned_supersede() */
 	json_t *files;                    /* see find_files() */
-	json_t *created;                  /* the set of the directories that were created */
+	json_t *created;                  /* the set of the paths for delivery.has_created */
 	/* For returned_finish(): */
 	json_t *known;    /* the set of the paths that were sent or returned */
 	json_t *patterns; /* the set of the patterns of the results */
@@ -117,7 +117,8 @@ static bool
 is_blocking(const struct delivery *delivery, enum decision decision, bool is_done)
 {
 	if (delivery->is_download)
-		return decision == DECISION_CONFLICT || (decision == DECISION_EXISTS && is_done);
+		return decision == DECISION_COLLISION || decision == DECISION_CONFLICT ||
+		    (decision == DECISION_EXISTS && is_done);
 	return decision >= DECISION_CONFLICT && decision <= DECISION_OBSTACLE;
 }
 
@@ -152,8 +153,6 @@ print_problem(const struct delivery *delivery, const struct change *change)
 		[DECISION_PROTECTED] = "is a hidden name at the top, is in a .git, or is a link to either",
 		[DECISION_LINK_LEAVES] = "would lead out of the directory",
 		[DECISION_LINK_UNREQUESTED] = "would lead to a file that was not requested",
-		[DECISION_FOREIGN] =
-		    "is deleted only with --trust-file, because the task was not defined in this directory",
 		[DECISION_THROUGH_LINK] = "is below a symbolic link, through which nothing is deleted",
 	};
 	const struct manifest_entry *entry = change->entry;
@@ -192,7 +191,7 @@ static int
 report_left_out(const struct delivery *delivery, const char *place, bool is_done)
 {
 	const unsigned links = 1U << DECISION_LINK_LEAVES | 1U << DECISION_LINK_UNREQUESTED;
-	const unsigned deletions = 1U << DECISION_FOREIGN | 1U << DECISION_THROUGH_LINK;
+	const unsigned deletions = 1U << DECISION_THROUGH_LINK;
 	const char *id = delivery->id;
 	size_t count;
 	const unsigned found = print_problems(delivery, false, is_done, &count);
@@ -227,6 +226,11 @@ report_blocked(const struct delivery *delivery, bool is_done)
 		return 0;
 	if (count > PATHS_SHOWN)
 		cli_message("%s: the same holds for %zu more files", TASK_ID(delivery->ended), count - PATHS_SHOWN);
+	if (delivery->is_foreign)
+		return cli_fail(EXIT_NO, "Exists", id, false,
+		    "%s: nothing was written, because a task that you have not submitted from this directory replaces "
+		    "no file; use 'zkq get --directory=DIR %s', or 'zkq get --force %s' to replace yours",
+		    TASK_ID(delivery->ended), id, id);
 	if (delivery->is_download)
 		return cli_fail(EXIT_NO, "Exists", id, true,
 		    "%s: nothing was written; use --force to replace files, or choose another --directory",
@@ -253,6 +257,25 @@ warn_about_modes(const struct delivery *delivery)
 			    "becomes more readable; use chmod to change it",
 			    entry->path, (unsigned)change->mode, (unsigned)entry->mode);
 	}
+}
+
+static void
+warn_about_deletions(const struct delivery *delivery)
+{
+	const char *first = NULL;
+	size_t count = 0;
+	struct stat file;
+
+	EACH_ENTRY (entry, &delivery->returned)
+		if (entry->type == ENTRY_DELETED &&
+		    fstatat(delivery->directory_fd, entry->path, &file, AT_SYMLINK_NOFOLLOW) == 0 && count++ == 0)
+			first = entry->path;
+	if (count)
+		cli_message("warning: %s has deleted %zu file%s that you still have, such as %s; %s deletes nothing, "
+			    "so use %s to get exactly its files",
+		    TASK_ID(delivery->ended), count, plural((long long)count), first,
+		    delivery->is_foreign ? "a task that you have not submitted from this directory" : "zkq get",
+		    delivery->is_foreign ? "'zkq get --directory=DIR'" : "a new --directory");
 }
 
 /* ---- delivering ---- */
@@ -284,10 +307,14 @@ deliver(struct delivery *delivery, const char *place, bool is_done, json_t *name
 			add_value(names, json_string_nocheck(entry->path));
 		else if (change->is_done && change->local.type != ENTRY_DIRECTORY)
 			add_to_set(&state.created, entry->path);
+		if (delivery->is_foreign && change->is_done && change->local.type == ENTRY_DELETED)
+			add_to_set(&state.created, entry->path);
 	}
 	if (delivery->hidden)
 		files_warn_about_hidden(delivery->hidden, "return");
 	warn_about_modes(delivery);
+	if (delivery->is_download)
+		warn_about_deletions(delivery);
 	const int left_out = report_left_out(delivery, place, is_done);
 	return code ? code : left_out;
 }
@@ -417,17 +444,19 @@ record_delivery(const struct delivery *delivery, const json_t *ended)
 int
 returned_write_back(const json_t *ended, const json_t *expected, const struct write_back *options, json_t *names)
 {
+	const bool is_foreign = options->is_foreign && !settings.trust_file;
 	struct delivery delivery = { .directory_fd = -1,
 		.excludes = json_object_get(json_object_get(expected, "files"), "excluded"),
 		.shared = json_object_get(json_object_get(expected, "files"), "share"),
-		.is_own = !options->is_foreign || settings.trust_file,
+		.is_download = is_foreign,
+		.is_foreign = is_foreign,
 		.is_old = options->is_old };
 	bool is_applied = false;
 	int code = load_result(ended, &delivery);
 
 	set_patterns(&delivery, expected);
-	if (code == 0 && !options->has_no_base)
-		code = fetch_sent(options->queue, expected, &delivery.sent, &delivery.is_own);
+	if (code == 0 && !is_foreign && !options->has_no_base)
+		code = fetch_sent(options->queue, expected, &delivery.sent);
 	if (code == 0)
 		code = files_open_directory(".", NULL, &delivery.directory_fd);
 	if (code == 0) {
@@ -541,24 +570,6 @@ choose_versions(struct delivery *delivery)
 	}
 }
 
-static void
-warn_about_deletions(const struct delivery *delivery)
-{
-	const char *first = NULL;
-	size_t count = 0;
-	struct stat file;
-
-	EACH_ENTRY (entry, &delivery->returned)
-		if (entry->type == ENTRY_DELETED &&
-		    fstatat(delivery->directory_fd, entry->path, &file, AT_SYMLINK_NOFOLLOW) == 0 && count++ == 0)
-			first = entry->path;
-	if (count)
-		cli_message(
-		    "warning: %s has deleted %zu file%s that you still have, such as %s; zkq get deletes nothing, "
-		    "so use a new --directory to get exactly its files",
-		    TASK_ID(delivery->ended), count, plural((long long)count), first);
-}
-
 int
 returned_download(const json_t *ended, const struct download *options, json_t *names)
 {
@@ -576,8 +587,6 @@ returned_download(const json_t *ended, const struct download *options, json_t *n
 		choose_versions(&delivery);
 		code = deliver(&delivery, place, is_done, names, &is_applied);
 	}
-	if (is_applied)
-		warn_about_deletions(&delivery);
 	free_delivery(&delivery);
 	free(place);
 	return code;

@@ -16,7 +16,7 @@
 /* Where the definition of a task comes from. Zeros stand for this process. */
 struct write_back {
 	const char *queue; /* of a stored definition */
-	bool is_foreign;   /* it is stored, and permit_load() has not found it */
+	bool is_foreign;   /* it is stored, and permit_load() has not found it, so its files arrive as with zkq get */
 	bool is_old;       /* the task has ended before this command began */
 	bool has_no_base;  /* it may have been sent other files than the definition has */
 };

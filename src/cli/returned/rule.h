@@ -24,7 +24,6 @@ enum decision {
 	DECISION_PROTECTED,
 	DECISION_LINK_LEAVES,
 	DECISION_LINK_UNREQUESTED,
-	DECISION_FOREIGN,      /* a deletion for a definition that this user has not submitted */
 	DECISION_THROUGH_LINK, /* a deletion below a symbolic link */
 };
 

@@ -20,7 +20,7 @@
 
 /* An edit of the directives that a file ignores would have no effect. */
 static int
-check_ignored_directives(const json_t *layer, const struct script *script)
+check_ignored_directives(const struct layer *layer, const struct script *script)
 {
 	json_auto_t *present = script_list_directives(script->path);
 
@@ -36,15 +36,16 @@ check_ignored_directives(const json_t *layer, const struct script *script)
 int
 assembly_load_script(struct assembly *assembly, size_t position)
 {
-	const json_t *layer = stack_find(assembly->stack, LAYER_COMMANDS);
-	const json_t *ignoring = stack_find(assembly->stack, "ignore-directives");
+	const struct layer *layer = stack_find(&assembly->stack, LAYER_COMMANDS);
+	const struct layer *ignoring = stack_find(&assembly->stack, "ignore-directives");
 	const char *path = layer_text(layer, "script");
-	const char *name = get_string(json_object_get(layer, "locations"), "command") ? "command" : "script";
+	const char *name = layer && get_string(layer->locations, "command") ? "command" : "script";
 	int code = path ? layer_check_path(layer, name, path) : 0;
 
-	assembly->directives = layer_new(get_string(layer, "directory"));
-	put_bool(copy_members(assembly->directives, assembly->own, "labels"), "confined", true);
-	json_array_insert_new(assembly->stack, position, assembly->directives);
+	assembly->directives = layer_new(layer_directory(layer, NULL));
+	assembly->directives->labels = json_incref(assembly->own->labels);
+	assembly->directives->is_confined = true;
+	stack_insert(&assembly->stack, position, assembly->directives);
 	if (code || !path)
 		return code;
 	assembly->script = xcalloc(1, sizeof *assembly->script);
@@ -60,14 +61,14 @@ assembly_load_script(struct assembly *assembly, size_t position)
 
 /* Appends new strings to words, with the references to variables that YAML can have. */
 static int
-add_words(const json_t *layer, const char *name, size_t first, json_t *fields, struct option_list *words)
+add_words(const struct layer *layer, const char *name, size_t first, json_t *fields, struct option_list *words)
 {
 	EACH_ITEM (item, layer_values(layer, name)) {
 		const char *text = json_string_value(item), *why = NULL;
 
 		if (item_index < first)
 			continue;
-		char *word = get_string(layer, "file") ? task_text_from_yaml(fields, text, &why) : xstrdup(text);
+		char *word = layer->file ? task_text_from_yaml(fields, text, &why) : xstrdup(text);
 		if (!word)
 			return layer_fail(layer, name, "'%s': %s", text, why);
 		option_list_add(words, word);
@@ -77,7 +78,7 @@ add_words(const json_t *layer, const char *name, size_t first, json_t *fields, s
 
 /* Refuses the field "command" with a relative path that is no local file, unless the task may find it elsewhere. */
 static int
-check_program(const json_t *layer, const json_t *merged)
+check_program(const struct layer *layer, const json_t *merged)
 {
 	const char *program = layer_text(layer, "command");
 
@@ -86,11 +87,11 @@ check_program(const json_t *layer, const json_t *merged)
 		return 0;
 	return layer_fail(layer, "command",
 	    "there is no script %s in %s; for a program on the worker, use its absolute path or 'argv'", program,
-	    get_string(layer, "directory"));
+	    layer_directory(layer, NULL));
 }
 
 static int
-set_command(const struct assembly *assembly, const json_t *layer, json_t *fields)
+set_command(const struct assembly *assembly, const struct layer *layer, json_t *fields)
 {
 	const char *shell = layer_text(layer, "shell");
 	const char *name = layer_text(layer, "argv") ? "argv" : "command";
@@ -102,7 +103,7 @@ set_command(const struct assembly *assembly, const json_t *layer, json_t *fields
 	}
 	int code = add_words(layer, assembly->script ? "script" : name, (size_t)words.count, fields, &words);
 	if (code == 0)
-		code = add_words(stack_find(assembly->stack, "args"), "args", 0, fields, &words);
+		code = add_words(stack_find(&assembly->stack, "args"), "args", 0, fields, &words);
 	option_list_add(&words, NULL);
 	if (shell)
 		put_bytes(fields, "shell", shell, strlen(shell));
@@ -123,11 +124,11 @@ set_command(const struct assembly *assembly, const json_t *layer, json_t *fields
 static int
 resolve_output(const struct assembly *assembly, const json_t *merged, const char *key)
 {
-	json_t *source = NULL, *target = assembly->own;
+	struct layer *source = NULL, *target = assembly->own;
 	bool is_stronger = false; /* than the own layer */
 
-	EACH_ITEM (layer, assembly->stack) {
-		if (get_string(layer_fields(layer), key)) {
+	EACH_LAYER (layer, &assembly->stack) {
+		if (get_string(layer->fields, key)) {
 			source = layer;
 			target = is_stronger ? layer : assembly->own;
 		}
@@ -135,7 +136,7 @@ resolve_output(const struct assembly *assembly, const json_t *merged, const char
 	}
 	if (get_string(merged, "cwd"))
 		return 0;
-	return task_resolve_output(source, key, get_string(merged, key), layer_fields(target));
+	return task_resolve_output(source, key, get_string(merged, key), target->fields);
 }
 
 static int
@@ -151,18 +152,18 @@ check_retry_rules(const json_t *merged)
 int
 assembly_complete(struct assembly *assembly, bool needs_command)
 {
-	const json_t *layer = stack_find(assembly->stack, LAYER_COMMANDS);
+	const struct layer *layer = stack_find(&assembly->stack, LAYER_COMMANDS);
 	int code = task_options_read_files(assembly->directives);
 
 	if (code == 0 && layer)
-		code = set_command(assembly, layer, layer_fields(assembly->own));
-	else if (code == 0 && needs_command && !stack_find(assembly->stack, "json"))
+		code = set_command(assembly, layer, assembly->own->fields);
+	else if (code == 0 && needs_command && !stack_find(&assembly->stack, "json"))
 		code = cli_usage("a command is missing");
-	json_auto_t *merged = stack_merge(assembly->stack, 0);
-	if (code == 0 && !stack_find(assembly->stack, "send share"))
+	json_auto_t *merged = stack_merge(&assembly->stack, 0);
+	if (code == 0 && !stack_find(&assembly->stack, "send share"))
 		code = check_program(layer, merged);
 	if (code == 0)
-		code = script_check_command(merged, get_string(merged, "cwd"), assembly->stack);
+		code = script_check_command(merged, get_string(merged, "cwd"), &assembly->stack);
 	if (code == 0)
 		code = resolve_output(assembly, merged, "stdout");
 	if (code == 0)
@@ -173,7 +174,7 @@ assembly_complete(struct assembly *assembly, bool needs_command)
 /* ---- files ---- */
 
 static int
-add_paths(json_t *files, const json_t *layer, const char *option)
+add_paths(json_t *files, const struct layer *layer, const char *option)
 {
 	EACH_ITEM (path, layer_values(layer, option)) {
 		const char *text = json_string_value(path);
@@ -183,7 +184,10 @@ add_paths(json_t *files, const json_t *layer, const char *option)
 			return code;
 		json_t *file =
 		    add_value(files, json_pack("{sO sb}", "path", path, "share", strcmp(option, "share") == 0));
-		copy_members(file, layer, "directory confined");
+		if (layer->directory)
+			put_value(file, "directory", json_string_nocheck(layer->directory));
+		if (layer->is_confined)
+			put_bool(file, "confined", true);
 	}
 	return 0;
 }
@@ -194,7 +198,7 @@ assembly_list_sent(const struct assembly *assembly, int *code)
 	json_auto_t *sent = json_object();
 	json_t *files = ensure_array(sent, "files"), *excluded = ensure_array(sent, "exclude");
 
-	EACH_ITEM (layer, assembly->stack) {
+	EACH_LAYER (layer, &assembly->stack) {
 		if ((*code = add_paths(files, layer, "send")) || (*code = add_paths(files, layer, "share")))
 			return NULL;
 		EACH_ITEM (pattern, layer_values(layer, "exclude")) {
@@ -217,9 +221,9 @@ assembly_list_sent(const struct assembly *assembly, int *code)
 }
 
 void
-assembly_add_files(json_t *layer, json_t *files)
+assembly_add_files(struct layer *layer, json_t *files)
 {
-	json_t *fields = layer_fields(layer), *value;
+	json_t *fields = layer->fields, *value;
 	const char *key;
 
 	json_object_foreach (files, key, value)
@@ -230,8 +234,8 @@ assembly_add_files(json_t *layer, json_t *files)
 void
 assembly_warn_if_unsent(const struct assembly *assembly, json_t *files, const json_t *items)
 {
-	const json_t *layer = stack_find(assembly->stack, LAYER_COMMANDS);
-	json_auto_t *merged = stack_merge(assembly->stack, 0);
+	const struct layer *layer = stack_find(&assembly->stack, LAYER_COMMANDS);
+	json_auto_t *merged = stack_merge(&assembly->stack, 0);
 	struct option_list words = { 0 };
 
 	json_object_update(merged, files);
@@ -240,13 +244,13 @@ assembly_warn_if_unsent(const struct assembly *assembly, json_t *files, const js
 			option_list_add(&words, json_string_value(word));
 	option_list_add(&words, json_string_value(json_array_get(items, 0)));
 	option_list_add(&words, NULL);
-	files_warn_if_unsent(merged, get_string(layer, "directory"), (char *const *)words.items);
-	files_warn_of_shell(merged, get_string(layer, "directory"), layer_text(layer, "shell"));
+	files_warn_if_unsent(merged, layer_directory(layer, NULL), (char *const *)words.items);
+	files_warn_of_shell(merged, layer_directory(layer, NULL), layer_text(layer, "shell"));
 	option_list_free(&words);
 }
 
 int
-assembly_add_json(const json_t *layer, json_t *object)
+assembly_add_json(const struct layer *layer, json_t *object)
 {
 	const char *text = layer_text(layer, "json");
 
@@ -258,6 +262,5 @@ assembly_add_json(const json_t *layer, json_t *object)
 void
 assembly_free(struct assembly *assembly)
 {
-	json_decref(assembly->stack);
 	script_free_list(assembly->script);
 }

@@ -10,12 +10,12 @@
 #include "cli/submit/script.h"
 
 struct assembly {
-	json_t *stack; /* owned */
-	json_t *own;   /* the borrowed layer of the stack that no other task shares, which receives the results */
+	struct stack stack;
+	struct layer *own; /* the layer of the stack that no other task shares, which receives the results */
 
 	/* Set by assembly_load_script(): */
-	struct script *script; /* owned; NULL = there is none */
-	json_t *directives;    /* a borrowed layer of the stack */
+	struct script *script;    /* owned; NULL = there is none */
+	struct layer *directives; /* a layer of the stack */
 };
 
 /* Loads the script, if there is one, and inserts the layer of its directives at this position of the stack. */
@@ -25,9 +25,9 @@ int assembly_complete(struct assembly *assembly, bool needs_command);
 /* Returns a new object with what the layers send and exclude, for files_send(), or NULL after setting *code. */
 json_t *assembly_list_sent(const struct assembly *assembly, int *code);
 /* Adds the members that files_send() has set in files to those of a layer, whose standard input may be stored, too. */
-void assembly_add_files(json_t *layer, json_t *files);
+void assembly_add_files(struct layer *layer, json_t *files);
 /* Warns if the command or the first of the items names a local file that is not among the files. items may be NULL. */
 void assembly_warn_if_unsent(const struct assembly *assembly, json_t *files, const json_t *items);
 /* Adds the members of the field "json" of a layer, which may be NULL, to an object. */
-int assembly_add_json(const json_t *layer, json_t *object);
+int assembly_add_json(const struct layer *layer, json_t *object);
 void assembly_free(struct assembly *assembly);

@@ -419,12 +419,6 @@ get_piece(void *context, const char *sha256, size_t *len)
 	return download->code ? NULL : download->piece;
 }
 
-bool
-files_were_packed(const json_t *task)
-{
-	return json_object_get(packed, get_string_or(task, "files_digest", "")) != NULL;
-}
-
 int
 files_load_sent(const char *queue, const json_t *task, struct manifest *manifest)
 {

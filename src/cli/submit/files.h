@@ -39,11 +39,9 @@ json_t *files_list_sent(const json_t *task);
  * if a protected file was left out.
  */
 int files_extract(const char *queue, const json_t *task, int directory_fd, const char *directory_name, json_t *names);
-/* Returns whether this process has packed the files of a task, or of the member "shared" of a job. */
-bool files_were_packed(const json_t *task);
 /*
- * Reads the manifest of those files, for all members, into an empty manifest, which the caller frees. Returns
- * FILES_INVALID after a message if it is invalid.
+ * Reads the manifest of the files of a task, or of the member "shared" of a job, into an empty manifest, which the
+ * caller frees. Returns FILES_INVALID after a message if it is invalid.
  */
 int files_load_sent(const char *queue, const json_t *task, struct manifest *manifest);
 /*

@@ -86,12 +86,12 @@ job_options_used(void)
 }
 
 int
-job_options_set_limits(json_t *layer)
+job_options_set_limits(struct layer *layer)
 {
 	const char *array = layer_text(layer, "array"), *percent = array ? strchr(array, '%') : NULL;
 	const char *running = layer_text(layer, "max-running"), *fails = layer_text(layer, "max-fails");
 	const char *rolling = layer_text(layer, "rolling");
-	json_t *fields = layer_fields(layer), *local = json_object_get(layer, "local");
+	json_t *fields = layer->fields, *local = layer->local;
 
 	if (rolling && running)
 		return cli_usage("--rolling already limits the running members: leave out --max-running");
@@ -108,16 +108,17 @@ job_options_set_limits(json_t *layer)
 }
 
 int
-job_options_check(const json_t *stack, bool has_job)
+job_options_check(const struct stack *stack, bool has_job)
 {
 	static const char *const requirements[][2] = { { "rolling", "all-workers" }, { "drained", "all-workers" },
 		{ "null", "each" }, { "colsep", "each" } };
-	json_t *layer = stack_find(stack, LAYER_MEMBERS), *values;
+	struct layer *layer = stack_find(stack, LAYER_MEMBERS);
+	json_t *local = layer ? layer->local : NULL, *values;
 	const bool has_command = stack_find(stack, LAYER_COMMANDS);
 	int sources = stack_find(stack, "file") != NULL;
 	const char *name;
 
-	json_object_foreach (json_object_get(layer, "local"), name, values)
+	json_object_foreach (local, name, values)
 		sources += has_word(LAYER_MEMBERS, name);
 	if (sources > 1)
 		return cli_usage(
@@ -125,10 +126,12 @@ job_options_check(const json_t *stack, bool has_job)
 	for (size_t i = 0; i < sizeof requirements / sizeof *requirements; i++)
 		if (stack_text(stack, requirements[i][0]) && !layer_text(layer, requirements[i][1]))
 			return cli_usage("--%s requires --%s", requirements[i][0], requirements[i][1]);
-	EACH_ITEM (each, sources || has_job ? NULL : stack) {
-		const json_t *fields = layer_fields(each);
+	const bool is_job = sources || has_job;
 
-		if (json_object_get(fields, "max_running") || json_object_get(fields, "max_fails"))
+	EACH_LAYER (each, stack) {
+		const json_t *fields = each->fields;
+
+		if (!is_job && (json_object_get(fields, "max_running") || json_object_get(fields, "max_fails")))
 			return cli_usage("--%s requires a job: add --array, --each, --commands or --file",
 			    json_object_get(fields, "max_running") ? "max-running" : "max-fails");
 	}
@@ -140,12 +143,12 @@ job_options_check(const json_t *stack, bool has_job)
 }
 
 int
-job_options_refuse_mutex(const json_t *layer)
+job_options_refuse_mutex(const struct layer *layer)
 {
 	return layer_fail(layer, "mutex",
 	    "cannot hold for a whole pipeline, because it is released after each stage; put the steps that need it "
 	    "into one stage with 'mutex', or use %s to take it for each stage",
-	    get_string(layer, "file") ? "'limit: {NAME: 1}'" : "--limit=NAME:1");
+	    layer && layer->file ? "'limit: {NAME: 1}'" : "--limit=NAME:1");
 }
 
 int
@@ -195,7 +198,7 @@ warn_about_unreplaced(const json_t *defaults, bool has_one_column)
 }
 
 static int
-read_input(const json_t *layer, const char *name, struct job_input *input, json_t *values)
+read_input(const struct layer *layer, const char *name, struct job_input *input, json_t *values)
 {
 	char *path = layer_path(layer, layer_text(layer, name));
 	int code = layer_check_path(layer, name, layer_text(layer, name));
@@ -211,10 +214,10 @@ read_input(const json_t *layer, const char *name, struct job_input *input, json_
 }
 
 int
-job_options_add_members(const json_t *stack, json_t *stored_items, struct job_input *input, json_t *fields,
+job_options_add_members(const struct stack *stack, json_t *stored_items, struct job_input *input, json_t *fields,
     json_t *tasks)
 {
-	const json_t *layer = stack_find(stack, LAYER_MEMBERS);
+	const struct layer *layer = stack_find(stack, LAYER_MEMBERS);
 	const char *array = layer_text(layer, "array"), *each = layer_text(layer, "each");
 	json_auto_t *merged = stack_merge(stack, 0), *items = json_array();
 	int code = 0;

@@ -285,7 +285,7 @@ print_retry_step(const char *id)
 	else
 		cli_message("it cannot be retried as it is: %s", refusal);
 	/* The same options are needed then, such as --from for lost files. */
-	if (command && (get_string(item, "schedule") || reread_has_sources(item)))
+	if (command && (get_string(item, "schedule") || reread_has_files(item)))
 		cli_message("to do so after you have corrected the %s: zkq retry --reread %s",
 		    get_string(item, "schedule") ? "schedule" : "pipeline, a script or a sent file",
 		    command + strlen("zkq retry "));

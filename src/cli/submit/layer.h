@@ -1,60 +1,74 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * layer.h: what one source says about a task: the command line, the directives of a script, or a mapping in YAML. A
- * layer is a JSON object with these members:
- *
- * fields     members of zkq-task(5), which only zkq_merge() combines with those of other layers
- * local      by option, an array of the arguments that the client interprets, such as those of --send and --each
- * cleared    the set of options that the layer removes from the weaker layers of its file
- * locations  by option, where it was written, as "FILE, line N", or "" for the command line; "" locates the whole layer
- * directory  the absolute path to which local paths are relative; absent for the current directory
- * labels     for a stage, the labels of all stages
- * file       for YAML, a word that is the same in all layers of one file
- * confined   true for directives
- *
- * A stack is an array of layers, the weakest first. Texts need not be UTF-8. Functions that return an int return 0, or
- * the exit code after printing an error.
+ * layer.h: what one source says about a task: the command line, the directives of a script, or a mapping in YAML.
+ * Texts need not be UTF-8. Functions that return an int return 0, or the exit code after printing an error.
  */
 #pragma once
 
 #include "cli/common/call.h"
+#include "cli/submit/local_options.h"
 
-/* The local options in each group are alternatives. The strongest layer that has one of them decides. */
-#define LAYER_COMMANDS "command argv shell script"
-#define LAYER_MEMBERS "array each items commands all-workers"
-#define LAYER_TIMES "at every"
+/* Layers are shared between stacks, and live until the command ends. */
+struct layer {
+	json_t *fields;     /* members of zkq-task(5), which only zkq_merge() combines with those of other layers */
+	json_t *local;      /* by option, an array of the arguments that the client interprets; see local_options.h */
+	json_t *cleared;    /* the set of options that the layer removes from the weaker layers of its file */
+	json_t *locations;  /* by option, "FILE, line N", or "" for the command line; the key "" is the whole layer */
+	json_t *labels;     /* for a stage, the labels of all stages; otherwise NULL */
+	char *directory;    /* the absolute path to which local paths are relative; NULL = the current directory */
+	const char *file;   /* for YAML, a constant word that is the same in all layers of one file; otherwise NULL */
+	bool is_confined;   /* the layer has the directives of a script */
+	struct layer *next; /* in the list of all layers */
+};
+
+/* A file of schedules, a pipeline, the job's own layer, the options, directives, and a stage. */
+#define STACK_LAYERS_MAX 6
+
+/* The layers of one task. A stack owns nothing, and may be copied. */
+struct stack {
+	struct layer *layers[STACK_LAYERS_MAX + 1]; /* the weakest first, ending with NULL */
+};
+
+/* A pointer to a stack of these layers, which is valid in the enclosing block. */
+#define STACK(...) (&(struct stack){ { __VA_ARGS__ } })
+#define EACH_LAYER(each, stack) \
+	for (struct layer *const *each##_at = (stack)->layers, *each; (each = *each##_at); each##_at++)
 
 /* Returns a new, empty layer. directory may be NULL. */
-json_t *layer_new(const char *directory);
-/* Returns the borrowed member "fields", or NULL if layer is NULL. */
-json_t *layer_fields(const json_t *layer);
+struct layer *layer_new(const char *directory);
+/* Returns a copy of a layer in which options and fields can be set and removed. Their values are shared. */
+struct layer *layer_copy(const struct layer *layer);
+/* Returns the directory of a layer, or "current" if it has none or is NULL. */
+const char *layer_directory(const struct layer *layer, const char *current);
 /* Records where an option was written. Returns false if the layer already had the option. */
-bool layer_locate(json_t *layer, const char *name, const char *location);
+bool layer_locate(struct layer *layer, const char *name, const char *location);
 /* Returns where an option, or with "" the layer, was written, or NULL unless that is in a file. */
-const char *layer_location(const json_t *layer, const char *name);
+const char *layer_location(const struct layer *layer, const char *name);
 /* Prints an error about an option of a layer, which may be NULL. */
-int layer_fail(const json_t *layer, const char *name, const char *format, ...) __attribute__((format(printf, 3, 4)));
+int layer_fail(const struct layer *layer, const char *name, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
 
 /* Adds an argument of a local option. Unless append is set, it replaces the earlier ones. */
-void layer_add_local(json_t *layer, const char *name, const char *text, bool append);
+void layer_add_local(struct layer *layer, const char *name, const char *text, bool append);
 /* Returns the borrowed array of the arguments of a local option, or NULL. layer may be NULL, here and below. */
-json_t *layer_values(const json_t *layer, const char *name);
+json_t *layer_values(const struct layer *layer, const char *name);
 /* Returns the first of these arguments, or NULL. */
-const char *layer_text(const json_t *layer, const char *name);
+const char *layer_text(const struct layer *layer, const char *name);
 /* Returns a path that is written in a layer, as a new string that is valid in the current directory. */
-char *layer_path(const json_t *layer, const char *text);
+char *layer_path(const struct layer *layer, const char *text);
 /* If the layer is in YAML, checks that it may read the file that an option names, so that the error has the line. */
-int layer_check_path(const json_t *layer, const char *name, const char *text);
+int layer_check_path(const struct layer *layer, const char *name, const char *text);
 
-/* Returns a new stack with one more layer, which may be NULL, and without what that layer clears. */
-json_t *stack_push(const json_t *stack, json_t *layer);
+size_t stack_count(const struct stack *stack);
+/* Inserts a layer above the first "position" layers. */
+void stack_insert(struct stack *stack, size_t position, struct layer *layer);
+/* Returns the stack with one more layer, and without what that layer clears. */
+struct stack stack_push(const struct stack *stack, struct layer *layer);
 /* Returns the strongest layer with one of the local options in names, which are separated by spaces, or NULL. */
-json_t *stack_find(const json_t *stack, const char *names);
+struct layer *stack_find(const struct stack *stack, const char *names);
 /* Returns the argument of a local option, unless a stronger layer has another option of the group. May return NULL. */
-const char *stack_text(const json_t *stack, const char *name);
+const char *stack_text(const struct stack *stack, const char *name);
 /* Returns a new array of the fields of each layer. */
-json_t *stack_list_fields(const json_t *stack);
+json_t *stack_list_fields(const struct stack *stack);
 /* Returns the new result of zkq_merge() for the fields of the layers. */
-json_t *stack_merge(const json_t *stack, int flags);
-/* Returns the group that contains an option, or else its name. */
-const char *layer_group(const char *name);
+json_t *stack_merge(const struct stack *stack, int flags);

@@ -6,130 +6,348 @@
 
 #include "cli/submit/origin.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/random.h>
+#include <sys/stat.h>
 
 #include "base/conf.h"
 #include "base/exit_codes.h"
-#include "base/manifest.h"
+#include "base/words.h"
 #include "cli/common/local_files.h"
 #include "cli/submit/job_options.h"
 #include "cli/submit/task_options.h"
+#include "core/util/alloc.h"
 
-const char *const origin_path_options[] = { "script", "stdin", "env-file", "send", "share", "each", "commands", "file",
-	NULL };
+#define TOKEN_BYTES 12
+#define ITEMS_HASH "items-hash" /* a member of "local" */
 
-/* Returns NULL unless the option is a part of an origin. */
-static const struct option_row *
-find_option(const char *name)
+const char *
+origin_text(const json_t *local, const char *name)
 {
-	static const struct option_row operands[] = { { .name = "argv", .kind = OPTION_LIST },
-		{ .name = "args", .kind = OPTION_LIST }, { 0 } };
+	return json_string_value(get_element(local, name, 0));
+}
 
-	return options_find(&(struct options){ .tables = { operands, task_options, job_options } }, name);
+bool
+origin_has_paths(const json_t *local)
+{
+	EACH_LOCAL_OPTION (option)
+		if (option->reads & READS_PATH && origin_text(local, option->name))
+			return true;
+	return false;
+}
+
+json_t *
+origin_copy_directory(const json_t *holder)
+{
+	const json_t *task = json_object_get(holder, "task");
+
+	EACH_ITEM (stage, json_object_get(json_object_get(holder, "job"), "stages")) {
+		task = json_object_get(stage, "task");
+		if (!get_string(task, "cwd"))
+			break;
+	}
+	return copy_members(json_object(), task, "cwd");
+}
+
+/* ---- ownership ---- */
+
+/* The key has all that chooses local files. */
+static json_t *
+make_key(const struct origin *origin)
+{
+	json_t *key = json_pack("{ss* sO*}", "queue", origin->queue, "local", origin->local);
+
+	return copy_members(key, origin->fields, "return");
+}
+
+bool
+origin_is_own(const struct origin *origin)
+{
+	json_auto_t *key = make_key(origin);
+
+	return permit_load(origin->kind, key);
+}
+
+void
+origin_save(const struct origin *origin)
+{
+	json_auto_t *key = make_key(origin);
+
+	if (get_string(origin->local, ORIGIN_TOKEN))
+		permit_save(origin->kind, key);
+}
+
+void
+origin_set_token(json_t *local, const json_t *earlier)
+{
+	char bytes[TOKEN_BYTES];
+
+	if (get_string(earlier, ORIGIN_TOKEN))
+		copy_members(local, earlier, ORIGIN_TOKEN);
+	else if (getrandom(bytes, sizeof bytes, 0) == sizeof bytes)
+		put_value(local, ORIGIN_TOKEN, encode_base64(bytes, sizeof bytes));
+}
+
+void
+origin_bind_items(json_t *local, const json_t *items)
+{
+	char hash[PERMIT_HASH_SIZE];
+
+	if (job_input_is_stdin(origin_text(local, "each")))
+		put_string(local, ITEMS_HASH, permit_hash(items, hash));
+}
+
+bool
+origin_accepts_items(const json_t *local, const json_t *items)
+{
+	char hash[PERMIT_HASH_SIZE];
+
+	return !get_string(local, ITEMS_HASH) || has_string(local, ITEMS_HASH, permit_hash(items, hash));
+}
+
+/* ---- storing ---- */
+
+/* Returns whether a later command could not read the same file under this path. */
+static bool
+is_pipe(const char *path)
+{
+	struct stat file;
+
+	if (job_input_is_stdin(path) || has_prefix(path, "/dev/fd/") || has_prefix(path, "/proc/self/"))
+		return true;
+	return stat(path, &file) == 0 && !S_ISREG(file.st_mode);
+}
+
+json_t *
+origin_describe(const struct layer *layer, json_t *variables)
+{
+	json_t *local = json_object(), *value;
+	const char *name;
+
+	EACH_LOCAL_OPTION (option) {
+		const char *text = layer_text(layer, option->name);
+
+		if (text && option->reads & READS_STREAM && is_pipe(text))
+			add_string(ensure_array(local, option->name), ORIGIN_PIPE);
+		else if (text)
+			put_value(local, option->name, json_copy(layer_values(layer, option->name)));
+	}
+	if (job_input_is_stdin(origin_text(local, "env-file"))) {
+		json_t *lines = put_value(local, PIPED_VARIABLES, json_array());
+
+		json_object_foreach (variables, name, value)
+			add_value(lines, json_sprintf("%s=%s", name, json_string_value(value)));
+	}
+	return local;
+}
+
+/* ---- replaying ---- */
+
+static bool
+is_replaced(const struct origin *origin, const struct local_option *option, struct layer *given)
+{
+	const struct stack *stack = STACK(given);
+
+	if (option->accumulates)
+		return false;
+	if (origin->kind == PERMIT_SCHEDULE && option->is_of_command &&
+	    stack_find(stack, "file commands " LAYER_COMMANDS))
+		return true;
+	if (option->replaced_by && stack_find(stack, option->replaced_by))
+		return true;
+	return stack_find(stack, local_option_group(option->name)) != NULL;
+}
+
+/* Adds the stored arguments of an option to a layer, except for those that are given again. */
+static int
+add_stored(const struct origin *origin, const char *name, const struct layer *given, struct layer *layer)
+{
+	const struct option_row *row = options_find(&(struct options){ .tables = { task_options, job_options } }, name);
+
+	EACH_ITEM (value, json_object_get(origin->local, name)) {
+		const char *text = json_string_value(value);
+
+		if (!text || (row && options_validate(row, text)))
+			return cli_fail(EXIT_DATA, "Invalid", NULL, true,
+			    "%s: the stored option --%s is invalid; submit the whole definition again", origin->name,
+			    name);
+		if (!contains_string(layer_values(given, name), text))
+			layer_add_local(layer, name, text, !row || row->kind == OPTION_LIST);
+	}
+	return 0;
 }
 
 static bool
-is_replaced(const char *name, const json_t *given)
+is_stored_pipe(const struct local_option *option, const char *path)
 {
-	json_auto_t *stack = json_pack("[O]", given);
-
-	if (find_option(name)->kind == OPTION_LIST && !has_word("argv args", name))
-		return false;
-	if (layer_text(given, "file") && has_word(LAYER_COMMANDS " args " LAYER_MEMBERS, name))
-		return true;
-	return stack_find(stack, layer_group(name)) ||
-	    (strcmp(name, "ignore-directives") == 0 && stack_find(stack, "file " LAYER_COMMANDS)) ||
-	    (has_word("null colsep", name) && !layer_text(given, "each") && stack_find(stack, "file " LAYER_MEMBERS)) ||
-	    (strcmp(name, "args") == 0 && stack_find(stack, "argv shell"));
+	return option->reads & READS_STREAM && job_input_is_stdin(path);
 }
 
-static int
-check_path(const char *name, const char *path, bool has_items)
+/* Returns a new array of the stored options that choose local files, as they would be written. */
+static json_t *
+list_paths(const struct layer *stored, struct layer *given)
 {
-	const bool is_stdin = job_input_is_stdin(path);
+	/* Items are paths if --send or a directive has a replacement string. */
+	const bool may_send_items = stack_find(STACK(given), "send share script");
+	json_t *words = json_array();
 
-	if (is_stdin && !(has_items && strcmp(name, "each") == 0))
-		return cli_fail(EXIT_NO_INPUT, "NoInput", NULL, true,
-		    "--%s came from standard input, which cannot be read again; add --%s=FILE", name, name);
-	/* The packing confines the paths that items are a part of. */
-	if (is_stdin || (strcmp(name, "send") == 0 && strchr(path, '{')) || local_is_permitted(path))
-		return 0;
-	return cli_fail(EXIT_NO_INPUT, "NoInput", NULL, true,
-	    "cannot read %s again, the earlier argument of --%s: %s; run this command in the same directory as before",
-	    path, name, local_strerror());
-}
+	EACH_LOCAL_OPTION (option) {
+		if (!(option->reads & READS_PATH))
+			continue;
+		EACH_ITEM (value, layer_values(stored, option->name)) {
+			const char *path = json_string_value(value);
 
-static int
-read_option(const char *name, const json_t *values, bool has_items, json_t *layer)
-{
-	const struct option_row *row = find_option(name);
-	int code = 0;
-
-	EACH_ITEM (value, values) {
-		const char *text = json_string_value(value);
-
-		if (!text || options_validate(row, text))
-			return cli_fail(EXIT_DATA, "Invalid", NULL, true,
-			    "the stored option --%s is invalid; submit a new task", name);
-		for (const char *const *path = origin_path_options; code == 0 && *path; path++)
-			if (strcmp(*path, name) == 0)
-				code = check_path(name, text, has_items);
-		layer_add_local(layer, name, text, row->kind == OPTION_LIST);
+			if (!is_stored_pipe(option, path) || (option->reads == READS_ITEMS && may_send_items))
+				add_value(words, json_sprintf("--%s=%s", option->name, path));
+		}
 	}
+	return words;
+}
+
+static int
+refuse_foreign(const struct origin *origin, const json_t *paths)
+{
+	char *list = join_command(paths);
+	const char *verb = origin->kind == PERMIT_SCHEDULE ? "set" : "submitted";
+	const int code = cli_fail(EXIT_NO_INPUT, "NoInput", NULL, true,
+	    "%s: you have not %s it from this directory, so its stored paths are not read: %s; run this command "
+	    "where it was %s, or add --trust-file to send these files from here to the queue %s",
+	    origin->name, verb, list, verb, origin->queue);
+
+	free(list);
 	return code;
 }
 
-int
-origin_read(const json_t *origin, const json_t *given, bool has_items, json_t *layer)
+/* Returns whether a stored path can be read, or a pipe be kept. Sets errno for a path. */
+static bool
+is_available(const struct origin *origin, const struct local_option *option, const char *path)
+{
+	if (is_stored_pipe(option, path))
+		return option->contents && (option->reads != READS_ITEMS || origin->items);
+	/* The packing confines the paths that items are a part of. */
+	return (option->reads == READS_TREE && strchr(path, '{')) || local_is_permitted(path);
+}
+
+static int
+refuse_path(const struct origin *origin, const struct local_option *option, const char *path)
+{
+	if (is_stored_pipe(option, path))
+		return cli_fail(EXIT_NO_INPUT, "NoInput", NULL, true,
+		    "%s: --%s came from standard input or a pipe, which cannot be read again; add --%s=FILE",
+		    origin->name, option->name, option->name);
+	if (errno == EXDEV)
+		return cli_fail(EXIT_NO_INPUT, "NoInput", NULL, true, "%s: cannot read %s again: %s", origin->name,
+		    path, local_strerror());
+	return cli_fail(EXIT_NO_INPUT, "NoInput", NULL, true, "%s: cannot read %s again: %s; restore it, or %s",
+	    origin->name, path, local_strerror(),
+	    origin->kind == PERMIT_SCHEDULE ? "give the whole definition with --replace" : "submit the work again");
+}
+
+void
+origin_warn_of_pipe(const char *name)
+{
+	EACH_LOCAL_OPTION (option)
+		if (strcmp(option->name, name) == 0)
+			cli_message_once("warning: keeping the earlier %s, because a pipe or a redirection cannot be "
+					 "read again; to change that, add --%s=FILE",
+			    option->contents, name);
+}
+
+static int
+check_paths(const struct origin *origin, const struct layer *stored)
+{
+	EACH_LOCAL_OPTION (option) {
+		if (!(option->reads & READS_PATH))
+			continue;
+		EACH_ITEM (value, layer_values(stored, option->name)) {
+			const char *path = json_string_value(value);
+
+			if (!is_available(origin, option, path))
+				return refuse_path(origin, option, path);
+			if (is_stored_pipe(option, path))
+				origin_warn_of_pipe(option->name);
+		}
+	}
+	return 0;
+}
+
+bool
+origin_is_readable(const struct origin *origin)
+{
+	const bool is_trusted = settings.trust_file || origin_is_own(origin);
+
+	EACH_LOCAL_OPTION (option) {
+		if (!(option->reads & READS_PATH) || (options_given(option->name) && !option->accumulates))
+			continue;
+		EACH_ITEM (path, json_object_get(origin->local, option->name))
+			if (!is_trusted || !json_is_string(path) ||
+			    !is_available(origin, option, json_string_value(path)))
+				return false;
+	}
+	return true;
+}
+
+/* Reports the cases in which the user could expect either that an argument is added, or that it replaces. */
+static void
+report_combination(const struct origin *origin, const struct layer *stored, const struct layer *given)
+{
+	const char *old_file = origin_text(origin->local, "env-file"), *new_file = layer_text(given, "env-file");
+
+	if (old_file && new_file && !job_input_is_stdin(old_file) && strcmp(old_file, new_file) != 0)
+		cli_message_once("the variables of %s replace all of those from %s", new_file, old_file);
+	EACH_LOCAL_OPTION (option) {
+		if (origin->kind != PERMIT_SCHEDULE || !layer_text(given, option->name))
+			continue;
+		EACH_ITEM (value, layer_values(stored, option->name))
+			cli_message("%s: keeping --%s=%s; to remove it, give the whole definition with --replace",
+			    origin->name, option->name, json_string_value(value));
+	}
+}
+
+static void
+add_given(const struct origin *origin, struct layer *given, struct layer *layer)
 {
 	const char *name;
 	json_t *values;
+
+	json_object_update(layer->fields, origin->fields);
+	if (json_object_get(given->fields, "inherited_env"))
+		json_object_del(layer->fields, "inherited_env");
+	json_auto_t *fields = stack_merge(STACK(layer, given), ZKQ_MERGE_PARTIAL | ZKQ_MERGE_REPLACE);
+
+	replace_members(layer->fields, json_deep_copy(fields));
+	json_object_update(layer->locations, given->locations);
+	json_object_foreach (given->local, name, values)
+		json_array_extend(ensure_array(layer->local, name), values);
+}
+
+int
+origin_replay(const struct origin *origin, struct layer *given, struct layer **options, bool *uses_paths)
+{
+	struct layer *layer = layer_new(NULL);
 	int code = 0;
 
-	if (layer_text(given, "script") && layer_text(origin, "argv") && layer_text(origin, "args") &&
-	    !layer_text(given, "args"))
+	EACH_LOCAL_OPTION (option)
+		if (code == 0 && !is_replaced(origin, option, given))
+			code = add_stored(origin, option->name, given, layer);
+	if (code)
+		return code;
+	if (layer_text(given, "script") && origin_text(origin->local, "argv") && layer_text(layer, "args"))
 		return cli_usage(
 		    "the script would lose the arguments of the old command, %s; use --send to replace a file",
-		    layer_text(origin, "argv"));
-	json_object_update_new(layer_fields(layer), json_deep_copy(layer_fields(origin)));
-	json_object_foreach (json_object_get(origin, "local"), name, values)
-		if (code == 0 && find_option(name) && !is_replaced(name, given))
-			code = read_option(name, values, has_items, layer);
-	return code;
-}
+		    origin_text(origin->local, "argv"));
+	json_auto_t *paths = list_paths(layer, given);
 
-json_t *
-origin_combine(const json_t *stored, const json_t *given)
-{
-	json_auto_t *both = json_pack("[OO]", stored, given);
-	json_t *layer = copy_members(json_deep_copy(stored), given, "locations"), *values;
-	json_auto_t *fields = stack_merge(both, ZKQ_MERGE_PARTIAL | ZKQ_MERGE_REPLACE);
-	const char *name;
-
-	put_value(layer, "fields", json_deep_copy(fields));
-	json_object_foreach (json_object_get(given, "local"), name, values)
-		EACH_ITEM (value, values)
-			if (!has_word("send share exclude", name) ||
-			    !contains_string(layer_values(layer, name), json_string_value(value)))
-				layer_add_local(layer, name, json_string_value(value), true);
-	return layer;
-}
-
-json_t *
-origin_describe(const json_t *layer, const json_t *loaded)
-{
-	json_auto_t *origin = copy_members(json_object(), layer, "fields");
-	json_t *local = ensure_object(origin, "local"), *values;
-	const char *env_file = layer_text(layer, "env-file"), *name;
-
-	json_object_foreach (json_object_get(layer, "local"), name, values)
-		if (find_option(name))
-			json_object_set(local, name, values);
-	/* Such a file could not be read again. */
-	if (env_file && (!path_is_below(env_file) || !local_is_permitted(env_file))) {
-		json_object_del(local, "env-file");
-		copy_members(layer_fields(origin), layer_fields(loaded), "env");
-	}
-	return json_dumpb(origin, NULL, 0, 0) ? json_deep_copy(origin) : NULL;
+	*uses_paths = json_array_size(paths) > 0;
+	if (*uses_paths && !settings.trust_file && !origin_is_own(origin))
+		return refuse_foreign(origin, paths);
+	code = check_paths(origin, layer);
+	if (code)
+		return code;
+	report_combination(origin, layer, given);
+	add_given(origin, given, layer);
+	*options = layer;
+	return 0;
 }

@@ -1,54 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * reread.c: adds to the origin of a definition (origin.h) what only a retry needs: the checksums of the pipeline and
- * the scripts, and the standard input that cannot be read again.
+ * reread.c: keeps an origin in a lineage, together with what has come from pipes.
  */
 #include "config.h"
 
 #include "cli/submit/reread.h"
 
-#include <errno.h>
-#include <fcntl.h>
-#include <nettle/base16.h>
-#include <nettle/sha2.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "base/exit_codes.h"
-#include "cli/common/local_files.h"
-#include "cli/returned/permit.h"
-#include "cli/submit/layer.h"
+#include "cli/common/task_view.h"
+#include "cli/submit/task_options.h"
 #include "core/util/alloc.h"
 
-#define CHECKSUM_BYTES 16 /* of a SHA-256; it only causes a warning */
-#define CHECKSUM_SIZE (BASE16_ENCODE_LENGTH(CHECKSUM_BYTES) + 1)
-#define READ_BYTES (64 * 1024)
-
-/* Returns false and sets errno unless the path is a readable regular file within the roots, which may be NULL. */
-static bool
-compute_checksum(const json_t *roots, const char *path, char checksum[CHECKSUM_SIZE])
-{
-	const int fd = confine_open(roots, path, O_RDONLY | O_NONBLOCK);
-	uint8_t block[READ_BYTES];
-	struct sha256_ctx hash;
-	struct stat status;
-	ssize_t len = -1;
-
-	if (fd < 0)
-		return false;
-	sha256_init(&hash);
-	errno = EINVAL;
-	if (fstat(fd, &status) == 0 && S_ISREG(status.st_mode))
-		while ((len = read(fd, block, sizeof block)) > 0)
-			sha256_update(&hash, (size_t)len, block);
-	close(fd);
-	sha256_digest(&hash, CHECKSUM_BYTES, block);
-	base16_encode_update(checksum, CHECKSUM_BYTES, block);
-	checksum[CHECKSUM_SIZE - 1] = '\0';
-	return len == 0;
-}
+/* ---- recording ---- */
 
 /* Returns a new object with the standard input of a task, which may be NULL. */
 static json_t *
@@ -62,114 +28,137 @@ copy_stdin(const json_t *task)
 	return input;
 }
 
+static bool
+is_piped(const json_t *local, const char *name)
+{
+	return job_input_is_stdin(origin_text(local, name));
+}
+
+/* A second copy of the environment could make a task too large, so "inherited" only names what the task has anyway. */
+static void
+omit_inherited(json_t *origin, const json_t *task)
+{
+	json_t *inherited = json_object_get(json_object_get(origin, "fields"), "inherited_env"), *value;
+	const char *name;
+
+	json_object_foreach (json_object_get(task, "env"), name, value)
+		if (json_equal(value, json_object_get(inherited, name))) {
+			add_string(ensure_array(origin, "inherited"), name);
+			json_object_del(inherited, name);
+		}
+}
+
+/* Undoes omit_inherited() in a copy of the fields of the old origin. */
+static void
+restore_inherited(const json_t *old, json_t *fields)
+{
+	const json_t *origin = json_object_get(json_object_get(old, "lineage"), "origin");
+	const json_t *variables = json_object_get(json_object_get(old, "task"), "env");
+
+	EACH_ITEM (item, json_object_get(origin, "inherited")) {
+		const char *name = json_string_value(item);
+
+		json_object_set(json_object_get(fields, "inherited_env"), name, json_object_get(variables, name));
+	}
+}
+
 void
 reread_record(const struct definition *definition)
 {
-	json_auto_t *origin = json_deep_copy(definition->origin), *input = copy_stdin(definition->merged);
-	json_t *local = json_object_get(origin, "local");
-	char checksum[CHECKSUM_SIZE];
+	json_auto_t *origin = json_deep_copy(definition->origin);
+	json_t *local = json_object_get(origin, "local"), *fields = json_object_get(origin, "fields");
 
 	if (!origin)
 		return;
-	const char *stdin_path = layer_text(origin, "stdin");
-	const bool is_piped = stdin_path ? job_input_is_stdin(stdin_path) : definition->has_piped_stdin;
-
-	if (is_piped)
-		json_object_del(local, "stdin");
-	if (!definition->job && json_array_size(definition->sources) == 0 && !json_object_get(local, "send") &&
-	    !json_object_get(local, "share") && !json_object_get(local, "stdin") && !json_object_get(local, "env-file"))
+	if (!definition->job && !definition->stored.local && !origin_has_paths(local) &&
+	    !json_object_get(fields, "inherited_env"))
 		return;
-	/* Input from a pipe becomes an option. A single task has it anyway, but a job loses it when it succeeds. */
-	if (is_piped) {
-		put_bool(origin, "piped", true);
-		json_object_update(layer_fields(origin), definition->job ? input : NULL);
-	}
+	origin_set_token(local, definition->stored.local);
+	if (definition->has_piped_stdin)
+		add_string(ensure_array(local, "stdin"), ORIGIN_PIPE);
+	/* A single task has its input anyway, but a job loses it when it succeeds. */
+	if (definition->job && is_piped(local, "stdin"))
+		json_object_update_new(fields, copy_stdin(definition->merged));
 	if (!definition->job)
-		delete_members(layer_fields(origin), "stdin stdin_base64 inputs");
-	EACH_ITEM (path, definition->sources)
-		if (compute_checksum(NULL, json_string_value(path), checksum))
-			put_string(ensure_object(origin, "checksums"), json_string_value(path), checksum);
+		omit_inherited(origin, definition->merged);
 	/* The library records the options of a job. Those of an earlier definition are part of this one. */
-	if (definition->job && json_equal(layer_fields(origin), definition->options))
+	if (definition->job && json_equal(fields, definition->options))
 		json_object_del(origin, "fields");
 	put_value(definition->job ? definition->job : definition->merged, "lineage",
 	    json_pack("{sO so*}", "origin", origin, "options", definition->job ? json_object() : NULL));
 }
 
-static json_t *
-get_origin(const json_t *old)
+/* options are those of the job, which stand in for absent fields. */
+static struct origin
+parse_origin(const char *queue, const json_t *lineage, json_t *options)
 {
-	return json_object_get(json_object_get(old, "lineage"), "origin");
-}
+	const json_t *stored = json_object_get(lineage, "origin");
+	json_t *local = json_object_get(stored, "local"), *fields = json_object_get(stored, "fields");
+	struct origin origin = { .kind = PERMIT_TASK, .queue = queue };
 
-bool
-reread_is_possible(const json_t *old)
-{
-	return json_is_object(json_object_get(get_origin(old), "local"));
-}
-
-bool
-reread_has_sources(const json_t *old)
-{
-	return json_object_size(json_object_get(get_origin(old), "checksums")) > 0;
-}
-
-bool
-reread_warn_if_changed(const json_t *old)
-{
-	static json_t *known; /* by path; thousands of tasks may have the same script */
-	char checksum[CHECKSUM_SIZE];
-	bool any = false;
-	const char *path;
-	json_t *recorded;
-
-	known = known ? known : json_object();
-	json_object_foreach (json_object_get(get_origin(old), "checksums"), path, recorded) {
-		if (!json_object_get(known, path)) {
-			bool exists = compute_checksum(local_roots(), path, checksum);
-			const bool is_outside = !exists && errno == EXDEV;
-
-			/* The user has named this file if the submission was made in this directory. */
-			if (is_outside && permit_load(get_string(old, "id")))
-				exists = compute_checksum(NULL, path, checksum);
-			else if (is_outside)
-				cli_message("warning: %s is not checked for changes, because it is outside the current "
-					    "directory; the retry runs the submitted version unless you add --reread "
-					    "--trust-file",
-				    path);
-			put_string_or_null(known, path, exists ? checksum : NULL);
-		}
-		if (!get_string(known, path) || json_equal(json_object_get(known, path), recorded))
-			continue;
-		cli_message_once("warning: %s has changed since the submission, but the retry runs the old version; "
-				 "--reread%s uses the new one",
-		    path, local_is_permitted(path) ? "" : " --trust-file");
-		any = true;
+	if (json_is_object(local)) {
+		origin.local = local;
+		origin.fields = json_is_object(fields) ? fields : options;
 	}
-	return any;
+	return origin;
 }
 
-static bool
-sends_items(const json_t *origin)
+void
+reread_save(const char *queue, const json_t *submitted)
 {
-	EACH_ITEM (path, layer_values(origin, "send"))
-		if (json_is_string(path) && strchr(json_string_value(path), '{'))
-			return true;
+	const struct origin origin =
+	    parse_origin(queue, json_object_get(submitted, "lineage"), json_object_get(submitted, "options"));
+
+	origin_save(&origin);
+}
+
+struct origin
+reread_get_origin(const json_t *old)
+{
+	const json_t *lineage = json_object_get(old, "lineage");
+	struct origin origin = parse_origin(get_string(old, "queue"), lineage, json_object_get(lineage, "options"));
+
+	origin.name = get_string(old, "id");
+	return origin;
+}
+
+bool
+reread_has_files(const json_t *old)
+{
+	const struct origin origin = reread_get_origin(old);
+
+	EACH_LOCAL_OPTION (option)
+		if (option->reads & READS_PATH && origin_text(origin.local, option->name) &&
+		    !is_piped(origin.local, option->name))
+			return origin_is_own(&origin);
 	return false;
 }
 
+bool
+reread_has_input(const json_t *old)
+{
+	json_auto_t *input = copy_stdin(json_object_get(old, "task"));
+
+	return json_object_size(input) > 0 ||
+	    origin_has_paths(json_object_get(json_object_get(old, "lineage"), "local"));
+}
+
+/* ---- a new definition ---- */
+
 /*
- * Returns a new array with the items of a job that has one stage, or NULL. If the job was too large to keep them, they
- * are null, and the library takes those that it needs from the results of the members.
+ * Returns a new array with the piped items of a job, or NULL. If the job was too large to keep them, they are null, and
+ * the library takes those that it needs from the results of the members.
  */
 static json_t *
-find_items(const json_t *old)
+find_items(const json_t *old, const json_t *local)
 {
 	json_t *items = json_object_get(old, "items");
 
+	if (!is_piped(local, "each") || !origin_accepts_items(local, items))
+		return NULL;
 	if (json_is_array(items))
 		return json_incref(items);
-	if (!get_count(old, "size") || layer_text(get_origin(old), "colsep") || sends_items(get_origin(old)))
+	if (!get_count(old, "size") || origin_text(local, "colsep"))
 		return NULL;
 	items = json_array();
 	for (long long i = 0; i < get_count(old, "size"); i++)
@@ -177,27 +166,215 @@ find_items(const json_t *old)
 	return items;
 }
 
-int
-reread_build(const json_t *old, struct definition *definition, json_t **whole)
+bool
+reread_is_possible(const json_t *old)
 {
-	json_auto_t *origin = reread_is_possible(old) ? json_deep_copy(get_origin(old)) : NULL;
-	json_auto_t *items = job_input_is_stdin(layer_text(origin, "each")) ? find_items(old) : NULL;
+	struct origin origin = reread_get_origin(old);
+	json_auto_t *items = find_items(old, origin.local);
 
-	if (origin && !json_is_object(layer_fields(origin)))
-		json_object_update(put_value(origin, "fields", json_object()),
-		    json_object_get(json_object_get(old, "lineage"), "options"));
-	if (get_bool(origin, "piped"))
-		json_object_update_new(layer_fields(origin), copy_stdin(json_object_get(old, "task")));
-	definition->stored = origin;
-	definition->items = items;
-	const int code = definition_build(definition, (char *[]){ NULL });
+	origin.items = items;
+	return origin.local && origin_is_readable(&origin);
+}
 
-	definition->stored = definition->items = NULL;
+/* Merges stronger fields into those of a layer, as a retry does. */
+static void
+correct_fields(json_t *fields, json_t *stronger)
+{
+	json_auto_t *layers = json_pack("[OO]", fields, stronger);
+
+	replace_members(fields, zkq_merge(layers, ZKQ_MERGE_PARTIAL | ZKQ_MERGE_REPLACE));
+}
+
+/* Removes a field and the others of its group. fields may be NULL. */
+static void
+remove_group(json_t *fields, const char *key)
+{
+	json_auto_t *removal = json_pack("{sn}", key);
+
+	if (!json_is_object(fields))
+		return;
+	correct_fields(fields, removal);
+	json_object_del(fields, key);
+}
+
+/* Unlike the options of a submission, those of a retry override the stages. */
+static void
+override_stdin(const struct definition *definition)
+{
+	if (!options_given("stdin") && !origin_text(definition->stored.local, STDIN_OF_RETRY))
+		return;
+	if (definition->origin)
+		put_value(json_object_get(definition->origin, "local"), STDIN_OF_RETRY, json_pack("[s]", "true"));
+	EACH_ITEM (task, json_object_get(definition->job, "tasks")) {
+		remove_group(json_object_get(task, "directives"), "stdin");
+		remove_group(task, "stdin");
+	}
+}
+
+/* Removes the earlier corrections that would override what the command line has put into the definition. */
+static void
+withdraw_corrections(const struct definition *definition, json_t *corrections)
+{
+	const char *name;
+	json_t *value;
+
+	if (options_given("env-file")) {
+		json_object_del(corrections, "override_env");
+		json_object_foreach (json_object_get(definition->options, "override_env"), name, value)
+			json_object_del(json_object_get(corrections, "env"), name);
+	}
+	json_object_foreach (json_object_get(definition->changes, "env"), name, value)
+		json_object_del(json_object_get(corrections, "override_env"), name);
+	if (options_given("here"))
+		json_object_del(corrections, "inherited_env");
+	if (options_given("stdin"))
+		remove_group(corrections, "stdin");
+	if (local_option_find_given(READS_COMMANDS) || options_given("shell"))
+		remove_group(corrections, "argv");
+}
+
+/* Adds the command line to the corrections of earlier retries. What it has read is only in the definition. */
+static int
+update_corrections(const struct definition *definition, json_t *corrections)
+{
+	const json_t *local = json_object_get(definition->origin, "local");
+	json_auto_t *changes = json_copy(definition->changes);
+	int code = 0;
+
+	json_object_del(changes, "inherited_env");
+	if (options_given("shell") && origin_text(local, "file"))
+		put_string(changes, "shell", origin_text(local, "shell"));
+	if (!get_string(definition->merged, "cwd") && !get_string(corrections, "cwd")) {
+		code = task_resolve_output(NULL, "stdout", get_string(changes, "stdout"), changes);
+		if (code == 0)
+			code = task_resolve_output(NULL, "stderr", get_string(changes, "stderr"), changes);
+	}
+	withdraw_corrections(definition, corrections);
+	correct_fields(corrections, changes);
+	return code;
+}
+
+/* The last definition that was built. Many tasks may have sent the same files. */
+static struct {
+	json_t *source; /* all that it depends on */
+	struct definition definition;
+} latest;
+
+static int
+build_definition(const struct origin *origin, bool dry_run)
+{
+	json_t *source = json_pack("{ss sO so* sO* sb}", "queue", origin->queue, "fields", origin->fields, "local",
+	    json_copy(origin->local), "items", origin->items, "is_own", origin_is_own(origin));
+
+	json_object_del(json_object_get(source, "local"), ORIGIN_TOKEN);
+	const bool is_same = json_equal(source, latest.source);
+
+	json_decref(latest.source);
+	latest.source = source;
+	if (is_same) {
+		latest.definition.stored = *origin;
+		return 0;
+	}
+	definition_free(&latest.definition);
+	latest.definition = (struct definition){ .stored = *origin, .queue = origin->queue, .dry_run = dry_run };
+	return definition_build(&latest.definition, (char *[]){ NULL });
+}
+
+int
+reread_add_definition(json_t *request, const json_t *old)
+{
+	const struct definition *definition = &latest.definition;
+	struct origin origin = reread_get_origin(old);
+	json_auto_t *fields = json_object(), *items = find_items(old, origin.local);
+
+	json_object_update_new(fields, json_deep_copy(origin.fields));
+	restore_inherited(old, fields);
+	if (is_piped(origin.local, "stdin"))
+		json_object_update_new(fields, copy_stdin(json_object_get(old, "task")));
+	origin.fields = fields;
+	origin.items = items;
+	const int code = build_definition(&origin, get_bool(request, "dry_run"));
+
 	if (code)
 		return code;
-	definition->has_piped_stdin |= get_bool(origin, "piped");
+	override_stdin(definition);
 	reread_record(definition);
-	json_object_set(definition->job, "options", definition->options);
-	*whole = json_incref(definition->job ? definition->job : definition->merged);
+	if (definition->job)
+		json_object_set(definition->job, "options", definition->options);
+	put_value(ensure_object(request, "definitions"), origin.name,
+	    json_copy(definition->job ? definition->job : definition->merged));
+	json_t *corrections = ensure_object(ensure_object(request, "corrections"), origin.name);
+
+	json_object_update_new(corrections,
+	    json_deep_copy(json_object_get(json_object_get(old, "lineage"), "corrections")));
+	return update_corrections(definition, corrections);
+}
+
+/* ---- changes of a stored definition ---- */
+
+/* Like origin_copy_directory(), for all of the tasks. */
+static json_t *
+copy_directory(const json_t *tasks)
+{
+	EACH_ITEM (old, tasks) {
+		json_auto_t *fields = origin_copy_directory(old);
+
+		if (json_object_size(fields) == 0)
+			return NULL;
+	}
+	return origin_copy_directory(json_array_get(tasks, 0));
+}
+
+int
+reread_add_changes(json_t *request, const json_t *tasks)
+{
+	const char *queue = get_string(json_array_get(tasks, 0), "queue");
+	json_auto_t *fields = options_given("stdout") || options_given("stderr") ? copy_directory(tasks) : NULL;
+	struct definition definition = { .stored.fields = fields,
+		.queue = queue,
+		.dry_run = get_bool(request, "dry_run") || !queue,
+		.partial = true };
+	const int code = definition_build(&definition, (char *[]){ NULL });
+
+	if (code == 0)
+		put_value(request, "changes", definition_omit_stored(&definition, definition.merged));
+	EACH_LOCAL_OPTION (option)
+		if (option->reads == READS_FIELD && options_given(option->name))
+			copy_members(ensure_object(request, "local"), json_object_get(definition.origin, "local"),
+			    option->name);
+	definition_free(&definition);
+	return code;
+}
+
+int
+reread_check_changes(const json_t *old)
+{
+	const json_t *local = json_object_get(json_object_get(old, "lineage"), "local");
+	json_auto_t *missing = json_array(), *input = copy_stdin(json_object_get(old, "task"));
+
+	EACH_LOCAL_OPTION (option) {
+		const char *path = origin_text(local, option->name);
+
+		if (option->reads != READS_FIELD || !path || options_given(option->name))
+			continue;
+		if (is_piped(local, option->name))
+			origin_warn_of_pipe(option->name);
+		else
+			add_value(missing, json_sprintf("--%s=%s", option->name, path));
+	}
+	if (json_array_size(missing)) {
+		char *list = join_command(missing);
+		const int code = cli_fail(EXIT_NO_INPUT, "NoInput", TASK_ID(old), true,
+		    "%s: not retried: an earlier retry has added files that are read again only if you name them; if "
+		    "they are yours, add: %s",
+		    TASK_ID(old), list);
+
+		free(list);
+		return code;
+	}
+	/* A plain command has no origin that would record its pipe. */
+	if (json_object_size(input) && !reread_get_origin(old).local && !get_string(old, "schedule") &&
+	    !options_given("stdin"))
+		origin_warn_of_pipe("stdin");
 	return 0;
 }

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * reread.h: records in the lineage of a task or job where its definition comes from, and reads it from there again for
- * a retry. "old" is an item of a dry run of task.retry without corrections. Its lineage is not trusted.
+ * reread.h: records the origin (origin.h) of a task or job in its lineage, and makes the correction of a retry. "old"
+ * is an item of a dry run of task.retry without corrections. Its lineage is not trusted. Functions that return an int
+ * return 0, or the exit code after printing an error.
  */
 #pragma once
 
@@ -9,16 +10,22 @@
 
 /* Sets "lineage" in the job or the merged task of a definition that has been built. A plain command gets none. */
 void reread_record(const struct definition *definition);
-/* Returns whether the command line has submitted the old task or job, and has recorded its origin. */
+/* Records that the origin in the lineage of a submitted task or job, if it has one, is the user's own. */
+void reread_save(const char *queue, const json_t *submitted);
+/* Returns the origin of the old task or job, without its items. Its member "local" is NULL if none was recorded. */
+struct origin reread_get_origin(const json_t *old);
+/* Returns whether the user has submitted the old task or job in this directory, from files other than pipes. */
+bool reread_has_files(const json_t *old);
+/* Returns whether the old task has standard input, or an earlier retry has added the contents of a file. */
+bool reread_has_input(const json_t *old);
+/* Returns whether the old task or job has an origin whose files can be read here. */
 bool reread_is_possible(const json_t *old);
-/* Returns whether the task was submitted from a local pipeline file or script. */
-bool reread_has_sources(const json_t *old);
 /*
- * Warns about the pipeline and the scripts whose local copies now have other checksums. Returns whether there are any.
+ * Builds the definition from the old origin, if there is one, and the options of the running command. Adds it to
+ * "definitions" and "corrections" in a request of task.retry.
  */
-bool reread_warn_if_changed(const json_t *old);
-/*
- * Builds the definition from the old origin, if there is one, and the options of the running command. Sets *whole to a
- * new task or job for task.retry. Returns 0, or the exit code after printing an error. The caller frees the definition.
- */
-int reread_build(const json_t *old, struct definition *definition, json_t **whole);
+int reread_add_definition(json_t *request, const json_t *old);
+/* Sets "changes" and "local" in such a request, for an array of old tasks that get no new definition. */
+int reread_add_changes(json_t *request, const json_t *tasks);
+/* Refuses to read a definition again unless the command line repeats the files of such earlier changes. */
+int reread_check_changes(const json_t *old);

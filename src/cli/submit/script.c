@@ -93,7 +93,7 @@ script_split_words(char *line, struct option_list *words)
 /* The state of reading the directives of a script. */
 struct directives {
 	const char *path;
-	json_t *layer;
+	struct layer *layer;
 	char *location; /* of the current line */
 	int code;       /* the exit code after an error that screen_option() has printed */
 };
@@ -104,7 +104,7 @@ check_read(struct directives *directives, const char *name, const char *argument
 {
 	if (strcmp(argument, "-") == 0)
 		return "it reads your standard input";
-	const char *problem = path_check_confined(get_string_or(directives->layer, "directory", "."), argument);
+	const char *problem = path_check_confined(layer_directory(directives->layer, "."), argument);
 	char *path = layer_path(directives->layer, argument);
 
 	if (!problem && !strchr(argument, '{') && access(path, F_OK) != 0)
@@ -262,6 +262,17 @@ is_installed(const char *absolute)
 	return installed;
 }
 
+bool
+script_is_link_to_installed(const char *path)
+{
+	char target[PATH_MAX];
+	struct stat file;
+
+	if (lstat(path, &file) != 0 || !S_ISLNK(file.st_mode) || !realpath(path, target))
+		return false;
+	return is_installed(target) && !local_is_permitted(path) && !script_has_interpreter(path);
+}
+
 /* With a working directory, a relative path can mean a script there or one in the current directory. */
 static int
 choose_script(const char *program, const char *directory, char **path)
@@ -363,17 +374,17 @@ script_find(const char *program, const char *directory, char **path)
 }
 
 int
-script_load(const json_t *layer, const char *path, struct script *script)
+script_load(const struct layer *layer, const char *path, struct script *script)
 {
 	*script = (struct script){ .path = layer_path(layer, path) };
 	return read_script(script, path);
 }
 
 int
-script_read_directives(const struct script *script, json_t *layer)
+script_read_directives(const struct script *script, struct layer *layer)
 {
 	struct directives directives = { .path = script->path, .layer = layer };
-	json_t *fields = layer_fields(layer);
+	json_t *fields = layer->fields;
 
 	if (!has_prefix(script->data, "#!"))
 		return 0;
@@ -418,8 +429,8 @@ script_note_in_place(void)
 
 /* Where a relative program is looked for. */
 struct places {
-	const char *cwd;     /* the working directory of the task, or NULL */
-	const json_t *layer; /* has the local directory; may be NULL */
+	const char *cwd;           /* the working directory of the task, or NULL */
+	const struct layer *layer; /* has the local directory; may be NULL */
 };
 
 /* Prints the warnings about a program that is not sent, and returns whether it has directives. */
@@ -428,7 +439,7 @@ inspect_program(void *context, const char *program, enum directive_role role)
 {
 	static json_t *checked; /* the set of accepted paths; many lines repeat one program */
 	const struct places *places = context;
-	const char *directory = places->cwd, *local = get_string_or(places->layer, "directory", ".");
+	const char *directory = places->cwd, *local = layer_directory(places->layer, ".");
 	char path[PATH_MAX];
 	const bool is_installed_name = role == ROLE_FIRST && !strchr(program, '/') && cli_in_path(program, path);
 
@@ -467,9 +478,9 @@ inspect_program(void *context, const char *program, enum directive_role role)
 }
 
 int
-script_check_command(const json_t *task, const char *directory, const json_t *stack)
+script_check_command(const json_t *task, const char *directory, const struct stack *stack)
 {
-	struct places places = { directory, stack_find(stack, LAYER_COMMANDS) };
+	struct places places = { directory, stack ? stack_find(stack, LAYER_COMMANDS) : NULL };
 	const bool ignores =
 	    stack ? stack_find(stack, "ignore-directives") != NULL : options_given("ignore-directives");
 	char *name = get_bool(task, "script") ? NULL : directive_find_script(task, inspect_program, &places);

@@ -11,6 +11,7 @@
 
 #include "base/members.h"
 #include "base/options.h"
+#include "cli/submit/layer.h"
 
 struct script {
 	char *path;   /* the local file; NULL = there is no script */
@@ -23,12 +24,14 @@ struct script {
 
 /* Sets *path to a new string if the program of a command line is a local file that must be sent, else to NULL. */
 int script_find(const char *program, const char *directory, char **path);
+/* Returns whether a path is a symbolic link to an installed binary, such as the python of a virtual environment. */
+bool script_is_link_to_installed(const char *path);
 /* Returns whether a local file begins with "#!". */
 bool script_has_interpreter(const char *path);
 /* Loads a script that a layer (layer.h) names. On the command line, the path "-" is standard input. */
-int script_load(const json_t *layer, const char *path, struct script *script);
+int script_load(const struct layer *layer, const char *path, struct script *script);
 /* Adds the directives of a loaded script to a layer. */
-int script_read_directives(const struct script *script, json_t *layer);
+int script_read_directives(const struct script *script, struct layer *layer);
 /* Returns a new array of the directive lines that apply to a file. It is empty if the file cannot be read. */
 json_t *script_list_directives(const char *path);
 /*
@@ -46,6 +49,6 @@ void script_free_list(struct script *scripts);
  * Refuses a command that names a script with directives that were not applied. Warns about remains of Slurm. stack
  * has the layers of the task (layer.h), or is NULL if the task is a line of a file.
  */
-int script_check_command(const json_t *task, const char *directory, const json_t *stack);
+int script_check_command(const json_t *task, const char *directory, const struct stack *stack);
 /* Prints a note if a checked command runs a script below the current directory that was not copied. */
 void script_note_in_place(void);

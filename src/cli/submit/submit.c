@@ -212,8 +212,10 @@ continue_accepted(const struct definition *definition, json_t *borrowed_reply, c
 
 	if (!view)
 		submit_warn_if_failed(item);
-	if (!existed && (permit_is_needed(view ? view : task) || definition->has_outside_source))
-		permit_save(id);
+	if (!existed && permit_is_needed(view ? view : task))
+		permit_save(PERMIT_TASK, json_object_get(item, "id"));
+	if (!existed)
+		reread_save(task_options_queue(), view ? definition->job : task);
 	if (settings.json)
 		cli_print_json(reply);
 	else

@@ -42,7 +42,7 @@
 
 /* An option that is being added to a layer. */
 struct setting {
-	json_t *layer;
+	struct layer *layer;
 	json_t *fields;   /* those of the layer */
 	const char *name; /* the long option */
 	const char *key;  /* its member in fields */
@@ -160,7 +160,7 @@ add_directory(const struct setting *setting, const char *text)
 	if (dots < 1 || dots > 2 || (text[dots] && text[dots] != '/'))
 		return reject(setting, text,
 		    "must be an absolute path, or start with ./ for a path below the current directory");
-	const char *directory = get_string(setting->layer, "directory");
+	const char *directory = layer_directory(setting->layer, NULL);
 	/* $PWD keeps symbolic links such as /home, whose targets may differ between machines. */
 	char *current = directory ? xstrdup(directory) : get_current_dir_name();
 	if (!current)
@@ -215,12 +215,12 @@ warn_about_functions(void)
 
 /* --here passes the environment, except for what describes this machine, session or user. */
 static int
-add_own_environment(json_t *layer)
+add_own_environment(struct layer *layer)
 {
 	static const char own[] =
 	    "_ DBUS_SESSION_BUS_ADDRESS DISPLAY HOME HOSTNAME LOGNAME OLDPWD PWD SHLVL TERM TMPDIR "
 	    "USER XDG_RUNTIME_DIR CUDA_VISIBLE_DEVICES HIP_VISIBLE_DEVICES NVIDIA_VISIBLE_DEVICES ROCR_VISIBLE_DEVICES";
-	json_t *fields = layer_fields(layer), *target = ensure_object(fields, "inherited_env");
+	json_t *fields = layer->fields, *target = ensure_object(fields, "inherited_env");
 
 	warn_about_functions();
 	for (char **entry = environ; *entry; entry++) {
@@ -253,7 +253,7 @@ check_output_path(const struct setting *setting, const char *path)
 }
 
 int
-task_resolve_output(json_t *layer, const char *key, const char *path, json_t *task)
+task_resolve_output(struct layer *layer, const char *key, const char *path, json_t *task)
 {
 	const struct setting setting = { layer, task, key, key };
 
@@ -281,7 +281,7 @@ task_resolve_line_output(json_t *task, const json_t *defaults)
 
 /* The option --env of the same layer overrides the file. */
 static int
-read_env_file(json_t *layer, const char *path)
+read_env_file(struct layer *layer, const char *path)
 {
 	json_auto_t *found = json_object();
 	const struct setting setting = { layer, found, "env-file", "env" };
@@ -304,7 +304,7 @@ read_env_file(json_t *layer, const char *path)
 			    path, line.number);
 	}
 	fclose(in);
-	json_t *fields = layer_fields(layer);
+	json_t *fields = layer->fields;
 	json_object_update(json_object_get(found, "env"), json_object_get(fields, "env"));
 	json_object_update(fields, found);
 	return code;
@@ -360,7 +360,7 @@ read_input(int fd, const char *name, bool implicit, json_t *task)
 }
 
 static int
-read_input_file(json_t *layer, const char *path)
+read_input_file(struct layer *layer, const char *path)
 {
 	const bool is_stdin = strcmp(path, "-") == 0;
 	const char *name = is_stdin ? "standard input" : path;
@@ -368,7 +368,7 @@ read_input_file(json_t *layer, const char *path)
 
 	if (fd < 0)
 		return local_fail(name);
-	const int code = read_input(fd, name, false, layer_fields(layer));
+	const int code = read_input(fd, name, false, layer->fields);
 	if (!is_stdin)
 		close(fd);
 	return code;
@@ -383,7 +383,7 @@ add_input_file(const struct setting *setting, const char *path)
 }
 
 static int
-read_file(json_t *layer, const char *name, int read(json_t *layer, const char *path))
+read_file(struct layer *layer, const char *name, int read(struct layer *layer, const char *path))
 {
 	const char *text = layer_text(layer, name);
 
@@ -399,7 +399,7 @@ read_file(json_t *layer, const char *name, int read(json_t *layer, const char *p
 }
 
 int
-task_options_read_files(json_t *layer)
+task_options_read_files(struct layer *layer)
 {
 	const int code = read_file(layer, "env-file", read_env_file);
 
@@ -616,7 +616,7 @@ static int
 add_label(const struct setting *setting, const char *text)
 {
 	struct nearest nearest = { .wanted = text += strspn(text, " ") };
-	const json_t *labels = json_object_get(setting->layer, "labels");
+	const json_t *labels = setting->layer->labels;
 
 	if (contains_string(labels, text) || strchr(text, '.'))
 		return add_word(setting, text);
@@ -632,7 +632,7 @@ add_label(const struct setting *setting, const char *text)
 static int
 add_dependencies(const struct setting *setting, const char *text)
 {
-	return add_each(setting, text, json_object_get(setting->layer, "labels") ? add_label : add_dependency);
+	return add_each(setting, text, setting->layer->labels ? add_label : add_dependency);
 }
 
 /* ---- the tables ---- */
@@ -773,10 +773,10 @@ task_options_expands(const struct option_row *row)
 }
 
 int
-task_options_set(json_t *layer, const struct option_row *row, const char *text)
+task_options_set(struct layer *layer, const struct option_row *row, const char *text)
 {
 	const struct field_option *field = find_field(row);
-	const struct setting setting = { layer, layer_fields(layer), row->name, field ? field->rules.name : NULL };
+	const struct setting setting = { layer, layer->fields, row->name, field ? field->rules.name : NULL };
 	char limit[DURATION_SIZE];
 
 	if (strcmp(row->name, "here") == 0)
@@ -801,18 +801,18 @@ task_options_set(json_t *layer, const struct option_row *row, const char *text)
 }
 
 void
-task_options_clear(json_t *layer, const struct option_row *row)
+task_options_clear(struct layer *layer, const struct option_row *row)
 {
 	const struct field_option *field = find_field(row);
-	json_t *fields = layer_fields(layer);
+	json_t *fields = layer->fields;
 
-	put_bool(ensure_object(layer, "cleared"), row->name, true);
+	put_bool(layer->cleared, row->name, true);
 	if (field && !json_object_get(fields, field->rules.name))
 		put_value(fields, field->rules.name, json_null());
 }
 
 int
-task_options_from_command_line(json_t *layer)
+task_options_from_command_line(struct layer *layer)
 {
 	int count, code = 0;
 	const struct option_use *uses = options_uses(&count);
@@ -858,12 +858,12 @@ task_options_used(void)
 }
 
 const char *
-task_options_find_given(const json_t *layer, const char *key)
+task_options_find_given(const struct layer *layer, const char *key)
 {
 	static const char *const other_forms[][2] = { { "warn_before", "warn-signal" }, { "resources", "mem" },
 		{ "resources", "gpus" }, { "limits", "mutex" }, { "times", "at" }, { "times", "every" },
 		{ "zone", "tz" } };
-	const json_t *given = json_object_get(layer, "locations");
+	const json_t *given = layer->locations;
 
 	EACH_FIELD_OPTION (field)
 		if (strcmp(field->rules.name, key) == 0 && json_object_get(given, field->option.name))

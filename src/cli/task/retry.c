@@ -27,7 +27,6 @@
 #include "core/util/alloc.h"
 
 #define STAGES_TEXT_SIZE 200 /* the list of the stages that run is cut after a few lines */
-#define PERMITS_MAX 100      /* each costs a search of the notes, so the tasks of a mass retry get none */
 #define UNSUCCESSFUL_STATES "failed timeout lost expired cancelled"
 
 static bool again, reread, keep_results, rerun_changed, dry_run, no_deps, allow_unsigned, wait_for, follow;
@@ -88,11 +87,13 @@ static const struct option_row options[] = {
 
 static struct {
 	bool by_options; /* the tasks are selected by options instead of ids */
-	bool old_files;  /* a new task has the files of the old one, and no warning has said so */
+	bool old_files;  /* a new task has the files of the old one */
 	bool returns;    /* a selected task returns files */
 	int items, dependents, before, refused, superseded;
-	json_t *created; /* "id" and "retried_as" of each new task */
-	json_t *preview; /* for --follow: the items of a dry run, by the old id */
+	json_t *created;     /* "id" and "retried_as" of each new task */
+	json_t *preview;     /* for --follow: the items of a dry run, by the old id */
+	json_t *old;         /* the items of a dry run without corrections, by id */
+	json_t *definitions; /* those that were read again, by the old id; may be NULL */
 } state;
 
 /* ---- corrections ---- */
@@ -124,54 +125,11 @@ sends_files(const json_t *item)
 	return files_are_sent(job ? json_object_get(job, "shared") : json_object_get(item, "task"));
 }
 
-/* Returns the name of an option that replaces or adds local files, or NULL. */
+/* Returns the name of an option that changes the script, the sent files or the members, or NULL. */
 static const char *
 find_file_option(void)
 {
-	static const char *const names[] = { "file", "each", "script", "send", "share", "exclude", "ignore-directives",
-		NULL };
-
-	for (const char *const *name = names; *name; name++)
-		if (options_given(*name))
-			return *name;
-	return NULL;
-}
-
-/* Only the options of this command correct the old task, which may have come from anywhere. */
-static int
-add_changes(json_t *request, const json_t *old)
-{
-	struct definition definition = {
-		.queue = get_string(old, "queue"), .dry_run = dry_run || !old, .partial = true
-	};
-	const int code = definition_build(&definition, (char *[]){ NULL });
-
-	json_object_set(request, "changes", definition.merged);
-	definition_free(&definition);
-	return code;
-}
-
-/* previous has the origin and the result of the last call, because many tasks may have sent the same files. */
-static int
-add_definition(json_t *request, const json_t *old, json_t *previous)
-{
-	struct definition definition = { .queue = get_string(old, "queue"), .dry_run = dry_run };
-	json_auto_t *source = copy_members(json_object(), old, "queue lineage items size");
-	const bool is_piped = get_bool(json_object_get(json_object_get(old, "lineage"), "origin"), "piped");
-	json_t *whole = NULL;
-	int code = EXIT_OK;
-
-	if (is_piped || !json_equal(source, json_object_get(previous, "source"))) {
-		code = reread_build(old, &definition, &whole);
-		json_object_set(previous, "source", source);
-		json_object_set_new(previous, "whole", whole);
-		json_object_set(request, "changes", definition.changes);
-		definition_free(&definition);
-	}
-	if (code == EXIT_OK && (options_given("file") || options_given("script") || options_given("shell")))
-		put_value(json_object_get(request, "changes"), "argv", json_null());
-	json_object_set(ensure_object(request, "definitions"), TASK_ID(old), json_object_get(previous, "whole"));
-	return code;
+	return local_option_find_given(READS_INPUT & ~READS_FIELD);
 }
 
 static int
@@ -202,27 +160,60 @@ check_without_origin(const json_t *old, size_t count)
 	return EXIT_OK;
 }
 
+static const json_t *
+get_corrections(const json_t *old)
+{
+	return json_object_get(json_object_get(old, "lineage"), "corrections");
+}
+
+static bool
+needs_new_definition(const json_t *old)
+{
+	const struct origin origin = reread_get_origin(old);
+
+	if (reread || find_file_option() || (has_string(old, "state", "done") && (from.count || rerun_changed)))
+		return true;
+	/* A stored task does not show which of its variables these options would have to replace. */
+	if (options_given("env-file") && origin_text(origin.local, "env-file"))
+		return true;
+	if (options_given("env-file") && origin.local && json_object_get(get_corrections(old), "override_env"))
+		return true;
+	if (options_given("here") && origin.local)
+		return true;
+	return local_option_find_given(READS_FIELD) && reread_is_possible(old);
+}
+
 /* Decides where the definition of one selected task comes from. count is the number of these tasks. */
 static int
-add_correction(json_t *request, const json_t *old, size_t count, json_t *previous)
+add_correction(json_t *request, const json_t *old, size_t count)
 {
-	const bool is_repeated = has_string(old, "state", "done") && (from.count || rerun_changed);
+	const json_t *local = reread_get_origin(old).local;
+	const char *schedule = get_string(old, "schedule");
+	const char *option = options_given("here") ? "here" : find_file_option();
 
-	if (!reread && !find_file_option() && !is_repeated) {
-		state.old_files |= !reread_warn_if_changed(old) && sends_files(old);
-		return EXIT_OK;
-	}
-	if (get_string(old, "schedule") && find_file_option())
+	if (schedule && option)
 		return cli_fail(EXIT_NO, "Invalid", TASK_ID(old), true,
 		    "%s: not retried: it is a run of the schedule %s, whose other settings and files --%s would lose; "
 		    "correct the schedule with 'zkq cron set' or 'zkq cron apply', and then use: zkq retry --reread %s",
-		    TASK_ID(old), get_string(old, "schedule"), find_file_option(), TASK_ID(old));
-	if (get_string(old, "schedule")) {
+		    TASK_ID(old), schedule, option, TASK_ID(old));
+	if (options_given("here") && !local && json_object_get(get_corrections(old), "inherited_env"))
+		return refuse_correction(old,
+		    "--here cannot replace the variables of an earlier retry; pass single ones "
+		    "with -e NAME, or submit a new task with --here");
+	if (!needs_new_definition(old)) {
+		state.old_files |= sends_files(old) || origin_has_paths(local) || reread_has_input(old);
+		return EXIT_OK;
+	}
+	const int code = reread_check_changes(old);
+
+	if (code != EXIT_OK)
+		return code;
+	if (schedule) {
 		put_bool(request, "reread", true);
 		return EXIT_OK;
 	}
-	if (reread_is_possible(old) || options_given("file"))
-		return add_definition(request, old, previous);
+	if (local || options_given("file"))
+		return reread_add_definition(request, old);
 	return check_without_origin(old, count);
 }
 
@@ -230,7 +221,7 @@ add_correction(json_t *request, const json_t *old, size_t count, json_t *previou
 static int
 add_corrections(json_t *request)
 {
-	json_auto_t *items = NULL, *selected = json_array(), *previous = json_object();
+	json_auto_t *items = NULL, *selected = json_array(), *others = json_array();
 	int code = preview(request, true, &items);
 
 	EACH_ITEM (item, items)
@@ -240,12 +231,16 @@ add_corrections(json_t *request)
 		if (code == EXIT_OK)
 			code = job_options_check_mutex(json_object_get(old, "lineage"));
 		if (code == EXIT_OK)
-			code = add_correction(request, old, json_array_size(selected), previous);
+			code = add_correction(request, old, json_array_size(selected));
+		if (!json_object_get(json_object_get(request, "definitions"), get_string_or(old, "id", "")))
+			json_array_append(others, old);
+		json_object_set(state.old, get_string(old, "id"), old);
 		state.returns |= permit_is_needed(old);
 	}
-	if (code != EXIT_OK || json_object_get(request, "changes") || !task_options_used())
+	state.definitions = json_incref(json_object_get(request, "definitions"));
+	if (code != EXIT_OK || !task_options_used() || (state.definitions && json_array_size(others) == 0))
 		return code;
-	return add_changes(request, json_array_get(selected, 0));
+	return reread_add_changes(request, others);
 }
 
 /* Lets the user choose what becomes of the members that an item lists as changed. */
@@ -271,7 +266,8 @@ static int
 complete_request(json_t *request)
 {
 	int code = add_corrections(request);
-	const bool is_corrected = json_object_get(request, "changes") || get_bool(request, "reread");
+	const bool is_corrected =
+	    state.definitions || json_object_get(request, "changes") || get_bool(request, "reread");
 	const bool asks = is_corrected && !dry_run && !settings.json && isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
 	json_auto_t *items = NULL;
 
@@ -415,6 +411,26 @@ report_retry(const json_t *item)
 	return state.by_options ? EXIT_OK : EXIT_NO;
 }
 
+/* A retry inherits the ownership of what it continues, and never creates it. */
+static void
+inherit_permits(const json_t *old_id, const json_t *new_id)
+{
+	const json_t *old = json_object_get(state.old, json_string_value(old_id));
+	const json_t *definition = json_object_get(state.definitions, json_string_value(old_id));
+	const struct origin origin = reread_get_origin(old);
+	const bool has_own_origin = origin_is_own(&origin);
+	/* Another client may have made the old task, with patterns that the origin does not have. */
+	const bool has_own_patterns =
+	    options_given("return") || (definition && !permit_is_needed(get_corrections(old)));
+
+	if (has_own_origin && definition)
+		reread_save(origin.queue, definition);
+	if ((has_own_origin && has_own_patterns) || permit_load(PERMIT_TASK, old_id))
+		permit_save(PERMIT_TASK, new_id);
+	else if (!definition && !options_given("return"))
+		permit_inherit(PERMIT_TASK, new_id, old_id);
+}
+
 /* Saves the last new id. If the new ids may not have reached the reader, repeats them on standard error. */
 static void
 keep_new_ids(void)
@@ -425,9 +441,7 @@ keep_new_ids(void)
 	EACH_ITEM (pair, state.created) {
 		const char *old_id = get_string(pair, "id"), *new_id = get_string(pair, "retried_as");
 
-		/* A retry has the permissions of the submission that it continues. */
-		if (count <= PERMITS_MAX && permit_load(old_id))
-			permit_save(new_id);
+		inherit_permits(json_object_get(pair, "id"), json_object_get(pair, "retried_as"));
 		if (unread)
 			cli_message("%s: retried as %s", old_id, new_id);
 		if (pair_index == count - 1)
@@ -457,6 +471,27 @@ print_summary(void)
 		cli_message("%d not retried", state.refused);
 }
 
+/* Returns whether a new task may replace local files, and loads its named patterns. item is from state.preview. */
+static bool
+load_permit(const json_t *new_id, const json_t *item)
+{
+	json_t *reply;
+
+	if (permit_load(PERMIT_TASK, new_id))
+		return true;
+	/* This option replaces all patterns of the selected tasks. */
+	if (options_given("return") && json_object_get(state.old, get_string_or(item, "id", "")))
+		return true;
+	if (!get_string(item, "schedule") || !permit_is_needed(item))
+		return false;
+	json_t *request = json_pack("{ss si}", "name", get_string(item, "schedule"), "history", 0);
+
+	cli_try("schedule.list", copy_members(request, item, "queue"), NULL, NULL, &reply);
+	const json_t *schedule = get_element(reply, "items", 0);
+
+	return permit_is_within(item, json_object_get(schedule, "schedule")) && permit_load_schedule(schedule);
+}
+
 /* Follows the new tasks one after the other, so that their output does not mix. Returns the exit code of zkq wait. */
 static int
 follow_new_tasks(void)
@@ -470,7 +505,7 @@ follow_new_tasks(void)
 			.stored = item,
 			.queue = get_string(item, "queue"),
 			.retry_of = old_id,
-			.is_foreign = !permit_load(old_id) };
+			.is_foreign = !load_permit(json_object_get(created, "retried_as"), item) };
 		const int code = job ? follow_job(id, job, &watch) : follow_task(id, NULL, &watch);
 
 		if (follow_has_stopped())
@@ -540,6 +575,7 @@ cmd_retry(int argc, char **argv)
 	state.by_options = argc == 0;
 	state.created = json_array();
 	state.preview = json_object();
+	state.old = json_object();
 	int code = request_run(&command, argv, request);
 	keep_new_ids();
 	if (!settings.json && !settings.quiet && state.items > (state.by_options ? 0 : 1))
@@ -552,13 +588,16 @@ cmd_retry(int argc, char **argv)
 		    "a successful job, give its id, which 'zkq status --all' lists");
 		code = EXIT_NO;
 	}
-	if (!settings.json && !settings.quiet && state.old_files && json_array_size(state.created))
-		cli_message("the retry uses the script and files as they were submitted");
+	/* --quiet does not hide this, because the retry would seem to have the latest edits. */
+	if (state.old_files && (json_array_size(state.created) || (dry_run && code == EXIT_OK)))
+		cli_message("the retry uses the script and files as they were submitted; see --reread");
 	if (!cli_signal)
 		code =
 		    wait_for && json_array_size(state.created) ? wait_for_new_tasks(code) : cli_error_exit_code(code);
 	json_decref(state.created);
 	json_decref(state.preview);
+	json_decref(state.old);
+	json_decref(state.definitions);
 	return code;
 }
 

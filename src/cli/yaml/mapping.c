@@ -69,7 +69,7 @@ static const struct option_hint hints[] = {
 
 /* The field that is being read. */
 struct field {
-	json_t *layer;
+	struct layer *layer;
 	const struct option_row *row;
 };
 
@@ -86,7 +86,7 @@ static int
 set_value(const struct field *field, const char *text)
 {
 	const char *name = field->row->name;
-	json_t *fields = layer_fields(field->layer);
+	json_t *fields = field->layer->fields;
 
 	if (field->row->kind == OPTION_FLAG && !options_convert(field->row, text))
 		task_options_clear(field->layer, field->row);
@@ -117,7 +117,7 @@ read_text(const struct field *field, const char *written)
 		    "'%s': no shell runs this $(...); compute the value in 'shell' or in a script, or write $$ for a "
 		    "dollar sign",
 		    written);
-	char *text = is_literal ? xstrdup(written) : task_text_from_yaml(layer_fields(field->layer), written, &why);
+	char *text = is_literal ? xstrdup(written) : task_text_from_yaml(field->layer->fields, written, &why);
 	for (char *at = text; at && *at && row->kind == OPTION_FLAG; at++)
 		*at = (char)tolower((unsigned char)*at);
 	if (text)
@@ -150,7 +150,7 @@ read_scalar(const struct field *field, const json_t *value)
 
 	if (code || strcmp(field->row->name, "stdin-text") != 0)
 		return code ? code : read_text(field, json_string_value(value));
-	task_set_input(layer_fields(field->layer), json_string_value(value), json_string_length(value));
+	task_set_input(field->layer->fields, json_string_value(value), json_string_length(value));
 	layer_add_local(field->layer, field->row->name, "", false);
 	return 0;
 }
@@ -221,7 +221,7 @@ read_field(const struct field *field, json_t *value)
 	int code = 0;
 
 	if (has_word(NESTED_FIELDS, row->name))
-		put_value(json_object_get(field->layer, "local"), row->name, json_pack("[O]", value));
+		put_value(field->layer->local, row->name, json_pack("[O]", value));
 	else if (json_is_array(value) && json_array_size(value) == 0)
 		task_options_clear(field->layer,
 		    strcmp(row->name, "stdin-text") ? row : task_options_find_field("stdin"));
@@ -272,19 +272,18 @@ check_alternatives(const struct field *field)
 	const char *name = field->row->name, *other;
 	json_t *values;
 
-	json_object_foreach (layer_values(field->layer, name) ? json_object_get(field->layer, "local") : NULL, other,
-	    values)
-		if (strcmp(other, name) != 0 && has_word(layer_group(name), other))
+	json_object_foreach (layer_values(field->layer, name) ? field->layer->local : NULL, other, values)
+		if (strcmp(other, name) != 0 && has_word(local_option_group(name), other))
 			return layer_fail(field->layer, name, "cannot be combined with '%s'", other);
 	return 0;
 }
 
 /* Unlike on the command line, an absolute path is never sent, because a file must mean the same on every machine. */
 static void
-find_script(json_t *layer)
+find_script(struct layer *layer)
 {
 	const char *program = layer_text(layer, "command");
-	json_t *local = json_object_get(layer, "local");
+	json_t *local = layer->local;
 	char found[PATH_MAX];
 	struct stat file;
 
@@ -300,16 +299,16 @@ find_script(json_t *layer)
 
 /* A schedule may store the directory, so its path must not depend on how it was named. */
 static void
-set_directory(json_t *layer, const char *path)
+set_directory(struct layer *layer, const char *path)
 {
 	char *real = realpath(path, NULL);
 
-	put_value(layer, "directory", json_string_nocheck(real ? real : path));
-	free(real);
+	free(layer->directory);
+	layer->directory = real ? real : xstrdup(path);
 }
 
 static int
-enter_local_directory(json_t *layer)
+enter_local_directory(struct layer *layer)
 {
 	const char *text = layer_text(layer, "local-dir");
 	const int code = text ? layer_check_path(layer, "local-dir", text) : 0;
@@ -318,14 +317,14 @@ enter_local_directory(json_t *layer)
 		return code;
 	char *path = layer_path(layer, text);
 	set_directory(layer, path);
-	put_bool(ensure_object(layer, "cleared"), "send", true);
-	put_bool(ensure_object(layer, "cleared"), "share", true);
+	put_bool(layer->cleared, "send", true);
+	put_bool(layer->cleared, "share", true);
 	free(path);
 	return 0;
 }
 
 static int
-read_key(json_t *layer, json_t *mapping, const char *key, const struct mapping_kind *kind)
+read_key(struct layer *layer, json_t *mapping, const char *key, const struct mapping_kind *kind)
 {
 	struct field field = { .layer = layer };
 	int code = find_row(&field, key, document_locate(mapping, key), kind);
@@ -337,16 +336,17 @@ read_key(json_t *layer, json_t *mapping, const char *key, const struct mapping_k
 }
 
 int
-mapping_read(json_t *mapping, const char *location, const json_t *parent, const struct mapping_kind *kind,
-    json_t **layer)
+mapping_read(json_t *mapping, const char *location, const struct layer *parent, const struct mapping_kind *kind,
+    struct layer **layer)
 {
 	const char *key;
 	json_t *value;
 	int code = 0;
 
-	*layer = copy_members(layer_new(NULL), parent, "directory file");
-	put_string(layer_fields(*layer), "origin", get_string(parent, "file"));
-	json_object_set(*layer, "labels", kind->labels);
+	*layer = layer_new(parent->directory);
+	(*layer)->file = parent->file;
+	put_string((*layer)->fields, "origin", parent->file);
+	(*layer)->labels = json_incref(kind->labels);
 	layer_locate(*layer, "", location);
 	const char *previous = cli_set_location(location);
 	if (!json_is_object(mapping))
@@ -383,11 +383,13 @@ mapping_permit_directory(const char *path)
 }
 
 int
-mapping_read_top(json_t *root, const char *path, const char *file, const struct mapping_kind *kind, json_t **layer)
+mapping_read_top(json_t *root, const char *path, const char *file, const struct mapping_kind *kind,
+    struct layer **layer)
 {
-	json_auto_t *parent = cli_request("file", file);
+	struct layer *parent = layer_new(NULL);
 	char *directory = find_directory(path);
 
+	parent->file = file;
 	set_directory(parent, directory);
 	free(directory);
 	const int code = mapping_read(root, document_locate(root, ""), parent, kind, layer);
@@ -395,7 +397,7 @@ mapping_read_top(json_t *root, const char *path, const char *file, const struct 
 }
 
 int
-mapping_read_pipeline(json_t *root, const char *path, const struct option_row *starts, json_t **layer)
+mapping_read_pipeline(json_t *root, const char *path, const struct option_row *starts, struct layer **layer)
 {
 	return mapping_read_top(root, path, "pipeline", &(struct mapping_kind){ starts, "queue stages", NULL }, layer);
 }

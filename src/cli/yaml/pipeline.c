@@ -46,7 +46,7 @@ struct pipeline {
 };
 
 static int
-count_copy(const json_t *layer, const json_t *value)
+count_copy(const struct layer *layer, const json_t *value)
 {
 	static size_t copied_bytes;
 
@@ -60,9 +60,9 @@ count_copy(const json_t *layer, const json_t *value)
 
 /* Only the job as a whole can have these limits. */
 static int
-check_job_fields(const json_t *layer)
+check_job_fields(const struct layer *layer)
 {
-	const json_t *fields = layer_fields(layer);
+	const json_t *fields = layer->fields;
 
 	if (get_count(fields, "max_running") || json_object_get(fields, "max_fails"))
 		return layer_fail(layer, json_object_get(fields, "max_fails") ? "max-fails" : "max-running",
@@ -72,14 +72,14 @@ check_job_fields(const json_t *layer)
 
 /* label is NULL in a list. */
 static int
-read_stage(const json_t *stack, json_t *mapping, const char *label, json_t *labels, struct stage *stage)
+read_stage(const struct stack *stack, json_t *mapping, const char *label, json_t *labels, struct stage *stage)
 {
-	const json_t *parent = stack_find(stack, "stages");
+	const struct layer *parent = stack_find(stack, "stages");
 	const struct mapping_kind kind = { task_starts, label ? "final items" : "label final items", labels };
 	const char *location =
 	    json_is_object(mapping) ? document_locate(mapping, "") : layer_location(parent, "stages");
 	struct assembly *assembly = &stage->assembly;
-	json_auto_t *layer = NULL;
+	struct layer *layer = NULL;
 
 	if (label)
 		location = document_locate(json_array_get(layer_values(parent, "stages"), 0), label);
@@ -87,12 +87,12 @@ read_stage(const json_t *stack, json_t *mapping, const char *label, json_t *labe
 	if (code)
 		return code;
 	*assembly = (struct assembly){ .stack = stack_push(stack, layer), .own = layer };
-	stage->fields = layer_fields(layer);
+	stage->fields = layer->fields;
 	put_string(stage->fields, "label", label);
 	cli_set_location(layer_location(layer, ""));
-	code = assembly_load_script(assembly, json_array_size(stack));
-	json_auto_t *merged = stack_merge(assembly->stack, 0), *named = json_pack("[OO]", assembly->directives, layer);
-	json_auto_t *own = stack_merge(named, ZKQ_MERGE_PARTIAL);
+	code = assembly_load_script(assembly, stack_count(stack));
+	json_auto_t *merged = stack_merge(&assembly->stack, 0);
+	json_auto_t *own = stack_merge(STACK(assembly->directives, layer), ZKQ_MERGE_PARTIAL);
 	stage->returns = json_incref(json_object_get(merged, "return"));
 	stage->dependencies = copy_members(copy_members(json_object(), stage->fields, DEPENDENCIES), own, DEPENDENCIES);
 	if (code || (code = check_job_fields(assembly->directives)) || (code = check_job_fields(layer)))
@@ -101,7 +101,7 @@ read_stage(const json_t *stack, json_t *mapping, const char *label, json_t *labe
 }
 
 static int
-read_stages(struct pipeline *pipeline, const json_t *stack, json_t *stages)
+read_stages(struct pipeline *pipeline, const struct stack *stack, json_t *stages)
 {
 	json_auto_t *labels = json_array();
 	struct stage *stage = pipeline->stages;
@@ -233,7 +233,7 @@ is_returned(const char *written, const char *path, bool is_literal)
 static int
 check_local_file(const struct pipeline *pipeline, const struct stage *stage, const char *option, const char *remedy)
 {
-	const json_t *layer = stack_find(stage->assembly.stack, layer_group(option));
+	const struct layer *layer = stack_find(&stage->assembly.stack, local_option_group(option));
 	const char *text = layer_text(layer, option);
 	const bool is_script = strcmp(option, "script") == 0;
 	const struct stage *source = NULL;
@@ -278,7 +278,7 @@ has_only_text(json_t *value, int levels)
 static int
 add_members(const struct stage *stage)
 {
-	const json_t *layer = stack_find(stage->assembly.stack, LAYER_MEMBERS);
+	const struct layer *layer = stack_find(&stage->assembly.stack, LAYER_MEMBERS);
 	json_t *items = json_array_get(layer_values(layer, "items"), 0);
 	json_auto_t *tasks = json_array();
 	struct job_input input = { 0 };
@@ -289,9 +289,9 @@ add_members(const struct stage *stage)
 	if (items && !has_only_text(items, ITEM_LEVELS))
 		return layer_fail(layer, "items",
 		    "must be a list of texts, or of lists with their columns; quote 'null'");
-	int code = job_options_check(stage->assembly.stack, true);
+	int code = job_options_check(&stage->assembly.stack, true);
 	if (code == 0)
-		code = job_options_add_members(stage->assembly.stack, NULL, &input, stage->fields, tasks);
+		code = job_options_add_members(&stage->assembly.stack, NULL, &input, stage->fields, tasks);
 	json_decref(input.lines);
 	if (code == 0 && layer_text(layer, "each") && json_array_size(tasks) == 0)
 		return layer_fail(layer, "each", "the file has no items");
@@ -344,8 +344,8 @@ complete_stage(const struct pipeline *pipeline, struct stage *stage)
 	    (code = add_members(stage)) || (code = pack_files(pipeline, stage)))
 		return code;
 	assembly_warn_if_unsent(assembly, stage->files, json_object_get(stage->fields, "items"));
-	if (json_object_size(layer_fields(assembly->directives)))
-		json_object_set(stage->fields, "directives", layer_fields(assembly->directives));
+	if (json_object_size(assembly->directives->fields))
+		json_object_set(stage->fields, "directives", assembly->directives->fields);
 	return assembly_add_json(assembly->own, stage->fields);
 }
 
@@ -369,7 +369,7 @@ choose_shared(const struct pipeline *pipeline)
 }
 
 static int
-distribute_files(const struct pipeline *pipeline, json_t *shared)
+distribute_files(const struct pipeline *pipeline, struct layer *shared)
 {
 	const char *digest = choose_shared(pipeline);
 	json_auto_t *common = json_object();
@@ -395,22 +395,21 @@ distribute_files(const struct pipeline *pipeline, json_t *shared)
 
 /* With one stage, --mutex holds for the whole job. A file can name it in that stage. */
 static int
-check_mutex(const json_t *stack, size_t count)
+check_mutex(const struct stack *stack, size_t count)
 {
-	EACH_ITEM (layer, stack) {
-		const json_t *given = json_object_get(json_object_get(layer, "locations"), "mutex");
+	EACH_LAYER (layer, stack) {
+		const json_t *given = json_object_get(layer->locations, "mutex");
 
-		if (given && (count > 1 || get_string(layer, "file")) &&
-		    !get_bool(json_object_get(layer, "cleared"), "mutex"))
+		if (given && (count > 1 || layer->file) && !get_bool(layer->cleared, "mutex"))
 			return job_options_refuse_mutex(layer);
 	}
 	return 0;
 }
 
 int
-pipeline_make(const json_t *stack, json_t *shared, json_t *job, json_t *stages, json_t *scripts)
+pipeline_make(const struct stack *stack, struct layer *shared, json_t *job, struct stack **stages, size_t *count)
 {
-	const json_t *parent = stack_find(stack, "stages");
+	const struct layer *parent = stack_find(stack, "stages");
 	json_t *given = json_array_get(layer_values(parent, "stages"), 0), *tasks = ensure_array(job, "tasks");
 	json_auto_t *positions = json_object(), *packed = json_object();
 	struct pipeline pipeline = {
@@ -420,6 +419,8 @@ pipeline_make(const json_t *stack, json_t *shared, json_t *job, json_t *stages, 
 	if (pipeline.count == 0)
 		return layer_fail(parent, "stages", "expected labels with their fields");
 	pipeline.stages = xcalloc(pipeline.count, sizeof *pipeline.stages);
+	*count = pipeline.count;
+	*stages = xcalloc(pipeline.count, sizeof **stages);
 	int code = check_mutex(stack, pipeline.count);
 	if (code == 0)
 		code = read_stages(&pipeline, stack, given);
@@ -432,9 +433,7 @@ pipeline_make(const json_t *stack, json_t *shared, json_t *job, json_t *stages, 
 	cli_set_location(NULL);
 	for (struct stage *stage = pipeline.stages; stage < pipeline.stages + pipeline.count; stage++) {
 		json_array_append(tasks, stage->fields);
-		json_array_append(stages, stage->assembly.stack);
-		if (stage->assembly.script)
-			add_value(scripts, json_string_nocheck(stage->assembly.script->path));
+		(*stages)[stage - pipeline.stages] = stage->assembly.stack;
 		assembly_free(&stage->assembly);
 		json_decref(stage->returns);
 		json_decref(stage->dependencies);

@@ -7,8 +7,8 @@
 #include "cli/submit/layer.h"
 
 /*
- * Sets "tasks" in job. stack has the layers above the stages, and shared is the one of them that receives the files
- * that the job stores once. Appends the whole stack of each stage to stages, and the paths of their scripts to scripts.
- * Returns 0, or the exit code after printing an error.
+ * Sets the "tasks" of a job from the local option "stages" of a stack. The layer shared, which is in the stack,
+ * receives the files that the stages have in common. Sets *stages to an array with the stack of each of the *count
+ * stages, which the caller frees, also after an error. Returns 0, or the exit code after printing an error.
  */
-int pipeline_make(const json_t *stack, json_t *shared, json_t *job, json_t *stages, json_t *scripts);
+int pipeline_make(const struct stack *stack, struct layer *shared, json_t *job, struct stack **stages, size_t *count);

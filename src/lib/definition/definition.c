@@ -560,6 +560,37 @@ definition_merge(const json_t *below, const json_t *above, int flags)
 	return zkq_merge(layers, flags);
 }
 
+/* Removes the variables that "names" has from a member of a layer, whose value may be shared. */
+static void
+remove_variables(json_t *layer, const char *key, json_t *names)
+{
+	const char *name;
+	json_t *value;
+
+	if (!json_is_object(json_object_get(layer, key)))
+		return;
+	json_t *variables = put_value(layer, key, copy_object(json_object_get(layer, key)));
+
+	json_object_foreach (names, name, value)
+		json_object_del(variables, name);
+	if (json_object_size(variables) == 0)
+		json_object_del(layer, key);
+}
+
+json_t *
+definition_correct_options(const json_t *earlier, const json_t *later)
+{
+	json_auto_t *kept = copy_object(earlier);
+
+	if (json_object_get(later, "inherited_env"))
+		json_object_del(kept, "inherited_env");
+	if (json_object_get(later, "override_env"))
+		json_object_del(kept, "override_env");
+	remove_variables(kept, "env", json_object_get(later, "override_env"));
+	remove_variables(kept, "override_env", json_object_get(later, "env"));
+	return definition_merge(kept, later, ZKQ_MERGE_REPLACE | ZKQ_MERGE_PARTIAL);
+}
+
 /* ---- the layers of a request ---- */
 
 /* Appends a copy of a layer, which comes from a file of its own unless it names one. Returns the borrowed copy. */

@@ -25,6 +25,12 @@ json_t *definition_replace_fields(json_t *to, const json_t *from, bool (*selects
 /* Like zkq_merge() for two layers, each of which may be NULL. */
 json_t *definition_merge(const json_t *below, const json_t *above, int flags);
 /*
+ * Returns new options in which later ones correct earlier ones. Either may be NULL. "inherited_env" and "override_env"
+ * each hold all variables of one source, so they are replaced as a whole. Between "env" and "override_env", the later
+ * value of a variable counts.
+ */
+json_t *definition_correct_options(const json_t *earlier, const json_t *later);
+/*
  * Replaces the members "defaults" and "options" of a job, or of a request of task.submit, by "defaults" alone: an array
  * of layers for definition_complete(). With is_job, the fields of the job as a whole move from the layers to holder.
  * Returns NULL, or a static error message.

@@ -20,6 +20,23 @@
 /* What the members of a run get from their job. */
 #define RUN_FIELDS "schedule scheduled_time date missed"
 
+static int
+check_changes(struct zkq_call *call, json_t *changes)
+{
+	const char *key;
+	json_t *value;
+
+	json_object_foreach (changes, key, value) {
+		const struct field_rules *rules = definition_find_field(key);
+
+		if (rules ? rules->fixed : strcmp(key, "files") != 0)
+			return submit_reject(call,
+			    arena_printf(&call->arena, "%s: a retry cannot change this; submit a new task instead",
+				key));
+	}
+	return ZKQ_OK;
+}
+
 int
 correction_check(struct zkq_call *call)
 {
@@ -32,15 +49,16 @@ correction_check(struct zkq_call *call)
 	json_object_foreach (json_object_get(request, "definitions"), key, value)
 		if (!json_is_object(value))
 			return call_fail(call, ZKQ_EINVAL, "definitions: each member must be an object");
-	json_object_foreach (json_object_get(request, "changes"), key, value) {
-		const struct field_rules *rules = definition_find_field(key);
+	json_object_foreach (json_object_get(request, "corrections"), key, value) {
+		if (!json_is_object(value) || !json_object_get(json_object_get(request, "definitions"), key))
+			return call_fail(call, ZKQ_EINVAL,
+			    "corrections: each member must be an object, for an id in definitions");
+		const int error = check_changes(call, value);
 
-		if (rules ? rules->fixed : strcmp(key, "files") != 0)
-			return submit_reject(call,
-			    arena_printf(&call->arena, "%s: a retry cannot change this; submit a new task instead",
-				key));
+		if (error != ZKQ_OK)
+			return error;
 	}
-	return ZKQ_OK;
+	return check_changes(call, json_object_get(request, "changes"));
 }
 
 bool
@@ -136,11 +154,34 @@ is_of_files(const struct field_rules *rules)
 	return rules->group == GROUP_FILES;
 }
 
+/* Makes the changes remove the variables that only an earlier "override_env" has put into the stored task. */
 static void
-drop_command_removal(json_t *layer)
+remove_withdrawn_variables(const json_t *earlier, json_t *changes)
 {
-	if (json_is_null(json_object_get(layer, "argv")))
-		json_object_del(layer, "argv");
+	json_t *later = json_object_get(changes, "override_env"), *value;
+	const char *name;
+
+	if (!json_is_object(later))
+		return;
+	later = put_value(changes, "override_env", json_copy(later));
+	json_object_foreach (json_object_get(earlier, "override_env"), name, value)
+		if (!json_object_get(later, name) && !json_object_get(json_object_get(changes, "env"), name))
+			put_value(later, name, json_null());
+}
+
+/* Records where the client has read the changes. */
+static void
+record_local(const json_t *request, json_t *lineage)
+{
+	json_auto_t *local = json_object();
+
+	json_object_update(local, json_object_get(lineage, "local"));
+	if (inputs_include(json_object_get(request, "changes"), INPUT_STDIN))
+		json_object_del(local, "stdin");
+	json_object_update(local, json_object_get(request, "local"));
+	json_object_del(lineage, "local");
+	if (json_object_size(local))
+		json_object_set(lineage, "local", local);
 }
 
 /*
@@ -151,16 +192,20 @@ static int
 collect_changes(struct zkq_call *call, const struct retry_task *old, json_t *lineage, json_t **layer)
 {
 	json_t *changes = *layer = json_object();
+	json_t *replacement = json_object_get(json_object_get(call->request, "corrections"), old->name);
 
-	json_object_update(changes, json_object_get(call->request, "changes"));
+	if (replacement)
+		delete_members(lineage, "corrections local");
+	else
+		record_local(call->request, lineage);
+	json_object_update(changes, replacement ? replacement : json_object_get(call->request, "changes"));
 	const int error = attach_spill(call, old->id.queue, changes, get_bool(call->request, "dry_run"));
-	json_auto_t *all =
-	    definition_merge(json_object_get(lineage, "corrections"), changes, ZKQ_MERGE_REPLACE | ZKQ_MERGE_PARTIAL);
+	json_auto_t *all = definition_correct_options(json_object_get(lineage, "corrections"), changes);
 
-	drop_command_removal(changes);
-	drop_command_removal(all);
 	if (correction_is_whole(call, old))
 		replace_members(changes, json_copy(all));
+	else
+		remove_withdrawn_variables(json_object_get(lineage, "corrections"), changes);
 	/* The files belong to a definition, so a later one replaces them. */
 	inputs_move(all, INPUT_ARCHIVE, NULL);
 	definition_replace_fields(all, NULL, is_of_files);
@@ -254,8 +299,8 @@ number_job(struct zkq_call *call, const char *queue, json_t *given, json_t *job)
 
 		lineage_keep_options(lineage,
 		    put_value(given, "options",
-			definition_merge(json_object_get(lineage, "options"), json_object_get(given, "options"),
-			    ZKQ_MERGE_REPLACE | ZKQ_MERGE_PARTIAL)));
+			definition_correct_options(json_object_get(lineage, "options"),
+			    json_object_get(given, "options"))));
 		const char *why = definition_collect_layers(given, true);
 
 		if (why)

@@ -38,8 +38,7 @@ merge_definition(struct zkq_call *call, const json_t *stored)
 		copy_members(request, given, "task job local");
 	else if (!json_object_get(request, "job"))
 		delete_members(earlier, "max_running max_fails"); /* a task replaces a job */
-	json_t *options =
-	    definition_merge(earlier, json_object_get(request, "options"), ZKQ_MERGE_REPLACE | ZKQ_MERGE_PARTIAL);
+	json_t *options = definition_correct_options(earlier, json_object_get(request, "options"));
 	put_kept_fields(call->reply, options, json_object_get(request, "options"));
 	put_value(request, "options", options);
 }
