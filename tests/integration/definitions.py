@@ -426,11 +426,22 @@ class Comparison:
         self.client.call("task.cancel", ids=[self.id])
         self.interfaces.wait(self.id)
 
-    def add_correction(self, settings, rereads):
+    def add_correction(self, settings, interface):
         """In a definition that is read again, a correction that has been displaced removes only its own field."""
         def withdraw(old):
             return (old[0], None) if any(taskfields.contradict(new, old) for new in settings) else old
 
+        has_origin = self.way.has_options and not self.way.is_schedule
+        rereads = interface == "zkq --reread"
+        if not interface.startswith("zkq"):
+            settings = taskfields.inline_env_file(settings)
+        elif has_origin and dict(settings).keys() & {"env-file", "stdin"}:
+            rereads = True
+        if "env-file" in dict(settings):
+            earlier = [Layer(self.way.at["options"] if has_origin else []), *self.corrections]
+            options, *self.corrections = taskfields.drop_env_file(earlier)
+            if has_origin:
+                self.way.at = {**self.way.at, "options": options.settings}
         if rereads:
             self.corrections = [layer._replace(settings=list(map(withdraw, layer.settings))) for layer in self.corrections]
         self.corrections.append(Layer(settings, is_correction=True))
@@ -438,11 +449,16 @@ class Comparison:
     def run(self):
         self.trial.note(self.case["way"])
         try:
-            accepted = self.check(self.way.submit)
+            accepted, files = self.check(self.way.submit), {}
             for interface, settings in self.case["retries"]:
                 if accepted:
                     self.trial.note("retry by " + interface)
-                    self.add_correction(settings, rereads=interface == "zkq --reread")
+                    # The run of a schedule reads the files of an earlier retry again only if they are named.
+                    if self.way.is_schedule and interface == "zkq --reread":
+                        settings = [one for one in files.items() if one[0] not in dict(settings)] + settings
+                    if interface.startswith("zkq"):
+                        files.update(one for one in settings if one[0] in ("env-file", "stdin"))
+                    self.add_correction(settings, interface)
                     accepted = self.check(lambda: self.retry(interface, settings))
         finally:
             if self.id:

@@ -4,6 +4,8 @@
 A case submits a project, lets members fail, edits the project and retries it, up to three times. The reference is a new
 submission of the corrected project. Each execution writes to a ledger what it has seen, and which executions wrote the
 files that it has received. So the ledger also shows stale results, and work that was repeated unasked.
+
+Half of the cases come from localinputs.py, and vary the options that read something local.
 """
 import collections
 import contextlib
@@ -14,6 +16,7 @@ import re
 import shlex
 import unittest
 
+import localinputs
 import randomized
 import taskfields
 from randomized import Wrong, strategies as st
@@ -207,7 +210,7 @@ class Way:
     """submit() returns the id of a job. correction() makes the present project available to a retry."""
     interfaces = ["zkq"]            # those that can retry with a new definition
     reread_options = ["reread"]     # the options of zkq retry that read it
-    warns = True                    # a plain retry warns about an edited script or pipeline
+    has_origin = True               # zkq retry can read its local files again
 
     def __init__(self, trial, interfaces):
         self.trial, self.api, self.time = trial, interfaces, 1700000000
@@ -271,7 +274,7 @@ class Pipeline(Way):
 
 class CronSet(Pipeline):
     interfaces, reread_options = ["zkq", "python", "http"], ["reread"]
-    warns = False
+    has_origin = False
     name = None
 
     def submit(self, project):
@@ -301,7 +304,7 @@ class CronApply(CronSet):
 
 
 class Http(Way):
-    interfaces, warns = ["http"], False
+    interfaces, has_origin = ["http"], False
 
     def tasks(self, project):
         for label, stage in project.stages.items():
@@ -454,7 +457,7 @@ class Comparison:
         self.results = {}                               # for each member that has succeeded, its latest execution
         self.ran_as, self.kept_as = {}, {}              # the signature with which it ran, and for which it was kept
         self.unasked = set()                            # changed members that a retry has kept without asking
-        self.sources, self.messages = None, ""          # the scripts and pipeline of the latest job; standard error
+        self.messages = ""                              # the standard error of the latest retry
         self.ledger_size, self.id, self.state, self.latest = 0, None, None, []
 
     def set_failures(self, failing):
@@ -533,18 +536,32 @@ class Comparison:
             raise Wrong("a refusal proposes to repeat a stage that has not changed", message)
         return {"from": labels}, members
 
+    def add_correction(self, settings, interface):
+        """An --env-file replaces that of an earlier command line. The other interfaces only get its variables."""
+        if interface != "zkq":
+            settings = taskfields.inline_env_file(settings)
+        elif "env-file" in dict(settings):
+            earlier = [Layer(self.submitted.settings["options"] if self.way.has_origin else []), *self.corrections]
+            options, *self.corrections = taskfields.drop_env_file(earlier)
+            if self.way.has_origin:
+                self.submitted.settings["options"] = self.local.settings["options"] = options.settings
+        self.corrections.append(Layer(settings, is_correction=True))
+
     def retry(self, step):
         """Returns False if the project had to be submitted as a new job."""
         has_succeeded = self.state == "done"
         start = step["from"] or (has_succeeded and list(self.local.stages)[-1])
         parameters, interface = {"from": [start]} if start else {}, step["interface"]
         old_members = self.submitted.members()
-        if step["rereads"] or has_succeeded:
+        rereads = bool(step["rereads"] or has_succeeded)
+        if rereads:
             interface = interface if interface in self.way.interfaces else self.way.interfaces[0]
             parameters.update(self.way.correction(self.local, step["rereads"] or "reread"))
-            self.submitted, self.sources = copy.deepcopy(self.local), self.read_sources()
-        self.corrections.append(Layer(step["options"], is_correction=True))
-        self.trial.note("%s retry by %s" % ("corrected" if step["rereads"] or has_succeeded else "plain", interface))
+            self.submitted = copy.deepcopy(self.local)
+        elif interface == "zkq" and self.way.has_origin and dict(step["options"]).keys() & {"env-file", "stdin"}:
+            self.submitted, rereads = copy.deepcopy(self.local), True
+        self.add_correction(step["options"], interface)
+        self.trial.note("%s retry by %s" % ("corrected" if rereads else "plain", interface))
         if has_succeeded:
             self.trial.note("retry after success")
 
@@ -559,6 +576,10 @@ class Comparison:
             if members != old_members and "new job" in str(refusal):
                 self.trial.refused("the number of members has changed; submitted as a new job")
                 return False
+            if again := taskfields.find_proposed_files(refusal, step["options"]):
+                self.trial.refused("a file was added to a stored definition; named it again")
+                self.corrections.pop()
+                return self.retry({**step, "options": again})
             if not changed:
                 raise Wrong("refused, although no kept member has changed: " + taskfields.summarize(refusal)) from None
             choice, repeated = self.follow(str(refusal), step["keeps"], changed)
@@ -576,16 +597,10 @@ class Comparison:
                 self.kept_as.update({one: self.signature(one) for one in changed})
                 if not self.api.get(job_id)[0]["task"]["lineage"].get("kept"):
                     raise Wrong("the job does not record that results were kept") from None
-        if interface == "zkq" and self.way.warns and ("--reread" in self.messages) != self.has_unsubmitted_edits():
-            raise Wrong("the warning about edited files is %s" % ("unfounded" if "--reread" in self.messages else "missing"))
+        if interface == "zkq" and self.way.has_origin and ("as they were submitted" in self.messages) == rereads:
+            raise Wrong("the message about the old files is %s" % ("unfounded" if rereads else "missing"))
         self.record(job_id, may_run)
         return True
-
-    def read_sources(self):
-        return {path.name: path.read_text() for path in self.trial.directory.iterdir() if path.suffix in (".yaml", ".sh")}
-
-    def has_unsubmitted_edits(self):
-        return self.read_sources() != self.sources
 
     def run_reference(self):
         self.set_failures([])
@@ -623,7 +638,6 @@ class Comparison:
     def run_steps(self):
         steps = self.case["steps"]
         self.way.write(self.local)
-        self.sources = self.read_sources()
         self.set_failures(steps[0]["failing"])
         self.record(self.way.submit(self.local), self.local.members())
         for step, following in zip(steps, [*steps[1:], {"failing": []}]):
@@ -651,6 +665,15 @@ class Comparison:
             self.way.clean_up()
 
 
+def draw_case(draw):
+    return localinputs.draw_case(draw) if draw(st.booleans()) else Generator(draw).case()
+
+
+def run_case(interfaces, trial, case):
+    comparison = Comparison if case["way"] in WAYS else localinputs.Comparison
+    comparison(interfaces, trial, case).run()
+
+
 class FreshRuns(unittest.TestCase):
     def test_plain_retry_of_a_large_scheduled_job(self):
         """Few random cases have this combination."""
@@ -670,5 +693,5 @@ class FreshRuns(unittest.TestCase):
             SAMPLES["chdir"] = taskfields.texts("cwd", cluster.folder + "/first", cluster.folder + "/second")
             for key in "stdout", "stderr":
                 SAMPLES[key] = taskfields.texts(key, cluster.folder + "/first/{id}", cluster.folder + "/second/{id}")
-            randomized.check(cluster, st.composite(lambda draw: Generator(draw).case())(),
-                             lambda trial, case: Comparison(interfaces, trial, case).run(), cases=20, all_cases=500)
+            randomized.check(cluster, st.composite(draw_case)(),
+                             lambda trial, case: run_case(interfaces, trial, case), cases=30, all_cases=800)

@@ -90,6 +90,7 @@ EXTRA_DIST += \
 	%D%/kubernetes.py \
 	%D%/leakcheck.py \
 	%D%/lease.py \
+	%D%/localinputs.py \
 	%D%/localrun.py \
 	%D%/logins.py \
 	%D%/logs.py \

@@ -204,6 +204,27 @@ def combine(layers):
             or one == min((other for other in settings if subject(other) == subject(one)), key=strictness)]
 
 
+def inline_env_file(settings):
+    """Returns the settings with --env in place of --env-file."""
+    return [("env", FILES[text].strip()) if option == "env-file" else (option, text) for option, text in settings]
+
+
+def drop_env_file(layers):
+    """Returns the layers of successive command lines without --env-file, and without the --env that it has replaced."""
+    kept, replaced = [], set()
+    for layer in reversed(layers):
+        settings = [one for one in layer.settings if one[0] != "env-file" and subject(one) not in replaced]
+        replaced |= {subject(one) for one in layer.settings if one[0] == "env-file"}
+        kept.insert(0, layer._replace(settings=settings))
+    return kept
+
+
+def find_proposed_files(refusal, settings):
+    """If a refusal asks to name the files of an earlier retry again, returns them together with the settings."""
+    files = re.findall(r"--(env-file|stdin)=([\w.]+)", str(refusal).partition(" add: ")[2])
+    return files and files + settings
+
+
 def can_add(settings, new):
     """Whether a user could write a setting in the place that has these settings."""
     for old in settings:
