@@ -3,6 +3,7 @@
 
 recipes.py is the fixture. tests/lint/recipes fails if a recipe has no test here.
 """
+import csv
 import glob
 import json
 import os
@@ -390,6 +391,35 @@ class Clients(unittest.TestCase):
 
 
 class Operations(unittest.TestCase):
+    @recipe("Keeping a lasting history")
+    def test_history(self, site):
+        """tests/cli/results runs the script with results that arrive late or expire."""
+        desk = site.desk
+        site.save()
+        command = site.take()
+
+        def append():
+            site.run_text(command)
+            with open(desk.home + "/history.csv", newline="", encoding="utf-8") as file:
+                return list(csv.DictReader(file))
+
+        self.assertEqual(append(), [])
+        site.workers("node07")
+        log = site.share("log")
+        site.install("block", "until [ $1 = 1 -o -e $SRV/log/finish ]; do sleep 0.05; done")
+        self.assertEqual(desk.bash("zkq run false")[0], 1)
+        desk.output("zkq submit --array 1-2 -- %s/bin/block {}" % site.folder)
+        site.until(lambda: len(append()) == 2, "the failure and the first member are in the history")
+        write(log + "/finish", "")
+        desk.output("zkq wait last")
+        rows = append()
+        self.assertEqual([row["state"] for row in rows], ["failed", "done", "done"])
+        self.assertEqual(len({row["task_id"] for row in rows}), 3)
+        self.assertTrue(all(value for row in rows for value in row.values()), rows)
+        self.assertEqual(append(), rows)
+        self.assertEqual(desk.output("zkq results --failed --csv --no-header -o task_id"), rows[0]["task_id"] + "\n")
+        self.assertEqual(desk.output("zkq results --count 1 --csv --no-header -o task_id"), rows[2]["task_id"] + "\n")
+
     @recipe("Taking a worker out of service")
     def test_drain(self, site):
         site.workers("node07")
