@@ -234,6 +234,14 @@ options_validate(const struct option_row *row, const char *text)
 	return parse_value(&copy, text);
 }
 
+enum option_repeat
+options_check_repeat(const struct option_row *row, const char *earlier, const char *argument)
+{
+	if (!earlier || !argument || row->kind == OPTION_LIST || row->last_wins)
+		return REPEAT_APPLIES;
+	return strcmp(earlier, argument) == 0 ? REPEAT_IS_EQUAL : REPEAT_CONFLICTS;
+}
+
 int64_t
 options_convert(const struct option_row *row, const char *text)
 {
@@ -976,9 +984,13 @@ options_parse(const struct options *options, int argc, char **argv)
 		default:
 			break;
 		}
-		if (row->once && last.origins[chosen].from == FROM_OPTION)
+		const char *earlier = last.origins[chosen].from == FROM_OPTION ? last.origins[chosen].text : NULL;
+		const enum option_repeat repeat = options_check_repeat(row, earlier, optarg);
+		if (repeat == REPEAT_CONFLICTS)
 			return options_error(options, "option '--%s' may be given only once: --%s=%s", row->name,
 			    row->name, row->argument);
+		if (repeat == REPEAT_IS_EQUAL)
+			continue;
 		if (row->into)
 			parse_value(row, optarg);
 		else

@@ -66,8 +66,12 @@ struct option_row {
 	const char *env_instead;
 	const char *secret; /* messages omit the value from the first of these characters on; may be NULL */
 	int64_t min, max;
-	const char *help;    /* The description for the help, which wraps it and appends the default. */
-	bool once;           /* Repeating the option is an error. Otherwise, the last occurrence wins. */
+	const char *help; /* The description for the help, which wraps it and appends the default. */
+	/*
+	 * The option is a plain setting, such as a size, which a later occurrence may override. Leave it unset if a
+	 * user who gives two values could mean both; see options_check_repeat().
+	 */
+	bool last_wins;
 	const char *section; /* the section of zkq.conf in which name is a key; NULL = command line only */
 	/*
 	 * A change in the configuration file takes effect in options_reload(), without a restart. Not for lists. The
@@ -196,6 +200,15 @@ char **options_arguments(const struct options *options, int argc, char **argv, i
 void options_free_arguments(char **list);
 /* Returns NULL, or why text is not a valid argument of the option. Does not change its variable. */
 const char *options_validate(const struct option_row *row, const char *text);
+
+enum option_repeat {
+	REPEAT_APPLIES,   /* the first occurrence, or one of a flag, a list or a row with last_wins */
+	REPEAT_IS_EQUAL,  /* it has no further effect */
+	REPEAT_CONFLICTS, /* it would replace a value that the user may still want, which is an error */
+};
+
+/* Classifies an occurrence of an option. earlier is its last argument in the same command line or script, or NULL. */
+enum option_repeat options_check_repeat(const struct option_row *row, const char *earlier, const char *argument);
 /* Returns the valid argument of a flag, number, time or size in the unit of its variable. */
 int64_t options_convert(const struct option_row *row, const char *text);
 /* Returns the first row with this long name, or NULL. */

@@ -58,11 +58,11 @@
 	/* The name in lists, at most 128 bytes. Default: the base name of the program. */ \
 	PLAIN(name, (.job = true, .neutral = true, .fixed = true), TEXT, name, 0, 0, \
 	    (.ok = task_name_ok, .phrase = "must be at most 128 bytes without control characters"), \
-	    .letter = 'n', .name = "name", .directive = DIRECTIVE_ALLOWED, .argument = "TEXT", \
+	    .letter = 'n', .name = "name", .directive = DIRECTIVE_ALLOWED, .argument = "TEXT", .last_wins = true, \
 	    .help = "name in lists (default: base name of COMMAND)") \
 	PLAIN(description, (.job = true, .neutral = true), TEXT, description, 0, 0, \
 	    (.ok = description_ok, .phrase = "must be at most 512 bytes of printable text"), \
-	    .name = "description", .directive = DIRECTIVE_ALLOWED, .argument = "TEXT", \
+	    .name = "description", .directive = DIRECTIVE_ALLOWED, .argument = "TEXT", .last_wins = true, \
 	    .help = "what the task or job is for; zkq show, alerts and the console display it") \
 	/* string: The submitter. Set by zkq. */ \
 	INTERNAL(by, (BOOKKEEPING, .also_job = true), (MEMBER(FIELD_STRING, by))) \
@@ -71,7 +71,7 @@
 	/* string or null: The absolute path of the working directory. */ \
 	CUSTOM(cwd, (), TEXT, add_directory, \
 	    (MEMBER(FIELD_STRING, cwd), .ok = cwd_ok, .phrase = "must be an absolute path of at most 4095 bytes"), \
-	    .letter = 'C', .name = "chdir", .directive = DIRECTIVE_ALLOWED, .argument = "DIR", \
+	    .letter = 'C', .name = "chdir", .directive = DIRECTIVE_ALLOWED, .argument = "DIR", .last_wins = true, \
 	    .help = "working directory on the worker: an absolute path, or . " \
 		    "(default: the home of the task's user)") \
 	/* object of strings: Environment variables. */ \
@@ -90,7 +90,7 @@
 	    .help = "set the variable NAME to the secret of that name on the worker") \
 	/* The container image in which to run the command. */ \
 	PLAIN(image, (), TEXT, image, 0, 0, (.ok = image_ok, .phrase = IMAGE_PHRASE), \
-	    .name = "image", .directive = DIRECTIVE_ALLOWED, .argument = "NAME", \
+	    .name = "image", .directive = DIRECTIVE_ALLOWED, .argument = "NAME", .last_wins = true, \
 	    .help = "run the command in a container of this image") \
 	/* string or null: Standard input. More than 64 KiB is moved to the file store. */ \
 	CUSTOM(stdin, (.group = GROUP_STDIN), TEXT, add_input_file, (.write = write_input, .read = read_input), \
@@ -156,22 +156,25 @@
 	/* duration or null: The run time after which the task receives SIGTERM. Default: no limit. */ \
 	PLAIN(time_limit, (.neutral = true), DURATION, time_limit_ms, 1, TASK_DURATION_MAX, (), \
 	    .letter = 't', .name = "time-limit", .directive = DIRECTIVE_ALLOWED, .argument = "TIME", \
+	    .last_wins = true, \
 	    .help = "stop the task with SIGTERM after TIME") \
 	/* The time from SIGTERM to SIGKILL, for all processes of the task. */ \
 	PLAIN(kill_grace, (.neutral = true), DURATION, kill_grace_ms, 0, TASK_DURATION_MAX, (.absent = KILL_GRACE_MS), \
 	    .name = "kill-grace", .directive = DIRECTIVE_ALLOWED, .argument = "TIME", .preset = "30s", \
+	    .last_wins = true, \
 	    .help = "time from SIGTERM to SIGKILL") \
 	/* How long the task may stay paused while its worker cannot reach ZooKeeper. */ \
 	PLAIN(pause_limit, (.neutral = true), DURATION, pause_limit_ms, 0, TASK_DURATION_MAX, \
 	    (.absent = PAUSE_LIMIT_MS), \
 	    .name = "pause-limit", .directive = DIRECTIVE_ALLOWED, .argument = "TIME", .preset = "15m", \
+	    .last_wins = true, \
 	    .help = "how long the task may stay paused while its worker cannot reach ZooKeeper; 0 kills it instead") \
 	PLAIN(nice, (.neutral = true), INTEGER, nice, -20, 19, (), \
-	    .name = "nice", .directive = DIRECTIVE_ALLOWED, .argument = "N", .preset = "0", \
+	    .name = "nice", .directive = DIRECTIVE_ALLOWED, .argument = "N", .preset = "0", .last_wins = true, \
 	    .help = "nice value; 19 is the lowest CPU priority") \
 	/* The file mode creation mask, in octal. Default: 022. */ \
 	PLAIN(umask, (), TEXT, umask, 0, 0, (.ok = umask_ok, .phrase = "must be octal, from 000 to 777"), \
-	    .name = "umask", .directive = DIRECTIVE_ALLOWED, .argument = "MODE", \
+	    .name = "umask", .directive = DIRECTIVE_ALLOWED, .argument = "MODE", .last_wins = true, \
 	    .help = "file mode creation mask (default: 022)") \
 	/* string: A signal that is sent before the time limit. */ \
 	CUSTOM(warn_signal, (.group = GROUP_WARNING, .neutral = true), \
@@ -187,6 +190,7 @@
 	    .help = "run as a service: restart the command whenever it exits, until the task is cancelled") \
 	BOUND(retries, (.neutral = true), INTEGER, policy.retries, 0, TASK_RETRIES_MAX, (), \
 	    .letter = 'r', .name = "retries", .directive = DIRECTIVE_ALLOWED, .argument = "N", .preset = "0", \
+	    .last_wins = true, \
 	    .help = "number of retries after a failure") \
 	/* strings or integers: Retry only after these exit codes, ranges, signals or "timeout". */ \
 	CUSTOM(retry_on, (.neutral = true, .needs = KEY_retries), \
@@ -199,24 +203,24 @@
 	    .help = "do not retry after these failures") \
 	/* duration: The delay before the first retry or restart. Default: 10s, or 1s for a service. */ \
 	CUSTOM(retry_delay, (.neutral = true, .needs = KEY_retries), DURATION, NULL, (), .max = TASK_DURATION_MAX, \
-	    .name = "retry-delay", .directive = DIRECTIVE_ALLOWED, .argument = "TIME", \
+	    .name = "retry-delay", .directive = DIRECTIVE_ALLOWED, .argument = "TIME", .last_wins = true, \
 	    .help = "delay before the first retry, doubled for each further one (default: 10s)") \
 	/* duration: The longest delay between retries. Default: 1h, or 60s for a service, or retry_delay if that \
 	   is longer. */ \
 	CUSTOM(retry_max_delay, (.neutral = true, .needs = KEY_retries), DURATION, NULL, (), .max = TASK_DURATION_MAX, \
-	    .name = "retry-max-delay", .directive = DIRECTIVE_ALLOWED, .argument = "TIME", \
+	    .name = "retry-max-delay", .directive = DIRECTIVE_ALLOWED, .argument = "TIME", .last_wins = true, \
 	    .help = "longest delay between retries (default: 1h)") \
 	/* string: A shell command that runs as a new task if this one fails; see zkq-hooks(7). */ \
 	CUSTOM(on_fail, (.job = true, .neutral = true), TEXT, NULL, (.write = write_hooks, .read = read_hooks), \
-	    .name = "on-fail", .directive = DIRECTIVE_ALLOWED, .argument = "CMD", .once = true, \
+	    .name = "on-fail", .directive = DIRECTIVE_ALLOWED, .argument = "CMD", \
 	    .help = "if the task fails, run this shell command as a new task, with the result on standard input") \
 	/* string: A shell command that runs as a new task if this one is done. */ \
 	CUSTOM(on_done, (.job = true, .neutral = true), TEXT, NULL, (), \
-	    .name = "on-done", .directive = DIRECTIVE_ALLOWED, .argument = "CMD", .once = true, \
+	    .name = "on-done", .directive = DIRECTIVE_ALLOWED, .argument = "CMD", \
 	    .help = "like --on-fail, if the task succeeds") \
 	/* string: A shell command that runs as a new task if this one fails or is done. */ \
 	CUSTOM(on_end, (.job = true, .neutral = true), TEXT, NULL, (), \
-	    .name = "on-end", .directive = DIRECTIVE_ALLOWED, .argument = "CMD", .once = true, \
+	    .name = "on-end", .directive = DIRECTIVE_ALLOWED, .argument = "CMD", \
 	    .help = "like --on-fail, after success or failure") \
 	/* strings: At most 8 targets to which failures and problems are reported: mailto:ADDRESS or a URL. */ \
 	CUSTOM(notify, (.merge = MERGE_ADD, .job = true, .neutral = true), LIST, add_word, (), \
@@ -232,14 +236,15 @@
 	    .omit_default = true, .phrase = "must be requeue, fail or hold"), \
 	    .name = "on-lost", .directive = DIRECTIVE_ALLOWED, .argument = "WHAT", \
 	    .words = ON_LOST_KEYWORDS(KEYWORD_TEXT), \
+	    .last_wins = true, \
 	    .help = "what to do if the worker is lost: requeue, fail or hold (default: requeue)") \
 	/* number: The number of slots, with at most three decimal places. Default: 1. */ \
 	CUSTOM(cpus, (.neutral = true), TEXT, add_cpus, (.write = write_placement, .read = read_placement), \
-	    .name = "cpus", .directive = DIRECTIVE_ALLOWED, .argument = "N", \
+	    .name = "cpus", .directive = DIRECTIVE_ALLOWED, .argument = "N", .last_wins = true, \
 	    .help = "slots to reserve, such as 4 or 0.5 (default: 1)") \
 	/* number: Bytes of memory; the same as mem in resources. */ \
 	CUSTOM(mem, (.neutral = true), SIZE, NULL, (), .min = 1, .max = 1LL << 50, \
-	    .name = "mem", .directive = DIRECTIVE_ALLOWED, .argument = "SIZE", \
+	    .name = "mem", .directive = DIRECTIVE_ALLOWED, .argument = "SIZE", .last_wins = true, \
 	    .help = "memory to reserve, such as 512M or 16G") \
 	/* object of numbers: Other resources that the task needs. */ \
 	CUSTOM(resources, (.merge = MERGE_BY_NAME, .neutral = true), LIST, add_resource, (), \
@@ -247,7 +252,7 @@
 	    .help = "reserve N units of a resource (default: 1)") \
 	/* number: The same as gpu in resources; 0 removes it. */ \
 	CUSTOM(gpus, (.neutral = true), TEXT, add_gpus, (), \
-	    .name = "gpus", .directive = DIRECTIVE_ALLOWED, .argument = "N", \
+	    .name = "gpus", .directive = DIRECTIVE_ALLOWED, .argument = "N", .last_wins = true, \
 	    .help = "number of GPUs: 2, 0.5; the same as --res=gpu=N") \
 	/* string or strings: An expression over the labels of a worker, or several that must all be true; see zkq- \
 	   submit(1). */ \
@@ -266,7 +271,7 @@
 	    .phrase = "must be at most 64 letters, digits, - and _")) \
 	/* object of numbers: One label, and the maximum number of tasks that run at once for each of its values. */ \
 	CUSTOM(spread, (.neutral = true), TEXT, add_count, (), \
-	    .name = "spread", .directive = DIRECTIVE_ALLOWED, .argument = "LABEL:N", .once = true, \
+	    .name = "spread", .directive = DIRECTIVE_ALLOWED, .argument = "LABEL:N", \
 	    .help = "run at most N such tasks at once on workers with the same value of LABEL") \
 	/* string: The fair-share group, 1 to 64 bytes. The groups of a queue take turns in starting tasks. */ \
 	CUSTOM(group, (.neutral = true), TEXT, NULL, (), \
@@ -284,6 +289,7 @@
 	CUSTOM(policy, (.neutral = true, EXCLUDES(KEY_near, KEY_affinity)), TEXT, NULL, (), \
 	    .name = "policy", .directive = DIRECTIVE_ALLOWED, .argument = "WORD", \
 	    .words = POLICY_KEYWORDS(KEYWORD_TEXT), \
+	    .last_wins = true, \
 	    .help = "placement policy (default: that of the queue)") \
 	/* string: Run on the worker nearest to this place. */ \
 	CUSTOM(near, (.neutral = true, EXCLUDES(KEY_affinity)), TEXT, NULL, (), \
@@ -300,6 +306,7 @@
 	/* Tasks with a higher priority start first. */ \
 	BOUND(priority, (.neutral = true), INTEGER, priority, 0, 9, (.absent = PRIORITY_DEFAULT, .write_zero = true), \
 	    .letter = 'p', .name = "priority", .directive = DIRECTIVE_ALLOWED, .argument = "N", .preset = "5", \
+	    .last_wins = true, \
 	    .help = "0 to 9; 9 starts first") \
 	/* string: A second submission with the same key adds nothing. */ \
 	CUSTOM(idempotency_key, (.job = true, .neutral = true, .fixed = true), TEXT, NULL, \

@@ -100,6 +100,7 @@ static const struct option_row store_rows[] = {
 	    .min = SESSION_MIN_MS,
 	    .max = SESSION_MAX_MS,
 	    .section = "store",
+	    .last_wins = true,
 	    .help = "ZooKeeper session timeout" },
 	{ .name = "open",
 	    .kind = OPTION_FLAG,

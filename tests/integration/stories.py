@@ -389,9 +389,11 @@ class Cluster:
 
     def store(self, name="s1", hosts=None, extra=(), wait=True, twin=bool(backends.BUCKET)):
         """Starts zkq-store on self.objects. With wait, returns when it has published its tokens, which needs a tree."""
+        has_address = any(option.startswith("--http-address=") for option in extra)
+        address = [] if has_address else ["--http-address=127.0.0.1:0"]
         daemon = Store(name, self.program("zkq-store") + [
             "--zk=%s" % (hosts or self.ensemble.connect_string), "--root=" + self.root, self.objects.option, "--open",
-            "--http-address=127.0.0.1:0", "--session-timeout=%gs" % self.session_s, "--log-level=" + self.log_level, *extra],
+            *address, "--session-timeout=%gs" % self.session_s, "--log-level=" + self.log_level, *extra],
             self.environment, self.folder)
         self.daemons.append(daemon)
         if wait:

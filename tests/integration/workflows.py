@@ -111,11 +111,11 @@ class Snakemake(Workflow):
         self.write("Snakefile", 'rule table:\n    output: "out"\n    shell: "trap \'\' TERM; echo first >> out; echo $ZKQ_ID >> started; '
                    '[ $ZKQ_WORKER = w2 ] || sleep 1000; echo second >> out"\n')
         self.cluster.zkq("queue", "create", "other")
-        worker = self.cluster.worker("doomed", extra=["--queues=other"])
+        worker = self.cluster.worker("doomed", queues="other")
         snakemake = self.snakemake("--retries=1", "--default-resources", "zkq_queue=other", "zkq_options='--kill-grace 0'")
         self.wait_started(1)
         interrupt(worker)
-        self.cluster.worker("w2", extra=["--queues=other"])
+        self.cluster.worker("w2", queues="other")
         self.finish(snakemake, 0)
         self.assertEqual((self.read("out"), self.states()), ("first\nsecond\n", ["done", "lost"]))
 

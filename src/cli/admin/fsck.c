@@ -20,7 +20,6 @@ static const struct option_row options[] = {
 	    .argument = "PATH",
 	    .kind = OPTION_TEXT,
 	    .into = &unwanted,
-	    .once = true,
 	    .help = "delete the irreparable znodes at or below PATH" },
 	{ 0 },
 };

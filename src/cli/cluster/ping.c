@@ -21,6 +21,7 @@ static const struct option_row rows[] = {
 	    .into = &wait_ms,
 	    .min = 1,
 	    .max = INT_MAX,
+	    .last_wins = true,
 	    .help = "wait until the cluster is ready (default: 5m)" },
 	{ 0 },
 };

@@ -27,7 +27,7 @@ extern struct choice {
 /* clang-format off */
 #define SELECTOR_ROW(LETTER, NAME, ARGUMENT, MEMBER, ...) \
 	{ .letter = LETTER, .name = NAME, .argument = ARGUMENT, .kind = OPTION_TEXT, .into = &choice.MEMBER, \
-	    .once = true, .help = __VA_ARGS__ }
+	    .help = __VA_ARGS__ }
 #define SELECTOR_ROWS \
 	SELECTOR_ROW('Q', "queue", "QUEUE", queue, "tasks of this queue"), \
 	SELECTOR_ROW('n', "name", "PATTERN", name, "tasks with this name: 'sim-*'"), \

@@ -28,6 +28,7 @@ static const struct option_row show_options[] = {
 	    .preset = "3",
 	    .min = 1,
 	    .max = 10000,
+	    .last_wins = true,
 	    .help = "show the next N runs" },
 	CRON_QUEUE_ROW,
 	{ 0 },

@@ -49,6 +49,7 @@ static const struct option_row options[] = {
 	    .preset = "1",
 	    .min = 1,
 	    .max = 100,
+	    .last_wins = true,
 	    .help = "run at most N times of the range at once" },
 	{ .name = "again",
 	    .kind = OPTION_FLAG,

@@ -37,6 +37,7 @@ static const struct option_row options[] = {
 	    .argument = "URL",
 	    .kind = OPTION_TEXT,
 	    .into = &console_url,
+	    .last_wins = true,
 	    .help = "link to the web console at this address" },
 	{ 0 },
 };

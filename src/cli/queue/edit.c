@@ -25,11 +25,11 @@ static struct option_list targets;
 
 /* clang-format off */
 #define HOOK_OPTIONS \
-	{ .name = "on-fail", .argument = "CMD", .kind = OPTION_TEXT, .into = &on_fail, .once = true, \
+	{ .name = "on-fail", .argument = "CMD", .kind = OPTION_TEXT, .into = &on_fail, \
 	    .help = "run this shell command for each task that fails" }, \
-	{ .name = "on-done", .argument = "CMD", .kind = OPTION_TEXT, .into = &on_done, .once = true, \
+	{ .name = "on-done", .argument = "CMD", .kind = OPTION_TEXT, .into = &on_done, \
 	    .help = "like --on-fail, for each task that succeeds" }, \
-	{ .name = "on-end", .argument = "CMD", .kind = OPTION_TEXT, .into = &on_end, .once = true, \
+	{ .name = "on-end", .argument = "CMD", .kind = OPTION_TEXT, .into = &on_end, \
 	    .help = "like --on-fail, after success or failure" }, \
 	{ .name = "notify", .argument = "TARGET", .kind = OPTION_LIST, .into = &targets, \
 	    .help = "report failures to mailto:ADDRESS or https://URL" }
@@ -52,6 +52,7 @@ static const struct option_row pause_options[] = {
 	    .into = &pause_ms,
 	    .min = 1,
 	    .max = PAUSE_MAX_MS,
+	    .last_wins = true,
 	    .help = "resume automatically after TIME" },
 	{ .name = "reason",
 	    .argument = "TEXT",
@@ -68,6 +69,7 @@ static const struct option_row set_options[] = {
 	    .into = &weight,
 	    .min = 1,
 	    .max = 1000,
+	    .last_wins = true,
 	    .help = "share of the workers, compared to other queues" },
 	{ .letter = 'j',
 	    .name = "max-running",
@@ -75,12 +77,14 @@ static const struct option_row set_options[] = {
 	    .kind = OPTION_NUMBER,
 	    .into = &max_running,
 	    .max = 1000000000,
+	    .last_wins = true,
 	    .help = "run at most N of its tasks at once; 0 = no limit" },
 	{ .name = "policy",
 	    .argument = "WORD",
 	    .words = POLICY_KEYWORDS(KEYWORD_TEXT),
 	    .kind = OPTION_TEXT,
 	    .into = &policy,
+	    .last_wins = true,
 	    .help = "how to choose workers: random, round-robin, weighted, least-loaded, nearest, hash, pack" },
 	{ .name = "max-stored",
 	    .argument = "SIZE",
@@ -88,6 +92,7 @@ static const struct option_row set_options[] = {
 	    .into = &max_stored,
 	    .min = 1 << 20,
 	    .max = 1LL << 50,
+	    .last_wins = true,
 	    .help = "limit on its files in the store (default: 1T)" },
 	{ .name = "keep",
 	    .argument = "TIME",
@@ -95,6 +100,7 @@ static const struct option_row set_options[] = {
 	    .into = &keep_ms,
 	    .min = 60000,
 	    .max = 3660LL * 86400000,
+	    .last_wins = true,
 	    .help = "keep results, output and returned files: 30d, 12h" },
 	HOOK_OPTIONS,
 	{ 0 },

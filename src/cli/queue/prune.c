@@ -14,6 +14,7 @@ static const struct option_row options[] = {
 	    .kind = OPTION_TIME,
 	    .into = &unused_ms,
 	    .preset = "1h",
+	    .last_wins = true,
 	    .help = "keep what was written or asked for within this time" },
 	{ 0 },
 };

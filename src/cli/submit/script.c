@@ -94,6 +94,7 @@ script_split_words(char *line, struct option_list *words)
 struct directives {
 	const char *path;
 	struct layer *layer;
+	json_t *given;  /* the last argument of each option so far */
 	char *location; /* of the current line */
 	int code;       /* the exit code after an error that screen_option() has printed */
 };
@@ -133,9 +134,13 @@ screen_option(void *context, const struct option_row *row, const char *argument)
 	if (row->directive == DIRECTIVE_READS &&
 	    ((problem = check_read(directives, row->name, argument)) || directives->code))
 		return problem;
-	if (!layer_locate(directives->layer, row->name, directives->location) && row->once)
+	const enum option_repeat repeat = options_check_repeat(row, get_string(directives->given, row->name), argument);
+	if (argument)
+		put_value(directives->given, row->name, json_string_nocheck(argument));
+	layer_locate(directives->layer, row->name, directives->location);
+	if (repeat == REPEAT_CONFLICTS)
 		directives->code = layer_fail(directives->layer, row->name, "may be given only once");
-	else
+	else if (repeat == REPEAT_APPLIES)
 		directives->code = task_options_set(directives->layer, row, argument);
 	return NULL;
 }
@@ -383,7 +388,8 @@ script_load(const struct layer *layer, const char *path, struct script *script)
 int
 script_read_directives(const struct script *script, struct layer *layer)
 {
-	struct directives directives = { .path = script->path, .layer = layer };
+	json_auto_t *given = json_object();
+	struct directives directives = { .path = script->path, .layer = layer, .given = given };
 	json_t *fields = layer->fields;
 
 	if (!has_prefix(script->data, "#!"))

@@ -35,6 +35,7 @@ static const struct option_row options[] = {
 	    .kind = OPTION_TEXT,
 	    .into = &download.directory,
 	    .preset = ".",
+	    .last_wins = true,
 	    .help = "write the files to DIR; DIR/{} is a directory for each member" },
 	{ .name = "force",
 	    .kind = OPTION_FLAG,
@@ -66,7 +67,8 @@ on_data(void *file, json_t *item)
 	size_t len;
 	char *data = get_bytes(item, "data", &len);
 
-	fwrite(data, 1, len, file);
+	if (data)
+		fwrite(data, 1, len, file);
 	free(data);
 }
 

@@ -36,6 +36,7 @@ static const struct option_row options[] = {
 	    .into = &lines,
 	    .min = 1,
 	    .max = LINES_MAX,
+	    .last_wins = true,
 	    .help = "show only the last LINES of each stream" },
 	{ .name = "attempt",
 	    .argument = "N",

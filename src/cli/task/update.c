@@ -22,6 +22,7 @@ static const struct option_row options[] = {
 	    .kind = OPTION_NUMBER,
 	    .into = &priority,
 	    .max = 9,
+	    .last_wins = true,
 	    .help = "0 to 9; 9 starts first" },
 	{ .letter = 't',
 	    .name = "time-limit",
@@ -29,6 +30,7 @@ static const struct option_row options[] = {
 	    .kind = OPTION_TIME,
 	    .into = &time_limit_ms,
 	    .max = 1000000000000,
+	    .last_wins = true,
 	    .help = "stop each attempt with SIGTERM after TIME; 0 = never. "
 		    "Without other changes, also for running tasks" },
 	{ .name = "start-at",
@@ -43,6 +45,7 @@ static const struct option_row options[] = {
 	    .kind = OPTION_NUMBER,
 	    .into = &max_running,
 	    .max = 1000000,
+	    .last_wins = true,
 	    .help = "run at most N members of a job at a time; 0 = no limit" },
 	{ 0 },
 };
