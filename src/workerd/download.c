@@ -26,11 +26,14 @@ static struct {
 	int64_t retry_at_ms;
 } outage;
 
-/* A job never outlives its queue, so its members have the same space, and need no request to ZooKeeper for it. */
+/*
+ * The members of a job need no request to ZooKeeper for their space. A segment identifies it, because its number is
+ * not used again by a later queue with the same name.
+ */
 static struct {
-	char id[ID_MAX + 1];
+	char name[ID_MAX + 1]; /* QUEUE.NUMBER, from the claim; the text of a task can be forged */
 	char space[STORE_SPACE_SIZE];
-} last_job;
+} last_segment;
 
 /* Downloads a piece into buffer. If that is NULL, only checks that the piece exists. */
 static int
@@ -162,8 +165,8 @@ run_download(struct zkq_call *call, const json_t *request)
 
 	feed.offers = get_bool(request, "offer");
 	feed.is_member = get_element(request, "send_each", 0) != NULL;
-	if (has_string(request, "job", last_job.id))
-		memcpy(feed.store.space, last_job.space, sizeof last_job.space);
+	if (has_string(request, "segment", last_segment.name))
+		memcpy(feed.store.space, last_segment.space, sizeof last_segment.space);
 	for (size_t i = 0; i < SEND_EACH_MAX && get_element(request, "send_each", i); i++) {
 		char *path = get_bytes(get_element(request, "send_each", i), "path", &(size_t){ 0 });
 
@@ -174,9 +177,9 @@ run_download(struct zkq_call *call, const json_t *request)
 		error = send_input(&feed, json_array_get(inputs, i), &selection);
 	if (error == ZKQ_OK && get_string(request, "receive"))
 		error = receive_feed(&feed, request);
-	if (error == ZKQ_OK && get_string(request, "job")) {
-		snprintf(last_job.id, sizeof last_job.id, "%s", get_string(request, "job"));
-		memcpy(last_job.space, feed.store.space, sizeof last_job.space);
+	if (error == ZKQ_OK && get_string(request, "segment")) {
+		snprintf(last_segment.name, sizeof last_segment.name, "%s", get_string(request, "segment"));
+		memcpy(last_segment.space, feed.store.space, sizeof last_segment.space);
 	}
 	feed_close(&feed);
 	return error;
@@ -185,7 +188,7 @@ run_download(struct zkq_call *call, const json_t *request)
 static const struct param params[] = {
 	{ .name = "queue", .type = PARAM_STRING, .required = true },
 	{ .name = "inputs", .type = PARAM_ARRAY },
-	{ .name = "job", .type = PARAM_STRING },
+	{ .name = "segment", .type = PARAM_STRING },
 	{ .name = "offer", .type = PARAM_BOOLEAN },
 	{ .name = "only_own", .type = PARAM_BOOLEAN },
 	{ .name = "send_each", .type = PARAM_ARRAY },

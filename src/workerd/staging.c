@@ -178,7 +178,8 @@ build_params(const struct attempt *attempt)
 	json_t *params = json_object();
 
 	put_string(params, "queue", attempt->claim.queue);
-	put_string(params, "job", spec->job_id);
+	if (spec->job_id)
+		put_format(params, "segment", "%s.%u", attempt->claim.queue, attempt->claim.seg);
 	put_bool(params, "offer", task_io_setup(attempt->io)->kept_directory != NULL);
 	put_bool(params, "only_own", is_reused(attempt));
 	put_string(params, "receive", is_reused(attempt) ? NULL : spec->receive);

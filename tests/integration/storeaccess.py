@@ -104,6 +104,7 @@ class Isolation(TeamCase):
                 self.zkq(None, "wait", task)
                 return task, cluster.wait(lambda: cluster.record("/zkq/queues/again/logkeys/w1"), 60, "the token")
             old, record = run_in_new_queue(["--send", write_large_file(cluster)])
+            job = self.submit(None, "again", "--wait", "--array=1-2", "--send", cluster.folder + "/large", "true")
             self.assertEqual(self.request_output(record, old), 200)
             planned = self.submit(None, "again", "--hold", "--send", cluster.folder + "/large", "--", "true")
             inputs = json.loads(self.zkq(None, "show", "--json", planned))["items"][0]["task"]["inputs"]
@@ -116,7 +117,8 @@ class Isolation(TeamCase):
                 self.assertEqual(self.request_output(dict(record, token=record["token"].partition(".")[0] + suffix), old), 401)
             for queue in "again", "render":     # the input is still in the worker's cache
                 parent = "/zkq/queues/" + queue
-                self.connect(queue).create(parent + "/inbox/theft", json.dumps({"argv": ["true"], "inputs": inputs}).encode())
+                theft = {"argv": ["true"], "inputs": inputs, "job_id": job, "job_size": 2}
+                self.connect(queue).create(parent + "/inbox/theft", json.dumps(theft).encode())
                 moved = cluster.wait(lambda: cluster.record(parent + "/moved/x/theft"), 60, "the task is accepted")
                 self.assertEqual(cluster.result(moved["id"]).get("reason_code"), "InputLost")
 
