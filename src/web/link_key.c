@@ -162,13 +162,26 @@ use_access_keys(const struct credential *credential)
 		    settings.allow_actions ? "web link with actions" : "web link", key);
 }
 
+/*
+ * The service can read only the key "read", and root must derive the same link from the same configuration. A user who
+ * types --allow-actions wants a link that can act, and gets one with the user's own keys.
+ */
+static int
+read_access_keys(struct credential *credential, char message[MESSAGE_SIZE])
+{
+	if (options_given("allow-actions"))
+		return credential_read(credential, settings.auth_file, options_directories(), message, MESSAGE_SIZE);
+	return credential_read_own(credential, "read", settings.auth_file, options_directories(), message,
+	    MESSAGE_SIZE);
+}
+
 void
 link_key_refresh(void)
 {
 	struct credential credential;
 	char message[MESSAGE_SIZE];
 
-	if (credential_read(&credential, settings.auth_file, options_directories(), message, sizeof message) == 0)
+	if (read_access_keys(&credential, message) == 0)
 		use_access_keys(&credential);
 }
 
@@ -178,12 +191,15 @@ link_key_load(void)
 	struct credential credential;
 	char message[MESSAGE_SIZE];
 
-	if (credential_read(&credential, settings.auth_file, options_directories(), message, sizeof message) != 0) {
+	if (read_access_keys(&credential, message) != 0) {
 		log_error("%s", message);
 		return NULL;
 	}
 	if (!credential.count && credential.closed[0]) {
 		log_error("cannot read the access key: %s", credential_advice(&credential, message, sizeof message));
+		log_error(
+		    "the service needs only keys/read, with the group zkq-web; copy that file to this machine, or "
+		    "create it with 'zkq admin key read --new'");
 		return NULL;
 	}
 	if ((!credential.count || settings.link_key_file) && !load_key_file())

@@ -1735,7 +1735,7 @@ def keys():
         if not re.fullmatch(r"digest:admin:[0-9a-f]{32}\n", text) or os.stat(key).st_mode & 0o777 not in (0o600,
             0o640) or \
                 os.stat(folder + "/keys").st_mode & 0o777 not in (0o700, 0o755) or \
-                sorted(os.listdir(folder + "/keys")) != ["admin", "store", "worker"]:
+                sorted(os.listdir(folder + "/keys")) != ["admin", "read", "store", "worker"]:
             failures.append("init: the key file is %r" % text)
         expect("init", run(["admin", "init", *conf], tree=closed), 0, out_has=["Key   %s, unchanged\n" % key,
             "Tree  /zkq, new; ", "Conf  %s, updated with the servers\n" % conf[1], "Next: copy"])
@@ -1790,7 +1790,7 @@ def keys():
         expect("key --revoke-old --force", run(["admin", "key", "--revoke-old", "--force", *conf], tree=tree), 0,
                out_has="Only the newest key grants access to the tree.")
         if len(open(key).read().splitlines()) != 1 or open(key).read() == text or \
-                sorted(os.listdir(folder + "/keys")) != ["admin", "store", "worker"]:
+                sorted(os.listdir(folder + "/keys")) != ["admin", "read", "store", "worker"]:
             failures.append("key --revoke-old: left is %r" % open(key).read())
         expect("secure: no key", run(["admin", "secure", "--auth-file", folder + "/none"]), 66,
                err_has="create one with 'zkq admin init --auth-file=%s/none --keep-tree'" % folder)

@@ -298,7 +298,7 @@ class Actions(unittest.TestCase):
 class LimitedKeys(teams.TeamCase):
     def test_rights(self):
         browser.skip_unless_installed()
-        with self.begin("read") as cluster, Browser() as page:
+        with self.begin() as cluster, Browser() as page:
             self.start()
             ours, theirs = (submit_and_wait(cluster, "-Q", queue, *FAIL) for queue in ("render", "sales"))
             zkq(cluster, "cron", "set", "-Q", "render", "export", RARELY, "true")
@@ -373,7 +373,7 @@ class EveryAction(teams.TeamCase):
     @stories.slow
     def test_keys_and_outage(self):
         browser.skip_unless_installed()
-        with self.begin("read", own_server=True) as cluster, Browser() as page:
+        with self.begin(own_server=True) as cluster, Browser() as page:
             actions, web = self.prepare(), start_web(cluster, "--allow-actions")
 
             def sign_in(key):

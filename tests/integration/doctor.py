@@ -163,7 +163,7 @@ class Doctor(unittest.TestCase):
             rows = [tuple(item["values"][key] for key in ("queue", "submitters", "user", "workers"))
                     for item in found(items, "ok", "access") if item["code"] == "Access"]
             self.assertEqual(sorted(item["values"]["name"] for item in items if item["code"] == "AccessKey"),
-                             ["admin", "store", "worker"])
+                             ["admin", "read", "store", "worker"])
             served = [("nobody", ["w1"]), ("root", ["w2"])] if root else [("", ["w1", "w2"])]
             self.assertEqual(rows, [("default", "key admin", *row) for row in served] + [("lonely", "key admin", None, [])])
             opened = [item["value"] for item in items if item["check"] == "open"]

@@ -99,7 +99,7 @@ class Packages(unittest.TestCase):
             self.assertIn("/etc/zkq/keys", machine.run("dpkg --purge python3-zkq zkq-store zkq-web zkq-worker zkq-dispatcher libzkq-dev zkq libzkq0"))
             machine.run("test -s /var/lib/zkq-store/id && rm -r /var/lib/zkq-store")
             self.assertEqual(machine.run("find /etc/zkq /var/lib/zkq* -type f | sort", check=False),
-                             "/etc/zkq/keys/admin\n/etc/zkq/keys/store\n/etc/zkq/keys/worker\n")
+                             "/etc/zkq/keys/admin\n/etc/zkq/keys/read\n/etc/zkq/keys/store\n/etc/zkq/keys/worker\n")
             self.assertIn("queues", machine.run("/usr/bin/python3 -c 'import kazoo.client as k; c = k.KazooClient(\"%s\"); c.start(); "
                                                 "c.add_auth(\"digest\", \"%s\"); print(c.get_children(\"/zkq\"))'" % (servers, key)))
 

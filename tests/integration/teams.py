@@ -160,7 +160,7 @@ class Teams(TeamCase):
         self.assertEqual(len(rights), len(re.findall(r"^\tNODE_\w+,", kinds, re.M)) - 1, "a row for each kind but NODE_FOREIGN")
         columns = {"worker": 0, "render": 1, "read": 2, "render.read": 2, "render.worker": 0,
                    "sales": 1, "sales.read": 2, "sales.worker": 0, "store": 2}
-        with self.begin(*(name for name in columns if name not in ("worker", "store", "render", "sales"))) as cluster:
+        with self.begin(*(name for name in columns if name not in ("worker", "store", "read", "render", "sales"))) as cluster:
             worker = cluster.worker("w1", queues="render")
             cluster.wait(lambda: cluster.client.exists(self.root + "/queues/render/logkeys/w1"), 20, "the token is published")
             # The worker's ephemeral znodes go with it, so they are recreated with the ACLs that it chose.
@@ -194,7 +194,7 @@ class Teams(TeamCase):
 
     def test_everyday_commands(self):
         """A team and its readers see their queue, and nothing of the others."""
-        with self.begin("render.read", "read") as cluster:
+        with self.begin("render.read") as cluster:
             self.start()
             self.assertEqual(stat.S_IMODE(os.stat(self.keys + "render").st_mode), 0o640)
             self.assertRegex(self.zkq(None, "admin", "key", "worker"), "presented by 1 daemon$")
@@ -236,7 +236,7 @@ class Teams(TeamCase):
             self.assertIn("may submit, control and read the tasks of queue sales", cluster.zkq("doctor", "-v").stdout)
 
     def test_other_queues_are_closed(self):
-        with self.begin("read") as cluster:
+        with self.begin() as cluster:
             self.start()
             done = self.submit("sales", "sales", "--", "echo", "secret")
             held = self.submit("sales", "sales", "--hold", "--", "true")
@@ -286,7 +286,7 @@ class Teams(TeamCase):
 
         with self.begin() as cluster:
             task = self.submit("sales", "sales", "--", "true")
-            for name in "admin", "store", "worker":
+            for name in "admin", "read", "store", "worker":
                 os.unlink(self.keys + name)
             # To a client, a revoked key is one whose name the tree lists with another secret.
             for name in "sales", *("s%d" % i for i in range(7)):
@@ -311,7 +311,7 @@ class Teams(TeamCase):
             self.assertIn("not allowed: no key in " + self.keys[:-1], explain("retry", task))
 
     def test_queue_key_never_replaces_another_key(self):
-        with self.begin("read"):
+        with self.begin():
             os.rename(self.keys + "admin", self.keys + "prod")
             secrets = {name: self.secret(name) for name in ("prod", "read", "worker", "sales")}
             for queue in "admin", "read", "store", "worker", "sales.read", "sales.worker":
@@ -523,7 +523,7 @@ class Teams(TeamCase):
 
     def test_forged_claim(self):
         """A claim for another queue's task is not shown, is not exported, and does not stop a new leader."""
-        with self.begin("render.worker", "read") as cluster:
+        with self.begin("render.worker") as cluster:
             dispatcher = cluster.dispatcher("d1")
             victim = self.submit("sales", "sales", "--at-most-once", "--", "true")
             attacker, path = self.forge_worker("fake")
@@ -677,7 +677,7 @@ class Teams(TeamCase):
 
     def test_doctor_finds_unprotected_znodes(self):
         """Doctor reads every ACL of a small tree, and reports that it does not in a large one."""
-        with self.begin("read", "render.worker") as cluster:
+        with self.begin("render.worker") as cluster:
             self.start()
             cluster.worker("own", queues="render", extra=["--auth-file=" + self.keys + "render.worker"])
             cluster.ready(2)
@@ -771,7 +771,7 @@ class Teams(TeamCase):
 
     def test_views_omit_other_queues(self):
         """Claims, drains and reports are readable with every key, but name the tasks and counts of all queues."""
-        with self.begin("read") as cluster:
+        with self.begin() as cluster:
             self.start()
             cluster.worker("w2", queues="sales")
             cluster.ready(2)
@@ -796,7 +796,7 @@ class Teams(TeamCase):
         methods = [("failure.list", {}), ("task.list", {"scope": "all"}), ("task.list", {"scope": "recent", "summary": True}),
                    ("cluster.overview", {}), ("cluster.history", {}), ("queue.list", {}), ("schedule.list", {}),
                    ("worker.list", {}), ("limit.list", {})]
-        with self.begin("read") as cluster:
+        with self.begin() as cluster:
             self.start()
             failed = self.submit("sales", "sales", "--", "false")
             self.zkq("sales", "wait", failed, code=1)
@@ -1050,6 +1050,18 @@ class Teams(TeamCase):
             self.assertEqual(self.zkq("render", "run", "-Q", "render", "--", "id", "-un"), "root\n")
             self.assertIn("can run commands as root on worker own", cluster.zkq("doctor", "-v").stdout)
 
+    def test_web_needs_only_the_read_key(self):
+        """The service can read no other key file. An administrator, who can read all of them, gets the same link."""
+        with self.begin() as cluster:
+            with open(cluster.environment["ZKQ_CONFIG"], "a", encoding="utf-8") as file:
+                file.write("[web]\nallow-actions = yes\n")
+            web = Web(cluster, "--auth-file=" + self.keys + "read")
+            self.assertIn("#key=" + web.link_key, self.zkq(None, "web", "--print-link"))
+            self.assertNotIn(web.link_key, self.zkq(None, "web", "--print-link", "--allow-actions"))
+            web.submit({"argv": ["true"]}, status=403)
+            task = web.submit({"argv": ["true"]}, **web.sign_in("digest:" + self.secret("admin")))["id"]
+            web("GET", "/v1/tasks/" + task, **web.sign_in())
+
     def test_forged_tokens_do_not_block_key_changes(self):
         with self.begin_with_short_sessions("render.worker"):
             attacker, tokens = self.connect("render.worker"), self.root + "/queues/render/logkeys/"
@@ -1089,7 +1101,7 @@ class Teams(TeamCase):
             thread.join()
 
     def test_recreated_znode_does_not_block_key_changes(self):
-        with self.begin_with_short_sessions("read"), self.recreating("render", self.root + "/queues/render/jobs/" + TOKEN):
+        with self.begin_with_short_sessions(), self.recreating("render", self.root + "/queues/render/jobs/" + TOKEN):
             reader = self.connect("read")
             self.zkq(None, "admin", "key", "read", "--remove")
             self.assertRaises(NoAuthError, reader.get, self.root + "/queues/sales")
@@ -1115,14 +1127,14 @@ class Teams(TeamCase):
                 first.kill()
             cluster.client.delete(token)
             self.zkq(None, *command)
-            self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "render", "sales", "store", "worker"])
+            self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "read", "render", "sales", "store", "worker"])
 
     def test_directories_of_keys_and_exports_are_synced(self):
         if not shutil.which("strace") or subprocess.run(["strace", "true"], capture_output=True, check=False).returncode:
             self.skipTest("needs strace")
         with self.begin() as cluster:
             folder = os.path.realpath(cluster.folder)
-            for words, directories in ((["key", "read", "--new", "--file=%s/new/read" % folder], [folder, folder + "/new"]),
+            for words, directories in ((["key", "render.read", "--new", "--file=%s/new/read" % folder], [folder, folder + "/new"]),
                                        (["export", "--file=%s/new/backup" % folder], [folder + "/new"]),
                                        (["export", "--file=backup"], [folder])):
                 command = ["strace", "-y", "-e", "trace=fsync", *cluster.program("zkq"), "admin", *words]
@@ -1208,7 +1220,7 @@ class Teams(TeamCase):
                     output = process.communicate(timeout=60)[0]
                     self.assertEqual(process.returncode, 0, output)
                     self.assertEqual(len(re.findall(r"waiting \d+s for", output)), 1, output)
-            self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "more", "store", "worker"])
+            self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "more", "read", "store", "worker"])
             self.assert_acls_follow_table()
             self.connect("more").get(self.root + "/queues")
             for client in old:
@@ -1238,7 +1250,7 @@ class Teams(TeamCase):
                 self.assertNotIn("waiting", self.zkq(None, "queue", "remove", queue, code=1))
             shutil.copy(self.keys + "worker", self.keys + "sales")
             self.zkq(None, "admin", "key", "sales", "--remove", code=1)
-            self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "sales", "store", "worker"])
+            self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "read", "sales", "store", "worker"])
 
     def test_only_worker_keys_need_a_reload(self):
         with self.begin_with_short_sessions():
@@ -1280,7 +1292,7 @@ class Teams(TeamCase):
             for client in old:
                 with self.assertRaises(NoAuthError):
                     client.get(queue)
-            self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "render", "sales", "store", "worker"])
+            self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "read", "render", "sales", "store", "worker"])
             self.assertIn("already exists", self.zkq(None, "queue", "create", "render", code=1))
             self.submit("render", "render", "--", "true")
 
@@ -1301,7 +1313,7 @@ class Teams(TeamCase):
             secured = self.run_with(None, "admin", "secure")
             imported = self.run_with(None, "admin", "import", "--root=/copy", text=self.zkq(None, "admin", "export"))
             for root in "/copy", self.root:
-                self.assertEqual(listed(root), ["admin", "render", "store", "worker"], root)
+                self.assertEqual(listed(root), ["admin", "read", "render", "store", "worker"], root)
                 for client in old:
                     with self.assertRaises(NoAuthError):
                         client.get(root + "/queues/sales/signing-key")
@@ -1320,14 +1332,14 @@ class Teams(TeamCase):
             self.zkq(None, "admin", "import", "--root=/copy", text=export)
             items = json.loads(self.zkq(None, "admin", "key", "--json", "--root=/copy"))["items"]
             self.assertEqual([(item["name"], item["presented"]) for item in items[:1]], [("admin", True)])
-            self.assertEqual(sorted(item["name"] for item in items[1:]), ["store", "worker"])
+            self.assertEqual(sorted(item["name"] for item in items[1:]), ["read", "store", "worker"])
 
     def test_keys_of_deleted_and_imported_queues(self):
         with self.begin("render.read") as cluster:
             self.start()
             old = self.connect("render")
             self.zkq(None, "queue", "remove", "render")
-            self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "sales", "store", "worker"])
+            self.assertEqual(sorted(os.listdir(self.keys)), ["admin", "read", "sales", "store", "worker"])
             self.zkq(None, "queue", "create", "render", "--unix-group", GROUP)
             with self.assertRaises(NoAuthError):
                 old.get(self.root + "/queues/render")

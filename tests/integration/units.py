@@ -231,7 +231,7 @@ class Units(unittest.TestCase):
                 head -c 1M /dev/urandom > /srv/input; cd /srv; zkq run --send=input -- test -s input""" % machine.install())
             readable = "grep -rls ^digest: /etc/zkq/keys | sort | xargs -rn1 basename"
             for unit, keys in (("zkq-worker", "default.worker worker"), ("zkq-store", "store"),
-                               ("zkq-web", "admin default default.read read store.read")):
+                               ("zkq-web", "read")):
                 status = dict(line.split(":", 1) for line in machine.run("cat /proc/%s/status" % machine.pid(unit)).splitlines())
                 identity = status["Uid"].split()[0], status["Gid"].split()[0], ",".join(status["Groups"].split())
                 self.assertEqual(machine.run("setpriv --reuid=%s --regid=%s --groups=%s " % identity + readable).split(), keys.split())

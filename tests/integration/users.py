@@ -21,7 +21,7 @@ OWN, ANNA, BERT = 54000, 54001, 54002
 PEOPLE = "root:x:0:0::/root:/bin/sh\nzkq-worker:x:%d:%d::/:/bin/false\nanna:x:%d:%d::%%s/anna:/bin/bash\nbert:x:%d:%d::/nowhere:/bin/sh\n" \
     "dora:x:54004:%d::/:/bin/sh\n" % (OWN, OWN, ANNA, ANNA, BERT, BERT, ANNA)
 CARL = "carl:x:54003:54003::/:/bin/sh\n"
-GROUPS = "root:x:0:\nzkq-worker:x:%d:\nanna:x:%d:\nbert:x:%d:\nstudio:x:54010:anna\nzkq:x:54020:\nzkq-store:x:54021:\n" % (OWN, ANNA, BERT)
+GROUPS = "root:x:0:\nzkq-worker:x:%d:\nanna:x:%d:\nbert:x:%d:\nstudio:x:54010:anna\nzkq:x:54020:\nzkq-store:x:54021:\nzkq-web:x:54022:\n" % (OWN, ANNA, BERT)
 CONFIG = """[worker]
 user = bert
 
@@ -98,15 +98,15 @@ class Users(unittest.TestCase):
         cls.cluster.__exit__(None, None, None)
 
     def test_default_groups_of_keys(self):
-        """The users of the worker and the store are not in the group zkq, which can read the admin key."""
+        """The users of the worker, the store and zkq-web are not in the group zkq, which can read the admin key."""
         with Machine() as cluster:
             del cluster.environment["ZKQ_AUTH"]
             program = cluster.program
             cluster.program = lambda name: ["unshare", "-m", "sh", "-c", ROOMS, "sh", cluster.folder] + program(name)
             cluster.environment["ZKQ_CONFIG"] = cluster.folder + "/zkq.conf"
             self.assertEqual(cluster.zkq("admin", "init", "--keep-tree").returncode, 0)
-            groups = {name: os.stat(cluster.folder + "/keys/" + name).st_gid for name in ("admin", "store", "worker")}
-            self.assertEqual(groups, {"admin": 54020, "store": 54021, "worker": OWN})
+            groups = {name: os.stat(cluster.folder + "/keys/" + name).st_gid for name in ("admin", "read", "store", "worker")}
+            self.assertEqual(groups, {"admin": 54020, "read": 54022, "store": 54021, "worker": OWN})
 
     def run_task(self, script, queue="studio", *arguments):
         """What a shell line prints as a task."""

@@ -41,6 +41,7 @@
 
 #define CLUSTER_KEYS "admin read store worker" /* the keys that belong to no queue */
 #define NAMED_MAX 10                           /* the maximum number of findings about znodes to print */
+#define DAEMON_KEYS 3                          /* worker, store, and read for zkq-web */
 
 static bool keep_tree, dry_run, force, new_key, revoke_old, remove_key;
 static const char *group_option, *file_option;
@@ -209,7 +210,7 @@ make_key(struct key_file *file)
 }
 
 /*
- * Only a new cluster gets the keys worker and store: these daemons prefer their own file, so next to an older admin key
+ * Only a new cluster gets the keys worker, store and read: daemons prefer their own file, so next to an older admin key
  * it would lock them out. With --auth-file, the daemons read no other file.
  */
 static int
@@ -220,7 +221,7 @@ make_daemon_key(struct key_file *file)
 
 /* An existing tree is not changed. The advice depends on which keys open it. */
 static int
-print_existing_tree(const struct key_file *file, const struct key_file *worker, const struct key_file *store)
+print_existing_tree(const struct key_file *file, const struct key_file daemons[DAEMON_KEYS])
 {
 	json_t *reply;
 	const int error = fetch_keys(file, "admin", false, &reply);
@@ -235,10 +236,9 @@ print_existing_tree(const struct key_file *file, const struct key_file *worker, 
 		/* Remove the useless new key, which would occupy the path where the right key belongs. */
 		bool removed = made && unlink(file->path) == 0;
 
-		if (removed && worker->readers[0])
-			unlink(worker->path);
-		if (removed && store->readers[0])
-			unlink(store->path);
+		for (int i = 0; removed && i < DAEMON_KEYS; i++)
+			if (daemons[i].readers[0])
+				unlink(daemons[i].path);
 		return cli_fail(EXIT_NOT_ALLOWED, "NotAllowed", NULL, true,
 		    "a tree already exists at %s, protected by another key: copy that key file from a dispatcher's "
 		    "machine to %s%s",
@@ -256,7 +256,7 @@ print_existing_tree(const struct key_file *file, const struct key_file *worker, 
 }
 
 static int
-init_tree(const struct key_file *file, const struct key_file *worker, const struct key_file *store)
+init_tree(const struct key_file *file, const struct key_file daemons[DAEMON_KEYS])
 {
 	char *keys = read_all_keys(file);
 	json_t *reply;
@@ -264,11 +264,11 @@ init_tree(const struct key_file *file, const struct key_file *worker, const stru
 
 	free(keys);
 	if (error == ZKQ_EEXIST)
-		return print_existing_tree(file, worker, store);
+		return print_existing_tree(file, daemons);
 	const int code = error == ZKQ_OK ? EXIT_OK : cli_report(reply);
 	if (error == ZKQ_OK)
 		admin_key_print("Tree  %s, new; only %s access. It has the queue \"default\"\n", settings.root,
-		    worker->path ? "these keys grant" : "this key grants");
+		    daemons[0].path ? "these keys grant" : "this key grants");
 	else if (error == ZKQ_EUNREACHABLE)
 		cli_message("the key was created, but the tree was not; run the same command again when ZooKeeper is "
 			    "reachable");
@@ -308,15 +308,14 @@ print_next_steps(void)
 static int
 cmd_admin_init(int argc, char **argv)
 {
-	struct key_file file = { .name = "admin" }, worker = { .name = "worker" }, store = { .name = "store" };
+	struct key_file file = { .name = "admin" };
+	struct key_file daemons[DAEMON_KEYS] = { { .name = "worker" }, { .name = "store" }, { .name = "read" } };
 
 	int code = make_key(&file);
-	if (!code)
-		code = make_daemon_key(&worker);
-	if (!code)
-		code = make_daemon_key(&store);
+	for (int i = 0; !code && i < DAEMON_KEYS; i++)
+		code = make_daemon_key(&daemons[i]);
 	if (!code && !keep_tree)
-		code = init_tree(&file, &worker, &store);
+		code = init_tree(&file, daemons);
 	if (!code && file.path && !settings.auth_file)
 		code = save_servers(&file);
 	if (!code && file.path && keep_tree)
@@ -325,8 +324,8 @@ cmd_admin_init(int argc, char **argv)
 		    "file to their machines,\nreload them, then: zkq admin secure\n");
 	else if (!code && file.path)
 		print_next_steps();
-	key_file_free(&store);
-	key_file_free(&worker);
+	for (int i = 0; i < DAEMON_KEYS; i++)
+		key_file_free(&daemons[i]);
 	key_file_free(&file);
 	return code;
 }

@@ -33,7 +33,7 @@ is_admin(const char *name)
 	return strcmp(name, "admin") == 0;
 }
 
-/* The worker and the store have groups of their own, so that their users can read no other key. */
+/* The worker, the store and zkq-web have groups of their own, so that their users can read no other key. */
 static const char *
 default_group(const char *name)
 {
@@ -41,6 +41,8 @@ default_group(const char *name)
 
 	if (strcmp(dot ? dot + 1 : name, "worker") == 0)
 		return "zkq-worker";
+	if (strcmp(name, "read") == 0)
+		return "zkq-web";
 	return strcmp(name, "store") == 0 ? "zkq-store" : "zkq";
 }
 
