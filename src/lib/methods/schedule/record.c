@@ -419,6 +419,7 @@ schedule_encode(struct zkq_call *call, const json_t *request, const char **text)
 		    .by = call->by,
 		    .at_wall_ms = link_wall_ms() } };
 	struct calendar calendar;
+	const char *why;
 	size_t len;
 
 	for (int i = 0; i < OVERLAPS; i++)
@@ -446,6 +447,9 @@ schedule_encode(struct zkq_call *call, const json_t *request, const char **text)
 		return call_fail(call, ZKQ_ESIZE,
 		    "the schedule would take %zu bytes, and at most %d are allowed; use fewer or smaller stages", len,
 		    REQUEST_BYTES_MAX);
+	/* The member "given" is a copy of the request, parts of which nothing else has validated. */
+	if (!record_decode(&call->arena, REC_SCHEDULE, *text, len, &(struct record){ 0 }, &why))
+		return call_fail(call, ZKQ_EINVAL, "invalid schedule: %s", why);
 	put_string(call->reply, "name", get_string(request, "name"));
 	put_string(call->reply, "zone", record.schedule.zone);
 	put_upcoming(call->reply, &calendar, link_wall_ms(), UPCOMING_SHOWN);
