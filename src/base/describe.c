@@ -364,12 +364,11 @@ describe_sent(json_t *mapping, const json_t *names)
 static int
 name_files(json_t *mapping, const char *stage, const json_t *files, void *context)
 {
-	struct manifest_report report = { 0 };
+	struct manifest_report report = { .budget = *(struct manifest_budget *)context };
 	struct manifest manifest = { 0 };
 	json_auto_t *names = json_array();
 
 	(void)stage;
-	(void)context;
 	EACH_ITEM (input, json_object_get(files, "inputs"))
 		if (has_string(input, "as", "stdin"))
 			put_string(mapping, "stdin", STDIN_FILE);
@@ -385,12 +384,12 @@ name_files(json_t *mapping, const char *stage, const json_t *files, void *contex
 }
 
 char *
-describe_as_yaml(const json_t *item)
+describe_as_yaml(const json_t *item, struct manifest_budget budget)
 {
 	json_auto_t *root = copy_members(json_object(), item, "queue");
 	json_t *mapping = describe_listed_schedule(item);
 
 	put_value(ensure_object(root, "schedules"), get_string(item, "name"), mapping);
-	describe_each_files(mapping, name_files, NULL);
+	describe_each_files(mapping, name_files, &budget);
 	return format_yaml(root);
 }

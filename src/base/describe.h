@@ -5,6 +5,7 @@
  */
 #pragma once
 
+#include "base/manifest.h"
 #include "base/members.h"
 
 /* The members of a task that carry its files. */
@@ -18,9 +19,9 @@ json_t *describe_schedule(const char *name, const json_t *record);
 json_t *describe_listed_schedule(const json_t *item);
 /*
  * Returns such an item as the text of "zkq cron export", which the caller frees. Sent files are only named, those in
- * the file store by the name of their input.
+ * the file store by the name of their input. If the budget is exhausted, names are missing.
  */
-char *describe_as_yaml(const json_t *item);
+char *describe_as_yaml(const json_t *item, struct manifest_budget budget);
 /* Lists the top-level files of an array of paths in "send", unless there is only the script. */
 void describe_sent(json_t *mapping, const json_t *names);
 

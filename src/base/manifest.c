@@ -16,6 +16,8 @@
 #include "core/util/alloc.h"
 
 #define DIGEST_MODE_MASK 0755 /* two checkouts of a repository differ in the rest if their umasks do */
+#define ALLOCATION_BYTES 24   /* that malloc() adds to a small block */
+#define ENTRY_COPIES 3        /* exist at once while a manifest is selected or merged, and sorted */
 
 bool
 manifest_fail(struct manifest_report *report, enum manifest_status status, const char *format, ...)
@@ -97,6 +99,27 @@ manifest_add_data(struct manifest *manifest, const char *path, const char *data,
 		.data = (char *)data });
 }
 
+static size_t
+measure_string(const char *text)
+{
+	return text ? ALLOCATION_BYTES + strlen(text) : 0;
+}
+
+bool
+manifest_charge(const struct manifest_entry *entry, uint64_t data_bytes, struct manifest_report *report)
+{
+	const struct manifest_budget *budget = &report->budget;
+
+	if (!budget->charge)
+		return true;
+	const uint64_t strings =
+	    measure_string(entry->path) + measure_string(entry->link) + measure_string(entry->history);
+	const uint64_t bytes = sizeof *entry + strings + entry->extent_count * sizeof *entry->extents + data_bytes;
+	if (!budget->charge(budget->context, ENTRY_COPIES * bytes))
+		return manifest_fail(report, MANIFEST_TOO_LARGE, "the list of files needs too much memory");
+	return true;
+}
+
 /* ---- order ---- */
 
 static int
@@ -126,17 +149,32 @@ compare_entries(const void *a, const void *b)
 }
 
 static bool
-is_valid_path(const char *path)
+fits_its_type(const struct manifest_entry *entry)
 {
-	for (const char *name = path;; name++) {
-		const size_t len = strcspn(name, "/");
-
-		if (len > NAME_MAX || (len <= 2 && strspn(name, ".") == len))
-			return false;
-		name += len;
-		if (!*name)
-			return name - path < PATH_MAX;
+	switch (entry->type) {
+	case ENTRY_FILE:
+		return !entry->link && entry->size <= INT64_MAX;
+	case ENTRY_LINK:
+		return entry->link && entry->link[0] && strlen(entry->link) < PATH_MAX;
+	case ENTRY_DIRECTORY:
+	case ENTRY_DELETED:
+		return !entry->link;
 	}
+	return false;
+}
+
+bool
+manifest_check_entry(const struct manifest_entry *entry, struct manifest_report *report)
+{
+	if (!path_is_valid(entry->path))
+		return manifest_fail(report, MANIFEST_INVALID, "invalid file name '%.300s'", entry->path);
+	if (entry->mode & ~(mode_t)ACCESSPERMS)
+		return manifest_fail(report, MANIFEST_INVALID, "%.300s has the special mode %o", entry->path,
+		    entry->mode);
+	if (!fits_its_type(entry))
+		return manifest_fail(report, MANIFEST_INVALID, "%.300s has an invalid type, size or target",
+		    entry->path);
+	return report->status == MANIFEST_OK;
 }
 
 /* Frees the later of two entries with one path. */
@@ -166,8 +204,7 @@ manifest_sort(struct manifest *manifest, struct manifest_report *report)
 			continue;
 		}
 		last = append_entry(&sorted, order[i]);
-		if (!is_valid_path(last->path))
-			manifest_fail(report, MANIFEST_INVALID, "invalid file name '%.300s'", last->path);
+		manifest_check_entry(last, report);
 		if (!leaf || !path_is_within(last->path, leaf))
 			leaf = last->type == ENTRY_DIRECTORY ? NULL : last->path;
 		else if (last->type != ENTRY_DELETED)
@@ -265,19 +302,42 @@ manifest_overlay(struct manifest *manifest, const struct manifest *newer)
 	manifest_sort(manifest, &(struct manifest_report){ 0 });
 }
 
+/* Returns whether another of the paths selects all that top does, which is the normalized path at this position. */
+static bool
+is_redundant(const char *const *paths, size_t position, const char *top)
+{
+	bool found = false;
+
+	for (size_t i = 0; paths[i] && !found; i++) {
+		char *other = path_normalize(paths[i]);
+
+		found = strcmp(top, other) == 0 ? i < position : path_is_within(top, other);
+		free(other);
+	}
+	return found;
+}
+
+static void
+select_subtree(const struct manifest *manifest, const char *top, struct manifest *selected)
+{
+	for (size_t i = find_position(manifest, top);
+	     i < manifest->count && path_is_within(manifest->entries[i].path, top); i++)
+		if (manifest->entries[i].flags & ENTRY_MEMBER)
+			manifest_add(selected, &manifest->entries[i]);
+}
+
 void
 manifest_select(const struct manifest *manifest, const char *const *paths, bool only_own, struct manifest *selected)
 {
 	for (size_t i = 0; !only_own && i < manifest->count; i++)
 		if (!(manifest->entries[i].flags & ENTRY_MEMBER))
 			manifest_add(selected, &manifest->entries[i]);
-	for (; paths && *paths; paths++) {
-		char *top = path_normalize(*paths);
+	for (size_t i = 0; paths && paths[i]; i++) {
+		char *top = path_normalize(paths[i]);
 
-		for (size_t i = find_position(manifest, top);
-		     i < manifest->count && path_is_within(manifest->entries[i].path, top); i++)
-			if (manifest->entries[i].flags & ENTRY_MEMBER)
-				manifest_add(selected, &manifest->entries[i]);
+		/* Overlapping paths must not multiply the memory. */
+		if (!is_redundant(paths, i, top))
+			select_subtree(manifest, top, selected);
 		free(top);
 	}
 	manifest_sort(selected, &(struct manifest_report){ 0 });

@@ -38,11 +38,19 @@ enum manifest_status {
 	MANIFEST_FAILED,    /* the machine or a callback has failed, or libarchive is missing */
 };
 
+/* Limits the memory for the entries that are read from text or from a tar archive. With zeros, there is no limit. */
+struct manifest_budget {
+	/* Receives the cost of each entry. May block. Returns false to stop with MANIFEST_TOO_LARGE. */
+	bool (*charge)(void *context, uint64_t bytes);
+	void *context;
+};
+
 /* The first error of an operation. Initialize it with zeros. The texts contain file names, which can be any bytes. */
 struct manifest_report {
 	enum manifest_status status;
 	char message[MANIFEST_MESSAGE_SIZE];
 	uint32_t left_out; /* number of files that were skipped; with MANIFEST_OK, message is about the first */
+	struct manifest_budget budget; /* the caller may set it */
 };
 
 enum entry_type {
@@ -111,6 +119,8 @@ bool manifest_fail(struct manifest_report *report, enum manifest_status status, 
 char *path_normalize(const char *path);
 /* Returns whether a path is relative and has no component "..". */
 bool path_is_below(const char *path);
+/* Returns whether a path is valid for an entry: it is normalized, relative, not empty or too long, and has no "..". */
+bool path_is_valid(const char *path);
 /* Returns whether a path has a component other than "." that begins with a dot. This includes "..". */
 bool path_is_hidden(const char *path);
 /* Returns whether a normalized path is top or is below it. Every path is below "". */
@@ -148,6 +158,8 @@ void manifest_free_entry(struct manifest_entry *entry);
 int manifest_compare(const char *path, const char *other);
 /* Appends a deep copy of an entry, and returns it. Call manifest_sort() unless the paths are added in order. */
 struct manifest_entry *manifest_add(struct manifest *manifest, const struct manifest_entry *entry);
+/* Validates the path, type, mode, size and target of one entry, so that it is safe to write. */
+bool manifest_check_entry(const struct manifest_entry *entry, struct manifest_report *report);
 /* Sorts the entries, of which the first with each path stays, and validates them. */
 bool manifest_sort(struct manifest *manifest, struct manifest_report *report);
 /* Returns the entry with this normalized path, or NULL. */
@@ -299,7 +311,8 @@ bool manifest_pack(struct manifest *manifest, piece_put_fn *put, void *context, 
 
 /*
  * Opens (O_PATH) the directory that contains a normalized path below directory_fd, and sets *base to its last
- * component. With create, missing directories are created. Returns -1 with errno, which is ELOOP at a link.
+ * component. With create, missing directories are created. Returns -1 with errno, which is ELOOP at a link, and EINVAL
+ * unless path_is_valid().
  */
 int manifest_open_parent(int directory_fd, const char *path, bool create, const char **base);
 /*

@@ -5,6 +5,7 @@
 #include "config.h"
 
 #include <fnmatch.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -36,6 +37,20 @@ path_is_below(const char *path)
 		if ((dots == path || dots[-1] == '/') && (dots[2] == '\0' || dots[2] == '/'))
 			return false;
 	return path[0] != '/';
+}
+
+bool
+path_is_valid(const char *path)
+{
+	for (const char *name = path;; name++) {
+		const size_t len = strcspn(name, "/");
+
+		if (len > NAME_MAX || (len <= 2 && strspn(name, ".") == len))
+			return false;
+		name += len;
+		if (!*name)
+			return name - path < PATH_MAX;
+	}
 }
 
 bool

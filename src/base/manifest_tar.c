@@ -140,6 +140,15 @@ read_contents(struct reading *reading, struct manifest_entry *entry)
 }
 
 static void
+add_entry(struct reading *reading, const struct manifest_entry *entry)
+{
+	if (entry->type == ENTRY_FILE)
+		read_contents(reading, manifest_add(reading->packer.manifest, entry));
+	else if (entry->path[0] || entry->type != ENTRY_DIRECTORY)
+		manifest_add(reading->packer.manifest, entry);
+}
+
+static void
 read_entry(struct reading *reading, struct archive_entry *header)
 {
 	struct manifest_report *report = reading->packer.report;
@@ -168,10 +177,8 @@ read_entry(struct reading *reading, struct archive_entry *header)
 	else if (!charge_entry(&entry, &reading->space_left) || reading->memory > TAR_UNPACKED_MAX)
 		manifest_fail(report, MANIFEST_TOO_LARGE, "%.200s: the files exceed the limit of %s before compression",
 		    path, reading->packer.put ? "1 GiB" : "64 MiB");
-	else if (entry.type == ENTRY_FILE)
-		read_contents(reading, manifest_add(reading->packer.manifest, &entry));
-	else if (entry.path[0] || entry.type != ENTRY_DIRECTORY)
-		manifest_add(reading->packer.manifest, &entry);
+	else if (manifest_charge(&entry, reading->packer.put ? 0 : entry.size, report))
+		add_entry(reading, &entry);
 	free(entry.path);
 }
 

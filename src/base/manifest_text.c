@@ -298,6 +298,8 @@ parse_lines(struct manifest *manifest, const char *text, size_t len, struct mani
 			manifest_fail(report, MANIFEST_TOO_LARGE, "the list of files is too long");
 		else if (text + strlen(line) != newline || !parse_entry(manifest, line))
 			manifest_fail(report, MANIFEST_INVALID, "the list of files has an invalid line");
+		else
+			manifest_charge(&manifest->entries[manifest->count - 1], 0, report);
 		free(line);
 	}
 }
@@ -424,12 +426,18 @@ static void
 load_parts(struct manifest *manifest, char *rest, const struct manifest_selection *selection, piece_get_fn *get,
     void *context, struct manifest_report *report)
 {
+	json_auto_t *loaded = json_object(); /* otherwise a few small pieces could expand to the largest manifest */
 	size_t total = 0, len;
 
 	for (struct part part = take_part(&rest), next; part.kind && !report->status; part = next) {
 		next = take_part(&rest);
 		if (!is_needed(&part, &next, selection))
 			continue;
+		if (get_bool(loaded, part.sha256)) {
+			manifest_fail(report, MANIFEST_INVALID, "the list of files repeats one of its parts");
+			return;
+		}
+		put_bool(loaded, part.sha256, true);
 		const char *text = get(context, part.sha256, &len);
 		if (!text)
 			manifest_fail(report, MANIFEST_FAILED, "cannot read the list of files");

@@ -62,10 +62,21 @@ open_directory(int parent, const char *name, enum missing_directory missing, mod
 	return openat(parent, name, O_PATH | DIRECTORY_FLAGS);
 }
 
+/* Begins the walk along a path. O_NOFOLLOW does not stop "..". Returns -1 with errno. */
+static NOT_INLINED int
+open_top(int directory_fd, const char *path)
+{
+	if (!path_is_valid(path)) {
+		errno = EINVAL;
+		return -1;
+	}
+	return openat(directory_fd, ".", O_PATH | O_DIRECTORY | O_CLOEXEC);
+}
+
 static int
 open_parent(int directory_fd, const char *path, enum missing_directory missing, const char **base)
 {
-	int fd = openat(directory_fd, ".", O_PATH | O_DIRECTORY | O_CLOEXEC);
+	int fd = open_top(directory_fd, path);
 	char name[PATH_MAX];
 
 	for (const char *slash; fd >= 0 && (slash = strchr(path, '/')); path = slash + 1) {
@@ -156,7 +167,7 @@ manifest_unpack(struct manifest *manifest, int directory_fd, const struct extent
 	const char *base;
 
 	EACH_ENTRY (entry, manifest) {
-		if (report->status)
+		if (!manifest_check_entry(entry, report))
 			break;
 		if (entry->type == ENTRY_DELETED) {
 			if (!delete_path(directory_fd, entry->path))
@@ -190,7 +201,7 @@ manifest_finish_directories(const struct manifest *manifest, int directory_fd)
 		const int fd = openat(parent, base, O_RDONLY | DIRECTORY_FLAGS);
 		if (fd >= 0 && fstat(fd, &created) == 0) {
 			set_time(parent, base, entry);
-			fchmod(fd, entry->mode | (created.st_mode & S_ISGID));
+			fchmod(fd, (entry->mode & ACCESSPERMS) | (created.st_mode & S_ISGID));
 		}
 		if (fd >= 0)
 			close(fd);

@@ -36,6 +36,7 @@ libclient_a_SOURCES = \
 	%D%/handle/method.c %D%/handle/method.h \
 	%D%/handle/open.c \
 	%D%/handle/params.c \
+	%D%/handle/parse.c %D%/handle/parse.h \
 	%D%/handle/pool.c %D%/handle/pool.h \
 	%D%/handle/remote.c %D%/handle/remote.h \
 	%D%/handle/requests.c %D%/handle/requests.h \

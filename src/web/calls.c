@@ -13,6 +13,7 @@
 #include "base/conf.h"
 #include "base/message.h"
 #include "core/util/alloc.h"
+#include "core/util/json_scan.h"
 #include "web/access.h"
 #include "web/handlers.h"
 #include "web/request.h"
@@ -21,29 +22,6 @@
 
 /* The methods that commands need besides those of POST /v1/METHOD. */
 #define MORE_METHODS "admin.keys cluster.watch store.prune task.files"
-/* The memory that Jansson needs for a value, and in addition for an array or an object. */
-#define VALUE_BYTES 96
-#define CONTAINER_BYTES 192
-
-/* The body may be far larger than --max-body, so its memory is limited before it is parsed. */
-static size_t
-estimate_parsed_size(const char *text, size_t len)
-{
-	size_t bytes = len;
-	bool quoted = false;
-
-	for (size_t i = 0; i < len; i++) {
-		if (text[i] == '\\')
-			i++;
-		else if (text[i] == '"')
-			quoted = !quoted;
-		else if (!quoted && (text[i] == ',' || text[i] == ':'))
-			bytes += VALUE_BYTES;
-		else if (!quoted && (text[i] == '[' || text[i] == '{'))
-			bytes += CONTAINER_BYTES;
-	}
-	return bytes;
-}
 
 static bool
 build_request(struct draft *draft)
@@ -55,7 +33,8 @@ build_request(struct draft *draft)
 		return draft_fail(draft, "NotFound", "%.80s: no such method", draft->method);
 	if (message_find(draft->body, draft->body_len, &message) != draft->body_len || message.kind != MESSAGE_CALL)
 		return draft_fail(draft, "Usage", "this route is for libzkq; use POST /v1/%s", draft->method);
-	if (estimate_parsed_size(message.json, message.json_len) > settings.max_expanded / 2)
+	/* The body may be far larger than --max-body, so its memory is limited before it is parsed. */
+	if (json_scan_memory(message.json, message.json_len) > settings.max_expanded / 2)
 		return draft_fail(draft, "TooLarge",
 		    "the request has too many values for zkq-web; split it, or raise the server's --max-body");
 	draft->request = message_parse(&message);
@@ -106,7 +85,7 @@ start_call(struct exchange *exchange, const char *method, json_t *request, excha
 {
 	if (exchange_is_stopping()) {
 		json_decref(request);
-		exchange_fail(exchange, "Overloaded", "zkq web is stopping");
+		exchange_fail(exchange, "Overloaded", "zkq-web is stopping");
 		return;
 	}
 	if (exchange->caller != CALLER_ACCESS_KEY && strcmp(method, "cluster.doctor") == 0)

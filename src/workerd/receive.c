@@ -126,7 +126,7 @@ merge_source(struct receiver *receiver, int number, const char *script)
 	struct manifest tree = { 0 };
 
 	select_source(receiver, number);
-	int error = returned_load(&receiver->tree, &tree, get_piece, receiver);
+	int error = returned_load(&receiver->tree, &tree, (struct manifest_budget){ 0 }, get_piece, receiver);
 	if (error != ZKQ_OK && receiver->tree.error == ZKQ_OK)
 		fail_source(receiver, error);
 	if (error == ZKQ_OK && script)

@@ -195,6 +195,45 @@ limit_memory(size_t bytes)
 	    ZKQ_OK);
 }
 
+/* Returns an array of 24 kB that takes almost 2 MiB when it is parsed. */
+static const char *
+make_dense_json(void)
+{
+	static char text[24010];
+	char *end = stpcpy(text, "[");
+
+	for (int i = 0; i < 8000; i++)
+		end = stpcpy(end, "{},");
+	strcpy(end, "{}]");
+	return text;
+}
+
+START_TEST(parsed_text_counts_as_memory)
+{
+	const char *dense = make_dense_json();
+	char task[25000];
+
+	snprintf(task, sizeof task, "{\"argv\":[\"a\"],\"lineage\":{\"a\":%s}}", dense);
+	ck_assert_int_eq(invoke("schedule.set", "{'name':'a','times':'@daily','zone':'UTC','task':%s}", task), ZKQ_OK);
+	kept_task = task;
+	for (int i = 0; i < 2; i++) {
+		submit_one();
+		finish(id, STATE_FAILED, 1, "", 1);
+	}
+	kept_task = NULL;
+	limit_memory(1 << 20);
+	ck_assert_int_eq(invoke("task.submit", "{'tasks':['%s'],'options':{'nice':1}}", dense), ZKQ_ESIZE);
+	ck_assert_int_eq(invoke("task.submit", "{'tasks':['{\\'after\\':%s}']}", dense), ZKQ_ESIZE);
+	ck_assert_int_eq(invoke("schedule.list", "{'brief':true}"), ZKQ_ESIZE);
+	limit_memory(3 << 20);
+	ck_assert_int_eq(invoke("task.get", "{'ids':['%s']}", id), ZKQ_ESIZE);
+	ck_assert_int_eq(invoke("task.wait", "{'ids':['%s']}", id), ZKQ_ESIZE);
+	ck_assert_int_eq(invoke("task.list", "{'scope':'all'}"), ZKQ_ESIZE);
+	limit_memory(8 << 20);
+	ck_assert_int_eq(invoke("task.get", "{'ids':['%s']}", id), ZKQ_OK);
+}
+END_TEST
+
 /* Returns the call, paused after its first items. */
 static struct zkq_call *
 start_large_dry_run(struct seen *seen)
@@ -535,5 +574,5 @@ main(void)
 	    call_continues_on_another_thread, interrupt_is_not_permanent, close_ends_all_calls,
 	    unreachable_means_nothing_was_sent, lost_reply_is_an_unknown_outcome,
 	    unanswered_write_is_an_unknown_outcome, callbacks_cannot_block, other_format_ends_calls,
-	    replies_outlive_later_reads);
+	    replies_outlive_later_reads, parsed_text_counts_as_memory);
 }

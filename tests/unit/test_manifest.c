@@ -241,6 +241,66 @@ START_TEST(forged_manifests_are_refused)
 }
 END_TEST
 
+START_TEST(unpacking_does_not_rely_on_the_parser)
+{
+	const struct manifest_entry forged[] = {
+		{ .path = "../x", .type = ENTRY_FILE, .data = "" },
+		{ .path = "a/../../x", .type = ENTRY_DIRECTORY },
+		{ .path = "../kept", .type = ENTRY_DELETED },
+		{ .path = "x", .type = ENTRY_FILE, .mode = 04755, .data = "" },
+		{ .path = "x", .type = ENTRY_DIRECTORY, .mode = 02755 },
+		{ .path = "x", .type = ENTRY_LINK },
+	};
+	struct manifest manifest = { 0 };
+	const char *base;
+
+	run("touch kept");
+	for (size_t i = 0; i < sizeof forged / sizeof *forged; i++) {
+		report = (struct manifest_report){ 0 };
+		manifest_add(&manifest, &forged[i]);
+		ck_assert(!unpack(&manifest) && report.status == MANIFEST_INVALID);
+	}
+	ck_assert_int_eq(manifest_open_parent(AT_FDCWD, "out/../kept", true, &base), -1);
+	run("test -e kept && test ! -e x && rmdir out");
+}
+END_TEST
+
+static bool
+charge(void *context, uint64_t bytes)
+{
+	int64_t *left = context;
+
+	*left -= (int64_t)bytes;
+	return *left >= 0;
+}
+
+START_TEST(loading_stays_within_its_budget)
+{
+	struct manifest manifest = { 0 };
+	char root[MANIFEST_SHA256_SIZE], path[16];
+	const int64_t budget = 100000;
+
+	for (int i = 0; i < 10000; i++) {
+		snprintf(path, sizeof path, "%05d", i);
+		manifest_add(&manifest, &(struct manifest_entry){ .path = path, .type = ENTRY_DIRECTORY });
+	}
+	store(&manifest, root);
+	manifest_free(&manifest);
+	report.budget = (struct manifest_budget){ charge, &(int64_t){ budget } };
+	ck_assert(!manifest_load(&manifest, root, NULL, get_piece, NULL, &report));
+	ck_assert_int_eq(report.status, MANIFEST_TOO_LARGE);
+	ck_assert_uint_le(manifest.count * sizeof *manifest.entries, budget);
+	manifest_free(&manifest);
+
+	report = (struct manifest_report){ 0 };
+	put_string(pieces, EMPTY_SHA256, FILE_LINE("a"));
+	put_string(pieces, "root", MANIFEST_MAGIC "i " EMPTY_SHA256 " a\ni " EMPTY_SHA256 " b\n");
+	ck_assert(!manifest_load(&manifest, "root", NULL, get_piece, NULL, &report));
+	ck_assert_str_eq(report.message, "the list of files repeats one of its parts");
+	manifest_free(&manifest);
+}
+END_TEST
+
 /* Whole pieces are not hashed again, which must not let a file pass with a checksum that is not its own. */
 START_TEST(the_checksum_of_a_large_file_cannot_be_forged)
 {
@@ -343,6 +403,8 @@ main(void)
 	tcase_add_test(tcase, a_tree_arrives_as_it_is_through_tar);
 	tcase_add_test(tcase, a_member_or_a_change_costs_little);
 	tcase_add_test(tcase, forged_manifests_are_refused);
+	tcase_add_test(tcase, unpacking_does_not_rely_on_the_parser);
+	tcase_add_test(tcase, loading_stays_within_its_budget);
 	tcase_add_loop_test(tcase, the_checksum_of_a_large_file_cannot_be_forged, 0, 2);
 	tcase_add_test(tcase, both_libraries_give_the_same_checksum);
 	tcase_add_test(tcase, unpacking_replaces_and_never_follows_a_link);

@@ -83,3 +83,26 @@ json_scan_has(const char *text, size_t len, const char *name)
 	}
 	return false;
 }
+
+/* The memory that Jansson needs for a value, and in addition for an array or an object. */
+#define VALUE_BYTES 96
+#define CONTAINER_BYTES 192
+
+size_t
+json_scan_memory(const char *text, size_t len)
+{
+	size_t bytes = len;
+	bool quoted = false;
+
+	for (size_t i = 0; i < len; i++) {
+		if (text[i] == '\\')
+			i++;
+		else if (text[i] == '"')
+			quoted = !quoted;
+		else if (!quoted && (text[i] == ',' || text[i] == ':'))
+			bytes += VALUE_BYTES;
+		else if (!quoted && (text[i] == '[' || text[i] == '{'))
+			bytes += CONTAINER_BYTES;
+	}
+	return bytes;
+}

@@ -27,3 +27,5 @@ bool json_scan_too_deep(const char *text, size_t len, int max);
  * safe, but may give either result. Allocates nothing, and may be called from any thread.
  */
 bool json_scan_has(const char *text, size_t len, const char *name);
+/* Estimates the bytes of memory that parsing the text would take, which can be a hundred times its length. */
+size_t json_scan_memory(const char *text, size_t len);

@@ -106,7 +106,7 @@ account_memory(struct zkq_call *call)
 		set_pooled(call, 0);
 	} else if (expanded > most) {
 		call->failure = call_fail(call, ZKQ_ESIZE,
-		    "the request expands to more than %llu MiB; split it, or, if it goes through zkq web, raise the "
+		    "the request expands to more than %llu MiB; split it, or, if it goes through zkq-web, raise the "
 		    "server's --max-body",
 		    (unsigned long long)(most >> 20));
 	} else if (bytes <= call->pooled_bytes || has_room_in_pool(call, bytes)) {
@@ -172,6 +172,9 @@ call_fail(struct zkq_call *call, int error, const char *format, ...)
 {
 	va_list list;
 
+	/* The failure is the result of the call, so its message must stay. */
+	if (call->failure && get_string(call->error, "message"))
+		return error;
 	va_start(list, format);
 	char *message = xvasprintf(format, list);
 	va_end(list);

@@ -26,6 +26,7 @@
 #include "core/tree/worker.h"
 #include "lib/handle/connect.h"
 #include "lib/handle/error.h"
+#include "lib/handle/parse.h"
 #include "lib/reader/describe.h"
 #include "lib/reader/locate.h"
 #include "lib/reader/members.h"
@@ -70,6 +71,7 @@ struct chunk {
 	struct tree_snapshot *snapshot;
 	inspect_fn *inspect;
 	void *context;
+	uint64_t definition_bytes; /* see call_count_definition() */
 	bool denied;
 	bool moved; /* in this round, a task was found in its segment, but then ended or was renamed */
 };
@@ -198,11 +200,15 @@ describe_inbox_task(struct chunk *chunk, struct lookup *lookup)
 static void
 on_result(void *context, const struct zk_reply *reply)
 {
-	struct lookup *lookup = &((struct chunk *)context)->lookups[reply->arg];
+	struct chunk *chunk = context;
+	struct lookup *lookup = &chunk->lookups[reply->arg];
 
+	if (chunk->call->failure)
+		return;
 	lookup->place = PLACE_RESULT;
 	lookup->found.node = reply->node;
 	lookup->found.object = describe_ended(reply);
+	call_count_definition(chunk->call, lookup->found.object, &chunk->definition_bytes);
 }
 
 static void
@@ -692,6 +698,8 @@ complete(struct chunk *chunk, struct lookup *lookup)
 		describe_inbox_task(chunk, lookup);
 	else if (lookup->place == PLACE_SEGMENT)
 		describe_live_task(chunk, lookup);
+	if (lookup->place != PLACE_RESULT)
+		call_count_definition(chunk->call, lookup->found.object, &chunk->definition_bytes);
 	lookup->found.snapshot = chunk->snapshot;
 	if (chunk->inspect)
 		chunk->inspect(chunk->call, &lookup->found, chunk->context);

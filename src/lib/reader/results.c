@@ -21,6 +21,7 @@
 #include "core/model/retry.h"
 #include "core/util/alloc.h"
 #include "core/util/array.h"
+#include "lib/handle/parse.h"
 #include "lib/reader/describe.h"
 #include "lib/reader/retry_key.h"
 
@@ -29,6 +30,8 @@
 #define BATCH_MAX 4000
 /* The most matches that are held back with their objects, of several kB each. Further ones are read a second time. */
 #define OBJECTS_MAX 10000
+#define HELD_DIVISOR 8 /* their definitions may take this part of the memory of a call */
+#define PAGE_MAX 1000  /* matches that are completed together; they fit in memory even with a large environment each */
 /* The handle forgets the summaries that no search has used for this long, such as those of removed segments. */
 #define SUMMARIES_KEPT_MS 600000
 #define PROGRESS_MS 500 /* the interval between progress items, and the time before the first */
@@ -79,6 +82,8 @@ struct scan {
 	json_t *dismissals;             /* by queue: a set of tokens */
 	int64_t too_old_zxid;           /* this zxid is known to precede filter->since_ms */
 	int64_t unread_zxid, unread_ms; /* no result of the parents after the current batch is newer than these */
+	uint64_t held_bytes;            /* of the definitions from describe_early() */
+	uint64_t definition_bytes;      /* since the last page; see call_count_definition() */
 };
 
 /* ---- summaries ---- */
@@ -339,6 +344,20 @@ is_dismissed(const struct scan *scan, const struct task_id *id)
 	    (token_is_member(id->token, job, NULL) && json_object_get(tokens, job));
 }
 
+/* Returns a new object for a match that is held back, or NULL if it must be read a second time. */
+static json_t *
+describe_early(struct scan *scan, const struct zk_reply *reply)
+{
+	if (scan->match_count == 0)
+		scan->held_bytes = 0;
+	if (scan->match_count >= OBJECTS_MAX ||
+	    scan->held_bytes > scan->search->call->handle->call_memory / HELD_DIVISOR)
+		return NULL;
+	json_t *task = describe_ended(reply);
+	scan->held_bytes += estimate_memory(json_object_get(task, "task"));
+	return task;
+}
+
 /* Keeps the result if it matches. reply has its record, or is NULL. */
 static void
 examine(struct scan *scan, struct found_result result, const struct zk_reply *reply)
@@ -360,8 +379,8 @@ examine(struct scan *scan, struct found_result result, const struct zk_reply *re
 	search->matching++;
 	if (search->wanted == 0)
 		return;
-	if (reply && search->kind != SEARCH_FAILURES && scan->match_count < OBJECTS_MAX)
-		result.task = describe_ended(reply);
+	if (reply && search->kind != SEARCH_FAILURES)
+		result.task = describe_early(scan, reply);
 	*(struct found_result *)array_add(&scan->matches, &scan->match_count, &scan->match_room, sizeof result) =
 	    result;
 }
@@ -412,15 +431,16 @@ visit_parent(struct scan *scan, struct parent *parent)
 static void
 on_detail(void *context, const struct zk_reply *reply)
 {
-	const struct scan *scan = context;
+	struct scan *scan = context;
 	struct found_result *match = &scan->matches[reply->arg];
 
 	if (reply->node.kind == NODE_LABEL) {
 		const struct task_id retried_as = retry_key_read(reply, &match->id);
 
 		put_id(match->task, "retried_as", &retried_as);
-	} else if (reply->rc == RC_OK) {
+	} else if (reply->rc == RC_OK && !scan->search->call->failure) {
 		match->task = describe_ended(reply);
+		call_count_definition(scan->search->call, match->task, &scan->definition_bytes);
 	}
 }
 
@@ -436,6 +456,7 @@ read_details(struct scan *scan, int count)
 			fetch_result(call, i, &matches[i]);
 	const int error = call_read(call, on_detail, scan);
 
+	scan->definition_bytes = 0;
 	if (error != ZKQ_OK)
 		return error;
 	for (int i = 0; i < count; i++)
@@ -498,7 +519,7 @@ pass_matches(struct scan *scan, int64_t since_ms)
 	if (ready && scan->search->wanted)
 		qsort_r(scan->matches, (size_t)scan->match_count, sizeof *scan->matches, compare_matches, scan->search);
 	while (error == ZKQ_OK && ready && scan->search->wanted) {
-		const int count = (int)MIN(MIN(ready, BATCH_MAX), scan->search->wanted);
+		const int count = (int)MIN(MIN(ready, PAGE_MAX), scan->search->wanted);
 
 		error = pass_page(scan, count);
 		ready -= count;

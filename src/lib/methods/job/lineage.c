@@ -15,6 +15,7 @@
 #include "codec/json.h"
 #include "core/util/alloc.h"
 #include "lib/definition/definition.h"
+#include "lib/handle/parse.h"
 #include "lib/methods/store/input.h"
 
 #define ROWS_MAX 500      /* the table stays in the result of the job; its last row takes all further stages */
@@ -125,6 +126,7 @@ add_stage(struct zkq_call *call, const char *queue, json_t *stage, const json_t 
 	const bool is_expanded = json_object_get(task, "index") != NULL;
 	const bool has_own_files = json_object_get(task, "send_each") != NULL;
 	struct own_files files = { .call = call, .digests = digests };
+	const uint64_t bytes_before = call->json_bytes;
 	char hex[SHA256_HEX_SIZE];
 	size_t position = 0;
 
@@ -154,6 +156,7 @@ add_stage(struct zkq_call *call, const char *queue, json_t *stage, const json_t 
 		job_stage_visit_specs(paths, add_own_files, &files);
 	}
 	manifest_free(&files.all);
+	call->json_bytes = bytes_before;
 	return error == ZKQ_OK ? call_check_memory(call) : error;
 }
 
@@ -389,9 +392,8 @@ lineage_load_stages(struct zkq_call *call, const char *queue, const json_t *line
 		if (error == ZKQ_OK)
 			error = call_check_memory(call);
 	}
-	json_t *stages = error == ZKQ_OK && text ? parse_json_bytes(text, used, JSON_ALLOW_NUL, NULL) : NULL;
+	json_t *stages = error == ZKQ_OK && text ? call_parse_json(call, text, used, JSON_ALLOW_NUL) : NULL;
 
 	free(text);
-	call->json_bytes += estimate_memory(stages);
 	return stages;
 }

@@ -18,13 +18,13 @@
 #include "core/util/utf8.h"
 #include "lib/handle/method.h"
 #include "lib/methods/output/returned.h"
+#include "lib/methods/store/input.h"
 #include "lib/reader/describe.h"
 #include "lib/reader/get.h"
 #include "lib/reader/select.h"
 
 #define DATA_ITEM_BYTES (128 * 1024) /* a slow consumer has no more than this waiting for it */
 #define REMEMBERED_MAX (64 * 1024)
-#define MANIFEST_GROWTH 4 /* the memory for a manifest, relative to its text */
 
 struct reading {
 	struct zkq_call *call;
@@ -74,9 +74,7 @@ get_text(void *context, const char *sha256, size_t *len)
 	/* task.files usually follows task.manifest. */
 	if (!text && *len <= REMEMBERED_MAX)
 		*last = json_pack("{so}", key, json_stringn_nocheck(reading->piece, *len));
-	reading->call->json_bytes += MANIFEST_GROWTH * *len;
-	reading->tree.error = call_check_memory(reading->call);
-	return reading->tree.error == ZKQ_OK ? reading->piece : NULL;
+	return reading->piece;
 }
 
 /* Reads the manifest. Call close_tree() even after an error. */
@@ -91,7 +89,7 @@ open_tree(struct reading *reading, struct store_client *store, const json_t *tas
 		    .bytes = (uint64_t)get_count(task, "files_bytes"),
 		    .attempt = (int)get_count(task, "attempt") },
 		.piece = xmalloc(PIECE_MAX) };
-	return returned_load(&reading->tree, &reading->manifest, get_text, reading);
+	return returned_load(&reading->tree, &reading->manifest, input_budget(store->call), get_text, reading);
 }
 
 static void

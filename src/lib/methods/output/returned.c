@@ -143,15 +143,18 @@ returned_check(const struct returned_tree *tree, const struct manifest_report *r
 
 	if (tree->error != ZKQ_OK || report->status == MANIFEST_OK)
 		return tree->error;
+	if (tree->store->call->failure)
+		return tree->store->call->failure;
 	utf8_copy(report->message, strlen(report->message), text, sizeof text);
 	snprintf(tree->store->why, sizeof tree->store->why, "cannot read its files: %s", text);
 	return ZKQ_EDAMAGED;
 }
 
 int
-returned_load(struct returned_tree *tree, struct manifest *manifest, piece_get_fn *get, void *context)
+returned_load(struct returned_tree *tree, struct manifest *manifest, struct manifest_budget budget, piece_get_fn *get,
+    void *context)
 {
-	struct manifest_report report = { 0 };
+	struct manifest_report report = { .budget = budget };
 
 	/* Readers rely on the size in the result when they check their free space. */
 	if (!sha256_ok(tree->root))

@@ -35,6 +35,7 @@ int returned_get_piece(struct returned_tree *tree, const char *sha256, char *buf
  * Reads the manifest into an empty one, which the caller frees even after an error. get must set tree->error if it
  * fails, as returned_get_piece() does.
  */
-int returned_load(struct returned_tree *tree, struct manifest *manifest, piece_get_fn *get, void *context);
+int returned_load(struct returned_tree *tree, struct manifest *manifest, struct manifest_budget budget,
+    piece_get_fn *get, void *context);
 /* Returns the error for the report of a function of manifest.h that has read from the tree, or ZKQ_OK. */
 int returned_check(const struct returned_tree *tree, const struct manifest_report *report);

@@ -12,6 +12,7 @@
 
 #include "core/util/alloc.h"
 #include "lib/methods/output/returned.h"
+#include "lib/methods/store/input.h"
 
 #define SAMPLE_SIZE 100 /* sources of one stage */
 
@@ -32,7 +33,9 @@ static int
 read_tree(struct probe *probe, bool with_contents)
 {
 	struct manifest manifest = { 0 };
-	int error = returned_load(&probe->tree, &manifest, get_piece, probe);
+	struct zkq_call *call = probe->tree.store->call;
+	const uint64_t bytes_before = call->json_bytes;
+	int error = returned_load(&probe->tree, &manifest, input_budget(call), get_piece, probe);
 	const char *last = "";
 	size_t len;
 
@@ -43,6 +46,7 @@ read_tree(struct probe *probe, bool with_contents)
 			last = entry->extents[i].piece;
 		}
 	manifest_free(&manifest);
+	call->json_bytes = bytes_before;
 	return error;
 }
 

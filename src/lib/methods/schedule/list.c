@@ -482,6 +482,7 @@ describe_schedules(struct zkq_call *call, struct schedule_query query, json_t **
 	struct reading reading = { .call = call, .query = query };
 	int error = read_names(&reading);
 	const bool complete = !query.most || reading.count <= query.most;
+	uint64_t records_bytes = 0;
 
 	*array = json_array();
 	if (error == ZKQ_OK && complete)
@@ -499,7 +500,11 @@ describe_schedules(struct zkq_call *call, struct schedule_query query, json_t **
 			describe_schedule(&reading, item, schedule);
 		if (json_object_get(item, "upcoming"))
 			call->json_bytes += estimate_memory(json_object_get(item, "upcoming"));
-		error = query.upcoming ? call_check_memory(call) : call_yield(call);
+		/* A watched call does not keep the records, so its lower limit does not apply to them. */
+		records_bytes += estimate_memory(json_object_get(item, "schedule"));
+		if (records_bytes > call->handle->call_memory)
+			call->json_bytes += records_bytes;
+		error = call_check_memory(call);
 		if (error == ZKQ_OK && get_string(item, "follows") && query.history > 0)
 			error = describe_following(&reading, item, schedule);
 	}

@@ -73,13 +73,16 @@ report_packing(const struct upload *upload, const struct manifest_report *report
 static int
 upload_archive(struct upload *upload, const char *data, size_t len, json_t *task)
 {
-	struct manifest_report report = { 0 };
+	struct zkq_call *call = upload->client.call;
+	const uint64_t bytes_before = call->json_bytes;
+	struct manifest_report report = { .budget = input_budget(call) };
 	struct manifest manifest = { 0 };
 	const int error = tar_read(&manifest, data, len, upload_contents, upload, &report)
 	    ? upload_end_tree(upload, &manifest, task)
 	    : report_packing(upload, &report, ZKQ_EINVAL);
 
 	manifest_free(&manifest);
+	call->json_bytes = bytes_before;
 	return error;
 }
 

@@ -252,6 +252,23 @@ upload_end_tree(struct upload *upload, const struct manifest *manifest, json_t *
 
 /* ---- reading trees ---- */
 
+static bool
+charge_call(void *context, uint64_t bytes)
+{
+	struct zkq_call *call = context;
+
+	call->json_bytes += bytes;
+	/* The caller would take a timeout or a cancellation for a damaged manifest. Its next request notices them. */
+	call_check_memory(call);
+	return call->failure == ZKQ_OK;
+}
+
+struct manifest_budget
+input_budget(struct zkq_call *call)
+{
+	return (struct manifest_budget){ charge_call, call };
+}
+
 struct download {
 	struct store_client *client;
 	bool keeps; /* postpone the deletion of each piece */
@@ -281,6 +298,8 @@ static int
 finish_download(struct download *download, const struct manifest_report *report)
 {
 	free(download->piece);
+	if (download->client->call->failure)
+		return download->client->call->failure;
 	if (download->error || report->status == MANIFEST_OK)
 		return download->error;
 	snprintf(download->client->why, sizeof download->client->why, "%s", report->message);
@@ -292,7 +311,7 @@ sent_load(struct zkq_call *call, const char *queue, const json_t *task, struct m
 {
 	struct store_client client;
 	struct download download = { .client = &client };
-	struct manifest_report report = { 0 };
+	struct manifest_report report = { .budget = input_budget(call) };
 
 	store_client_init(&client, call, queue, STORE_READ);
 	manifest_load_sent(manifest, task, download_piece, &download, &report);
@@ -363,7 +382,8 @@ static int
 check_tree(struct store_client *client, const json_t *input)
 {
 	struct download download = { .client = client, .keeps = true };
-	struct manifest_report report = { 0 };
+	struct manifest_report report = { .budget = input_budget(client->call) };
+	const uint64_t bytes_before = client->call->json_bytes;
 	struct manifest manifest = { 0 };
 	const char *previous = "";
 
@@ -375,6 +395,7 @@ check_tree(struct store_client *client, const json_t *input)
 				error = store_has_piece(client, entry->extents[i].piece);
 	}
 	manifest_free(&manifest);
+	client->call->json_bytes = bytes_before;
 	return error;
 }
 
@@ -518,7 +539,7 @@ read_file(struct zkq_call *call, const json_t *request)
 	struct store_client client;
 	struct download download = { .client = &client };
 	struct piece_cache cache = { .get = download_piece, .context = &download };
-	struct manifest_report report = { 0 };
+	struct manifest_report report = { .budget = input_budget(call) };
 	struct manifest manifest = { 0 };
 	size_t len;
 	FILE *out = xcheck(open_memstream(&data, &len));

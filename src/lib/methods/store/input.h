@@ -45,6 +45,11 @@ bool input_is(const json_t *input, enum input_kind kind);
 /* Reads the piece list of an input into the arena of the call. Returns as the functions of client.h do. */
 int input_read_pieces(struct store_client *client, const json_t *input, struct piece **pieces, int *count);
 /*
+ * Returns a budget that adds to call->json_bytes, and makes the call fail at its memory limit. A method that reads many
+ * manifests, one after another, restores json_bytes when it frees each.
+ */
+struct manifest_budget input_budget(struct zkq_call *call);
+/*
  * Like manifest_load_sent(), with the store of a queue. Gives ZKQ_ENOENT or ZKQ_EDAMAGED if the manifest is lost or
  * invalid.
  */

@@ -13,6 +13,7 @@
 #include "core/util/json_scan.h"
 #include "lib/handle/connect.h"
 #include "lib/handle/error.h"
+#include "lib/handle/parse.h"
 #include "lib/handle/requests.h"
 #include "lib/reader/get.h"
 #include "lib/reader/locate.h"
@@ -35,7 +36,7 @@ static const struct kind {
 
 /* Returns the task as a new object that may be changed, or NULL if it certainly has no valid dependencies. */
 static json_t *
-copy_as_object(json_t *task)
+copy_as_object(struct zkq_call *call, json_t *task)
 {
 	const char *text = json_string_value(task);
 
@@ -43,7 +44,7 @@ copy_as_object(json_t *task)
 		return json_copy(task);
 	for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++)
 		if (json_scan_has(text, json_string_length(task), kinds[i].field))
-			return parse_json_bytes(text, json_string_length(task), JSON_REJECT_DUPLICATES, NULL);
+			return call_parse_json(call, text, json_string_length(task), JSON_REJECT_DUPLICATES);
 	return NULL;
 }
 
@@ -103,7 +104,7 @@ dependencies_find(struct zkq_call *call, const json_t *tasks, json_t *found)
 	int error = ZKQ_OK;
 
 	EACH_ITEM (task, tasks) {
-		json_auto_t *object = copy_as_object(task);
+		json_auto_t *object = copy_as_object(call, task);
 
 		for (const struct kind *kind = kinds; kind < kinds + KINDS; kind++)
 			EACH_ITEM (id, json_object_get(object, kind->field))
@@ -196,7 +197,7 @@ int
 dependencies_expand(struct zkq_call *call, json_t *tasks, size_t index, const json_t *found)
 {
 	json_t *given = json_array_get(tasks, index);
-	json_auto_t *task = json_object_size(found) ? copy_as_object(given) : NULL;
+	json_auto_t *task = json_object_size(found) ? copy_as_object(call, given) : NULL;
 	size_t awaited = 0, received = 0;
 	int error = ZKQ_OK;
 

@@ -12,6 +12,7 @@
 #include "lib/definition/definition.h"
 #include "lib/handle/connect.h"
 #include "lib/handle/method.h"
+#include "lib/handle/parse.h"
 #include "lib/methods/store/attach.h"
 #include "lib/methods/task/dependencies.h"
 #include "lib/methods/task/receive.h"
@@ -167,7 +168,7 @@ apply_layers(struct zkq_call *call, json_t *tasks)
 		if (json_array_size(layers) == 0 && !json_object_get(task, "directives"))
 			continue;
 		json_auto_t *object = json_is_string(task)
-		    ? parse_json_bytes(json_string_value(task), json_string_length(task), JSON_REJECT_DUPLICATES, NULL)
+		    ? call_parse_json(call, json_string_value(task), json_string_length(task), JSON_REJECT_DUPLICATES)
 		    : json_incref(task);
 		if (!json_is_object(object)) {
 			put_int(call->error, "index", (int64_t)i);

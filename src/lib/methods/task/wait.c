@@ -9,6 +9,7 @@
 
 #include "core/util/alloc.h"
 #include "core/util/array.h"
+#include "lib/handle/parse.h"
 #include "lib/handle/submission.h"
 #include "lib/reader/describe.h"
 #include "lib/reader/members.h"
@@ -45,6 +46,7 @@ struct waiter {
 	int64_t progress_ms; /* when the records of jobs may be read again */
 	int error;
 	bool tree_checked;
+	uint64_t definition_bytes; /* of the items that the caller has not received; see call_count_definition() */
 };
 
 static bool
@@ -59,10 +61,13 @@ is_satisfied(const struct waiter *waiter)
 static void
 emit_end(struct waiter *waiter, json_t *item)
 {
-	if (is_satisfied(waiter)) {
+	if (is_satisfied(waiter) || waiter->call->failure) {
 		json_decref(item);
 		return;
 	}
+	if (json_array_size(waiter->call->items) == 0)
+		waiter->definition_bytes = 0;
+	call_count_definition(waiter->call, item, &waiter->definition_bytes);
 	waiter->emitted++;
 	call_emit(waiter->call, item);
 }

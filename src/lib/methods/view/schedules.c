@@ -18,6 +18,7 @@
 #include "core/tree/job.h"
 #include "core/tree/waiting.h"
 #include "lib/methods/schedule/list.h"
+#include "lib/methods/store/input.h"
 #include "lib/methods/view/failures.h"
 #include "lib/methods/view/row.h"
 #include "lib/reader/describe.h"
@@ -376,6 +377,19 @@ emit_brief(struct zkq_call *call, json_t *schedules)
 }
 
 static int
+put_yaml(struct zkq_call *call, json_t *item)
+{
+	const uint64_t bytes_before = call->json_bytes;
+	char *yaml = describe_as_yaml(item, input_budget(call));
+
+	if (!call->failure)
+		put_string(item, "yaml", yaml);
+	free(yaml);
+	call->json_bytes = bytes_before + estimate_memory(json_object_get(item, "yaml"));
+	return call_check_memory(call);
+}
+
+static int
 run_list(struct zkq_call *call, const json_t *request)
 {
 	const bool brief = get_bool(request, "brief");
@@ -399,11 +413,8 @@ run_list(struct zkq_call *call, const json_t *request)
 	if (error == ZKQ_OK && brief)
 		error = emit_brief(call, items);
 	EACH_ITEM (item, brief ? NULL : items) {
-		char *yaml =
-		    get_bool(request, "yaml") && !get_string(item, "invalid_reason") ? describe_as_yaml(item) : NULL;
-
-		put_string(item, "yaml", yaml);
-		free(yaml);
+		if (error == ZKQ_OK && get_bool(request, "yaml") && !get_string(item, "invalid_reason"))
+			error = put_yaml(call, item);
 		call_emit(call, json_incref(item));
 	}
 	json_decref(items);
