@@ -78,7 +78,7 @@ access_check_site(struct exchange *exchange)
 
 	if (!host || !access_find_root(host))
 		return exchange_fail(exchange, "Forbidden",
-		    "unknown host name '%.100s'; to allow it, start zkq web with --allow-host", host ? host : "");
+		    "unknown host name '%.100s'; to allow it, start zkq-web with --allow-host", host ? host : "");
 	if (origin && !is_own_origin(origin, host))
 		return exchange_fail(exchange, "Forbidden",
 		    "requests from the origin '%.100s' are not allowed; a proxy must pass on the Host header", origin);
@@ -253,7 +253,7 @@ on_tree_keys(struct exchange *exchange, json_t *reply)
 	}
 	if (json_array_size(keys) == 0)
 		exchange_fail(exchange, "Unauthorized",
-		    "the tree has no access keys; use the key in the link of zkq web as the bearer token");
+		    "the tree has no access keys; use the key in the link of zkq-web as the bearer token");
 	else if (!identity.key)
 		exchange_fail(exchange, "Unauthorized", "the bearer token is not an access key of this tree");
 	else if (exchange->caller == CALLER_BROWSER && !suits_console)
@@ -305,7 +305,7 @@ authenticate_key(struct exchange *exchange, const char *token, access_granted_fn
 	if (!parse_keys(token, check)) {
 		exchange_fail(exchange, "Unauthorized",
 		    "the bearer token is neither an access key (digest:NAME:SECRET) nor the key in the link "
-		    "of zkq web");
+		    "of zkq-web");
 		return;
 	}
 	const struct identity identity = { .keys = check->keys, .by = check->by, .flags = find_flags(exchange) };

@@ -167,7 +167,7 @@ on_reply(void *context, int error, json_t *reply)
 	exchange->result = error;
 	session_check_reply(exchange->session, reply);
 	if (stopping && error == ZKQ_ECANCELLED)
-		put_string(json_object_get(reply, "error"), "message", "zkq web is stopping");
+		put_string(json_object_get(reply, "error"), "message", "zkq-web is stopping");
 	if (exchange->http)
 		exchange->next_step(exchange, reply);
 	else
@@ -185,7 +185,7 @@ exchange_call(struct exchange *exchange, const char *method, json_t *request, ex
 	if (exchange->call)
 		return;
 	exchange->result = ZKQ_ECANCELLED;
-	json_auto_t *reply = make_error("Overloaded", "zkq web is stopping");
+	json_auto_t *reply = make_error("Overloaded", "zkq-web is stopping");
 	next_step(exchange, reply);
 }
 
@@ -276,7 +276,7 @@ exchange_pass_error(struct exchange *exchange, const json_t *object)
 	json_auto_t *reply = json_pack("{ss sO sO*}", "schema", "zkq.error/1", "error", error, "items",
 	    json_object_get(object, "items"));
 	if (has_string(error, "code", "ReadOnly"))
-		put_string(error, "hint", "restart zkq web with --allow-actions, or use an access key as bearer token");
+		put_string(error, "hint", "restart zkq-web with --allow-actions, or use an access key as bearer token");
 	exchange_reply(exchange, reply_status(reply), reply);
 	return true;
 }

@@ -217,7 +217,7 @@ class Tasks(unittest.TestCase):
             self.assertEqual((response.readline()[:4], response.readline()), (b"zkq:", b"early\n"))
             self.assertEqual(web.terminate(), 0)
             rest, polled = Response(response), Response(poll.getresponse())
-            self.assertRegex(rest.body, rb"cannot follow the task \(zkq web is stopping\), exit code 125\n$")
+            self.assertRegex(rest.body, rb"cannot follow the task \(zkq-web is stopping\), exit code 125\n$")
             self.assertEqual((rest.complete, polled.status, polled.code), (False, 503, "Cancelled"))
             run.close()
             poll.close()
