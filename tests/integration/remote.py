@@ -256,6 +256,68 @@ class Trust(Case):
         self.assertTrue(events.read(4096))
 
 
+class ForgedReplies(Case):
+    def relay(self, changes):
+        """Returns the URL of a server that passes calls on to zkq-web, and replaces texts in the replies."""
+        web = self.web
+
+        class Relay(http.server.BaseHTTPRequestHandler):
+            def do_POST(self):
+                request = self.rfile.read(int(self.headers["Content-Length"]))
+                with contextlib.closing(web.send("POST", self.path, request)) as connection:
+                    reply = connection.getresponse()
+                    body = reply.read()
+                for old, new in changes.items():
+                    body = body.replace(old.encode(), new.encode())
+                self.send_response(reply.status)
+                self.send_header("Content-Type", reply.getheader("Content-Type"))
+                self.end_headers()
+                self.wfile.write(body)
+
+            def log_message(self, *_):
+                pass
+        return "http://127.0.0.1:%d" % self.enterContext(listen(Relay))
+
+    def test_server_chooses_no_path_or_mode(self):
+        self.serve()
+        home, changes = self.cluster.folder + "/home", {}
+        url = self.relay(changes)
+        os.makedirs(home + "/project")
+        command = "--return=out", "--shell=mkdir out; cd out; echo 1 >a; echo 2 >b"
+        task = self.expect(self.zkq("submit", "--wait", *command), 0).strip()
+        write(self.cluster.folder + "/job.sh", "#!/bin/sh\n", 0o755)
+        self.expect(self.zkq("cron", "set", "yearly", "--at=@yearly", "--tz=UTC", "./job.sh"), 0)
+
+        def refused(old, new, message, *arguments):
+            changes.clear()
+            changes[old] = new
+            status, _, errors = self.zkq(*arguments, cwd=home + "/project", ZKQ_URL=url)
+            self.assertGreater(status, 0, (new, errors))
+            self.assertIn(message, errors)
+            self.assertEqual([name for _, _, names in os.walk(home) for name in names], [], new)
+
+        for old, new in (("out/a", "out/../../a"), ("out/a", home + "/a"), ("out/a", "out/b"), ("out/a", "out/c"),
+                         ("out/b", "out/a/b"), ('"mode":420', '"mode":2541'), ('"mode":493', '"mode":1023'),
+                         ('"file"', '"link"'), ('"type"', '"other"'), ('"path"', '"other"'), ('"size":2', '"size":-2')):
+            refused(old, new, "invalid list of files", "get", "--trust-file", task)
+        refused("out/a", "out/../../a", "invalid list of files", "run", *command)
+        refused('"out', '"bin', "was not requested", "run", "--array=1", *command)
+        refused('"yearly"', '"../../yearly"', "leads out of the directory", "cron", "export", "all.yaml")
+        changes.clear()
+        self.expect(self.zkq("run", "--array=1", *command, cwd=home + "/project", ZKQ_URL=url), 0)
+        self.assertEqual(read(home + "/project/out/b"), "2\n")
+
+
+class Limits(Case):
+    def test_advice_about_the_server_is_not_a_command(self):
+        """zkq adds --url to the commands that a message proposes."""
+        self.serve(workers=0)
+        write(self.cluster.folder + "/commands", "".join("echo %d\n" % number for number in range(5000)))
+        variables = ["--env=V%d=1" % number for number in range(1000)]
+        outcome = self.zkq("submit", "--url", self.web.url, "--dry-run", "--commands=commands", *variables)
+        self.expect(outcome, 65, "if it goes through zkq-web, raise the server's --max-body")
+
+
 class Outages(Case):
     def lose_reply(self, arguments, has_run):
         """Kills the server after it has run a request, whose reply the client does not get."""

@@ -302,14 +302,18 @@ download(struct work *work)
 	return code;
 }
 
-/* Checks the free space, and makes the directories writable. */
+/* Checks the entries and the free space, and makes the directories writable. */
 static int
 prepare(struct work *work)
 {
 	const struct delivery *delivery = work->delivery;
+	struct manifest_report report = { 0 };
 	uint64_t files = 0;
 
 	EACH_CHANGE (change, delivery) {
+		if (!manifest_check_entry(change->entry, &report))
+			return cli_fail(EXIT_IO, "OutputIncomplete", delivery->id, false,
+			    "%s: %s, so nothing was written", TASK_ID(delivery->ended), report.message);
 		if (change->decision != DECISION_WRITE)
 			continue;
 		const char *path = change->entry->path, *slash = strrchr(path, '/');

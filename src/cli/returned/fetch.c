@@ -16,25 +16,61 @@
 
 #define NS_PER_S 1000000000
 
+/* Returns 0, which is no valid type, for an unknown name. */
+static enum entry_type
+parse_type(const json_t *item)
+{
+	if (has_string(item, "type", "file"))
+		return ENTRY_FILE;
+	if (has_string(item, "type", "directory"))
+		return ENTRY_DIRECTORY;
+	if (has_string(item, "type", "link"))
+		return ENTRY_LINK;
+	return has_string(item, "type", "deleted") ? ENTRY_DELETED : 0;
+}
+
 static void
 on_entry(void *manifest, json_t *item)
 {
 	const int64_t ns = get_int(item, "mtime_ns", 0), rest = (ns % NS_PER_S + NS_PER_S) % NS_PER_S;
 	size_t len;
 	struct manifest_entry entry = { .path = get_bytes(item, "path", &len),
-		/* The other types are the initials of their names. */
-		.type =
-		    has_string(item, "type", "deleted") ? ENTRY_DELETED : (enum entry_type)get_string(item, "type")[0],
+		.type = parse_type(item),
 		.flags = get_bool(item, "unchanged") ? ENTRY_UNCHANGED : 0,
 		.mode = (mode_t)get_count(item, "mode"),
-		.mtime = { .tv_sec = (ns - rest) / NS_PER_S, .tv_nsec = rest },
+		.mtime = { .tv_sec = ns / NS_PER_S - (ns % NS_PER_S < 0), .tv_nsec = rest },
 		.size = (uint64_t)get_count(item, "size"),
 		.link = get_bytes(item, "target", &len),
 		.history = xstrdup(get_string(item, "history")) };
 
+	if (!entry.path)
+		entry.path = xstrdup("");
 	snprintf(entry.checksum, sizeof entry.checksum, "%s", get_string_or(item, "sha256", ""));
 	manifest_add(manifest, &entry);
 	manifest_free_entry(&entry);
+}
+
+/*
+ * With a URL, the entries come from another machine, so they get the validation of manifest_parse() here. They must
+ * already be in order, because files are requested by their positions.
+ */
+static int
+validate_entries(const char *id, struct manifest *manifest, bool is_silent)
+{
+	struct manifest_report report = { 0 };
+
+	for (size_t i = 1; i < manifest->count; i++)
+		if (manifest_compare(manifest->entries[i - 1].path, manifest->entries[i].path) >= 0)
+			manifest_fail(&report, MANIFEST_INVALID, "'%.300s' is repeated or out of order",
+			    manifest->entries[i].path);
+	if (manifest_sort(manifest, &report))
+		return 0;
+	if (is_silent)
+		return EXIT_NO;
+	return cli_fail(EXIT_NO, "OutputIncomplete", id, false,
+	    "%s: the server has sent an invalid list of files, so nothing was written: %s; check that the URL is "
+	    "that of your cluster",
+	    id, report.message);
 }
 
 json_t *
@@ -55,7 +91,7 @@ fetch_returned(const json_t *ended, struct manifest *returned, bool is_silent)
 	json_t *reply;
 
 	if (cli_try("task.manifest", fetch_request(ended), on_entry, returned, &reply) == ZKQ_OK)
-		return 0;
+		return validate_entries(id, returned, is_silent);
 	json_t *error = json_object_get(reply, "error");
 	if (is_silent)
 		return EXIT_NO;

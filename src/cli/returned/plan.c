@@ -112,9 +112,14 @@ int
 delivery_open(const struct delivery *delivery, const char *path, size_t limit, struct place *place)
 {
 	const int flags = O_PATH | O_DIRECTORY | O_CLOEXEC;
-	int fd = openat(delivery->directory_fd, ".", flags);
 
 	*place = (struct place){ 0 };
+	/* O_NOFOLLOW does not stop "..". */
+	if (!path_is_valid(path)) {
+		errno = EINVAL;
+		return -1;
+	}
+	int fd = openat(delivery->directory_fd, ".", flags);
 	for (const char *slash; fd >= 0 && place->name_at < limit && (slash = strchr(path + place->name_at, '/'));) {
 		const size_t len = (size_t)(slash - path);
 		char *name = xstrndup(path + place->name_at, len - place->name_at);

@@ -22,8 +22,9 @@
 #include "codec/task_fields.h"
 #include "core/util/alloc.h"
 
-#define PATHS_SHOWN 10    /* in the messages of one kind */
-#define WILDCARDS_MAX 100 /* each costs a listing in the search for remaining files */
+#define TEMPLATE_MARKS "${}" /* the text outside these is the same for all members */
+#define PATHS_SHOWN 10       /* in the messages of one kind */
+#define WILDCARDS_MAX 100    /* each costs a listing in the search for remaining files */
 
 static struct {
 	struct manifest_merge chosen;     /* the newest version of each path that a task of this command has */
@@ -31,6 +32,9 @@ static struct {
 	struct manifest_merge superseded; /* from returned_supersede() */
 	json_t *files;                    /* see find_files() */
 	json_t *created;                  /* the set of the paths for delivery.has_created */
+	/* From returned_declare(), or NULL: */
+	json_t *declared;  /* the set of the patterns of the job */
+	json_t *templates; /* those of them that may have replacement strings */
 	/* For returned_finish(): */
 	json_t *known;    /* the set of the paths that were sent or returned */
 	json_t *patterns; /* the set of the patterns of the results */
@@ -321,6 +325,58 @@ deliver(struct delivery *delivery, const char *place, bool is_done, json_t *name
 
 /* ---- zkq run and --follow ---- */
 
+static void
+declare_patterns(json_t *value, bool is_pattern)
+{
+	const char *text = is_pattern ? json_string_value(value) : NULL, *key;
+	json_t *member;
+
+	if (text)
+		add_to_set(&state.declared, text);
+	if (text && strpbrk(text, TEMPLATE_MARKS))
+		add_to_set(&state.templates, text);
+	EACH_ITEM (element, value)
+		declare_patterns(element, is_pattern);
+	json_object_foreach (value, key, member)
+		declare_patterns(member, strcmp(key, "return") == 0);
+}
+
+void
+returned_declare(const json_t *job)
+{
+	if (!state.declared)
+		state.declared = json_object();
+	declare_patterns((json_t *)job, false);
+}
+
+/* Returns whether a pattern begins and ends with the fixed text of a template. */
+static bool
+fits_template(const char *pattern, const char *template)
+{
+	const size_t start_len = strcspn(template, TEMPLATE_MARKS), len = strlen(pattern);
+	const char *end = template;
+
+	while (strpbrk(end, TEMPLATE_MARKS))
+		end = strpbrk(end, TEMPLATE_MARKS) + 1;
+	if (len < start_len + strlen(end))
+		return false;
+	return strncmp(pattern, template, start_len) == 0 && strcmp(pattern + len - strlen(end), end) == 0;
+}
+
+static bool
+is_declared(const char *pattern)
+{
+	const char *template;
+	const json_t *value;
+
+	if (!state.declared || json_object_get(state.declared, pattern))
+		return true;
+	json_object_foreach (state.templates, template, value)
+		if (fits_template(pattern, template))
+			return true;
+	return false;
+}
+
 /* Replaces each variable by its value in the task, or by a wildcard if only the worker knows that. */
 static char *
 expand_pattern(const json_t *task, const char *pattern)
@@ -371,7 +427,9 @@ returned_expect(const json_t *task, const json_t *shared)
 	json_t *expected = copy_members(json_object(), task, "script_returns send_each send_each_base64");
 
 	EACH_ITEM (item, json_object_get(task, "return")) {
-		char *pattern = expand_pattern(task, json_is_string(item) ? json_string_value(item) : "/");
+		if (!json_is_string(item) || !is_declared(json_string_value(item)))
+			continue;
+		char *pattern = expand_pattern(task, json_string_value(item));
 
 		snapshot_add(pattern);
 		add_string(ensure_array(expected, "return"), pattern);

@@ -362,6 +362,13 @@ files_open_directory(const char *directory, const char *subdirectory, int *fd)
 {
 	const int flags = O_PATH | O_DIRECTORY | O_CLOEXEC;
 
+	*fd = -1;
+	/* The subdirectory is named after a schedule or a stage, as the server reports them. */
+	if (subdirectory && (!path_is_valid(subdirectory) || confine_is_protected(subdirectory, true)))
+		return cli_fail(EXIT_DATA, "Invalid", NULL, false,
+		    "cannot create '%s' in %s: the name is invalid, is hidden or leads out of the directory; rename "
+		    "the schedule or stage",
+		    subdirectory, directory);
 	*fd = access(directory, F_OK) == 0 || mkdir(directory, 0777) == 0 ? open(directory, flags) : -1;
 	if (*fd < 0)
 		return cli_fail_file(EXIT_IO, "create", directory);

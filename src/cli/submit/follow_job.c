@@ -80,6 +80,8 @@ follow_job_prepare(const json_t *job, const struct follow_options *options)
 {
 	state.options = options;
 	state.shared = json_object_get(job, "defaults");
+	if (options->output)
+		returned_declare(job);
 	return options->tag || options->keep_order || (options->output && permit_is_needed(job));
 }
 

@@ -280,9 +280,18 @@ def test_download_protects_hidden_files(client, tmp_path):
 def test_download_keeps_the_mode_of_a_protected_directory(tmp_path):
     subprocess.run("mkdir -pm777 x/link/.git && mkdir -pm700 out/sub/.git y && ln -s sub y/link && "
                    "tar -cf archive -C x link/.git -C ../y link", shell=True, cwd=tmp_path, check=True)
-    with open(tmp_path / "archive", "rb") as file, pytest.raises(zkq.Invalid, match="trust=True"):
+    with open(tmp_path / "archive", "rb") as file, pytest.raises(zkq.Invalid, match="below a file or a symbolic link"):
         zkq._archive.extract(file, tmp_path / "out", {"return": ["."]}, replace=True, trusted=False)
     assert (tmp_path / "out/sub/.git").stat().st_mode & 0o777 == 0o700
+
+
+@pytest.mark.parametrize("options", ["--mode=4755", "--mode=2755", "--transform=s,b,../b,", "--transform=s,b,a,",
+                                     "--transform=s,b,a/b,"])
+def test_download_refuses_forged_entries(tmp_path, options):
+    subprocess.run(f"touch a b && tar -Pcf archive {options} a b && rm a b", shell=True, cwd=tmp_path, check=True)
+    with open(tmp_path / "archive", "rb") as file, pytest.raises(zkq.Invalid):
+        zkq._archive.extract(file, tmp_path / "out", {"return": ["."]}, replace=True, trusted=True)
+    assert os.listdir(tmp_path) == ["archive"]
 
 
 def test_download_refuses_sparse_files(tmp_path):

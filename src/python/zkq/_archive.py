@@ -51,14 +51,27 @@ def resolve_link(name: str, text: str) -> PurePosixPath | None:
     return None if not text or text.startswith("/") or ".." in steps else PurePosixPath(*base, *steps)
 
 
+def _validate(entry: tarfile.TarInfo) -> None:
+    """Raise Invalid unless the name, type and mode are safe to write, like manifest_check_entry() in C."""
+    if entry.issparse() or entry.size < 0:
+        raise Invalid(f"returned file {entry.name!r}: it is sparse, so its size is not that of its data")
+    if not (entry.isreg() or entry.isdir() or entry.issym()) or not is_below(entry.name):
+        raise Invalid(f"returned file {entry.name!r}: not a regular file or a link with a relative path")
+    if entry.mode & ~0o777:
+        raise Invalid(f"returned file {entry.name!r}: it has the special mode {entry.mode:o}")
+
+
 def _list_entries(archive: tarfile.TarFile) -> list[tarfile.TarInfo]:
     """Return the entries of a returned archive, which is not trusted, except for the values of an Executor."""
     entries = [entry for entry in archive if entry.name not in (".", VALUES_FILE)]
+    by_name = {PurePosixPath(entry.name): entry for entry in entries}
     for entry in entries:
-        if entry.issparse() or entry.size < 0:
-            raise Invalid(f"returned file {entry.name!r}: it is sparse, so its size is not that of its data")
-        if not (entry.isreg() or entry.isdir() or entry.issym()) or not is_below(entry.name):
-            raise Invalid(f"returned file {entry.name!r}: not a regular file or a link with a relative path")
+        _validate(entry)
+        name = PurePosixPath(entry.name)
+        if by_name[name] is not entry:
+            raise Invalid(f"returned file {entry.name!r}: the archive has it twice")
+        if any(parent in by_name and not by_name[parent].isdir() for parent in name.parents):
+            raise Invalid(f"returned file {entry.name!r}: it is below a file or a symbolic link")
     return entries
 
 
@@ -159,6 +172,7 @@ def _is_present(archive: tarfile.TarFile, entry: tarfile.TarInfo, directory: Pat
 
 
 def _write(archive: tarfile.TarFile, entry: tarfile.TarInfo, directory: Path) -> None:
+    _validate(entry)
     path = directory / entry.name
     (path if entry.isdir() else path.parent).mkdir(parents=True, exist_ok=True)
     if entry.isdir():
