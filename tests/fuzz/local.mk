@@ -19,9 +19,19 @@ FUZZ_TARGETS = \
 	%D%/fuzz_terminal \
 	%D%/fuzz_times \
 	%D%/fuzz_txn \
+	%D%/fuzz_variables \
 	%D%/fuzz_where \
 	%D%/fuzz_wire \
 	%D%/fuzz_zone
+if HAVE_CHECK
+FUZZ_TARGETS += %D%/fuzz_method
+%C%_fuzz_method_SOURCES = %D%/fuzz_method.c %D%/method_mutator.c %D%/method_world.c %D%/method_world.h
+%C%_fuzz_method_LDADD = %D%/libfuzz.a tests/lib/libfixture.a tests/sim/libensemble.a libclient.a libzk.a libbase.a \
+	libcodec.a libcore.a $(CHECK_LIBS) $(FUZZER_LIBS) -lm
+%C%_fuzz_method_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=_mark_point,--wrap=getaddrinfo,--wrap=call_blocking \
+	-Wl,--wrap=store_has_piece,--wrap=store_put_piece,--wrap=store_get_piece
+endif
+%C%_fuzz_variables_LDADD = %D%/libfuzz.a libcodec.a libcore.a $(FUZZER_LIBS) -lm
 check_PROGRAMS += $(FUZZ_TARGETS)
 # libfuzz.a must come first, because libcli.a also defines main().
 %C%_fuzz_crontab_LDADD = %D%/libfuzz.a libcli.a $(LDADD)

@@ -368,7 +368,8 @@ teardown(void)
 void
 reset_fixture(void)
 {
-	teardown();
+	if (ensemble)
+		teardown();
 	setup();
 }
 

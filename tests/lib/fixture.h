@@ -24,7 +24,7 @@
 	    sizeof((const TTest *const[]){ __VA_ARGS__ }) / sizeof(TTest *))
 int run_tests(const char *name, const TTest *const *tests, size_t count);
 
-/* Starts again with a new ensemble and handle, for the rows of a table. */
+/* Starts with a new ensemble and handle, for the rows of a table or without run_tests(). */
 void reset_fixture(void);
 
 /* ---- the library ---- */

@@ -135,7 +135,7 @@ void
 segment_release(struct segment *segment, struct task *task)
 {
 	assert(task->segment == segment && task->phase == TASK_UNREAD);
-	if (task >= segment->block && task < segment->block + segment->block_used)
+	if (segment->block && task >= segment->block && task < segment->block + segment->block_used)
 		memset(task, 0, sizeof *task); /* makes a use after free fail visibly */
 	else
 		free(task);
