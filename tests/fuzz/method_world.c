@@ -114,10 +114,11 @@ fail_job(const char *text)
 	for (uint32_t number = 1; number <= (uint32_t)summary.size; number++) {
 		const enum task_state state = number == 1 ? STATE_DONE : STATE_FAILED;
 		struct task_id member = task_id_of("default", job_segment_of(&summary.data, number), "");
+		char member_id[ID_MAX + 1];
 
 		token_of_member(job.token, number, member.token);
-		id_write(&member, id);
-		finish(id, state, state == STATE_FAILED, "output\n", 1);
+		id_write(&member, member_id);
+		finish(member_id, state, state == STATE_FAILED, "output\n", 1);
 		summary.counts[state]++;
 	}
 	numbers_add(&arena, &failed, 2, summary.size);

@@ -21,6 +21,7 @@ static const struct option_row table[] = {
 	{ .letter = 'f', .name = "flag", .kind = OPTION_FLAG, .into = &flag, .help = "a flag" },
 	{ .letter = 't',
 	    .name = "text",
+	    .last_wins = true,
 	    .argument = "TEXT",
 	    .kind = OPTION_TEXT,
 	    .into = &text,
