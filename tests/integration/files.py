@@ -199,7 +199,7 @@ class Files(unittest.TestCase):
         for script, code, message in (
                 ("echo x\n", 65, "must name an interpreter"), ("", 65, "must name an interpreter"),
                 ("\ufeff#!/bin/sh\n", 65, "byte order mark"),
-                ("#!/bin/sh\r\n", 65, "carriage return"), ("#!/bin/sh\n#ZKQ --array=1\n#ZKQ --array=2\n", 64, "may be given only once"),
+                ("#!/bin/sh\r\n", 65, "carriage return"), ("#!/bin/sh\n#ZKQ --array=1\n#ZKQ --array=2\n", 65, "may be given only once"),
                 ("#!/bin/sh\n#ZKQ --zk=other\n", 64, "job, line 2: option '--zk=other' cannot"),
                 ("#!/bin/sh\n\n#ZKQ -t x\n", 64, "job, line 3: option '--time-limit'"),
                 ("#!/bin/sh\n#ZKQ -n 'x\n", 64, "quote is not closed"), ("#!/bin/sh\n#ZKQ -- x\n", 64, "not an option"),

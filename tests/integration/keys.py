@@ -84,7 +84,7 @@ class Keys(unittest.TestCase):
                 daemon.signal(signal.SIGHUP)
 
     def closed_to(self, cluster, keys):
-        """Every znode belongs to the holders of these admin keys and of the worker key, and to nobody else."""
+        """Every znode belongs to the holders of these admin keys and of the keys of the daemons, and to nobody else."""
         want = {("digest", make_digest_acl_credential(*key.split(":")), 31) for key in keys}
         folders, seen = [ROOT], 0
         while folders:
@@ -95,7 +95,7 @@ class Keys(unittest.TestCase):
             except NoNodeError:
                 continue
             seen += 1
-            acl = {entry for entry in acl if not (entry[1].startswith("zkq-seal:") and entry[2] == 1)
+            acl = {entry for entry in acl if not (entry[1].startswith(("read:", "zkq-seal:")) and entry[2] == 1)
                    and not (entry[1].startswith(("store:", "worker:")) and entry[2] < 16)}
             self.assertEqual(acl - {("world", "anyone", 1)} if path == ROOT else acl, want, path)
         return seen
