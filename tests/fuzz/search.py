@@ -46,6 +46,10 @@ TARGETS = {
     'wire': (500, 'names'),
     'zone': (2000, 'times'),
 }
+# The world of fuzz_method outlives an input, so leaks are found only at the end. Its inputs differ widely in cost.
+MORE_OPTIONS = {
+    'method': ['-detect_leaks=0', '-entropic_scale_per_exec_time=1', '-rss_limit_mb=1024', '-malloc_limit_mb=128'],
+}
 
 
 def unpack(packed, folder):
@@ -98,6 +102,7 @@ def search(build, target, options, told=subprocess.PIPE):
     unpack(os.path.join(HERE, 'corpus', target + '.found'), found)
     command = [os.path.join(build, 'tests/fuzz/fuzz_' + target), '-max_len=%d' % longest,
                '-dict=' + os.path.join(HERE, 'words', words), '-artifact_prefix=%s-' % found, '-print_final_stats=1']
+    command += MORE_OPTIONS.get(target, [])
     done = subprocess.run(command + (options or ['-runs=10000000']) + [found, os.path.join(HERE, 'corpus', target)],
                           env=environment(build), stdout=told, stderr=subprocess.STDOUT, check=False)
     print('== fuzz_%s\n%s' % (target, (done.stdout or b'').decode('utf-8', 'replace')), flush=True)
