@@ -118,11 +118,13 @@ struct task_spec {
 	const char *hook_of, *hook_name, *hook_state;
 	/* The following fields apply to tasks created by a schedule; schedule is NULL for other tasks. */
 	const char *schedule, *scheduled_time; /* such as "2026-12-24T01:30:00Z" */
-	const char *date;   /* the day of that time in the schedule's zone, or the day that a user has given */
-	int64_t missed;     /* number of immediately preceding scheduled times that got no task */
-	bool dated;         /* the try is dated although it has no when.turn; see "Runs" in PROTOCOL.md */
-	const char *key;    /* idempotency key, NULL = none; decoded but never encoded */
-	int64_t at_wall_ms; /* time of submission; 0 = unset */
+	const char *date;         /* the day of that time in the schedule's zone, or the day that a user has given */
+	const char *time_of_day;  /* of that time in the schedule's zone, such as "02:30" */
+	const char *default_date; /* in a pipeline without a date: the day of its first submission */
+	int64_t missed;           /* number of immediately preceding scheduled times that got no task */
+	bool dated;               /* the try is dated although it has no when.turn; see "Runs" in PROTOCOL.md */
+	const char *key;          /* idempotency key, NULL = none; decoded but never encoded */
+	int64_t at_wall_ms;       /* time of submission; 0 = unset */
 };
 
 /* Returns true if name is a valid name for a secret, which is also the name of its environment variable. */

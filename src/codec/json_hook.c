@@ -143,6 +143,8 @@ write_missed(struct text *text, const struct missed_runs *missed)
 	text_string(text, "description", missed->description);
 	text_int(text, "missed", missed->count);
 	text_time(text, "scheduled_time", missed->last.at_ms);
+	text_string(text, "date", missed->date);
+	text_string(text, "time_of_day", missed->time_of_day);
 	text_string(text, "reason_code", no_task_code(missed->last.reason));
 	text_string(text, "reason", missed->last.why);
 	text_append(text, "}");
@@ -182,7 +184,7 @@ abbreviate_event(const json_t *event)
 {
 	static const char *const keys[] = { "event", "queue", "schedule", "id", "name", "state", "exit", "signal",
 		"reason", "error_line", "error_hash", "worker", "stage", "member_name", "item", "hook_of", "code",
-		"title", "detail", "missed", "scheduled_time", "reason_code" };
+		"title", "detail", "missed", "scheduled_time", "date", "time_of_day", "gaps", "reason_code" };
 	const json_t *member = json_array_get(json_object_get(event, "failed_members"), 0);
 	json_t *brief = json_object();
 
@@ -244,8 +246,10 @@ read_events(struct reader *reader, void *record)
 
 	json_array_foreach (array, i, event) {
 		text_append(&lines, format_line(reader->arena, event));
-		if (hook->state == STATE_DONE && json_is_object(event))
+		if (hook->state == STATE_DONE && json_is_object(event)) {
 			jansson_set(event, "event", json_string("recovered"));
+			json_object_del(event, "gaps"); /* the leader appends that */
+		}
 		messages[i] = describe_event(reader->arena, event);
 	}
 	if (!messages[0].subject)

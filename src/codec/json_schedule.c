@@ -176,8 +176,7 @@ static const char reason_letters[NO_TASK_REASONS] = { [NO_TASK_LATE] = 'm',
 	[NO_TASK_QUEUE_FULL] = 'q',
 	[NO_TASK_INVALID] = 'i',
 	[NO_TASK_CLOCK] = 'b',
-	[NO_TASK_WAITING] = 'w',
-	[NO_TASK_SUPERSEDED] = 'g' };
+	[NO_TASK_WAITING] = 'w' };
 
 static void
 write_runs(struct text *text, const void *record)

@@ -144,6 +144,14 @@ date_ok(const char *text)
 }
 
 static bool
+time_of_day_ok(const char *text)
+{
+	const size_t len = strspn(text, "0123456789:");
+
+	return text[len] == '\0' && (len == strlen("02:30") || len == strlen("02:30:15"));
+}
+
+static bool
 restart_ok(const char *text)
 {
 	return strcmp(text, "always") == 0;
@@ -1260,7 +1268,7 @@ task_fingerprint(struct arena *arena, const struct task_spec *spec)
 	qsort(env, count, sizeof *env, compare_strings);
 	canonical.env = env;
 	canonical.name = task_label(spec);
-	canonical.by = canonical.lineage = NULL;
+	canonical.by = canonical.lineage = canonical.default_date = NULL;
 	canonical.at_wall_ms = canonical.when.at_ms = canonical.when.in_ms = canonical.when.by_ms = 0;
 	if (spec->files_digest) {
 		canonical.files = NULL;
@@ -1353,6 +1361,8 @@ decode_parsed_task(struct arena *arena, const char *data, size_t len, json_t *pa
 	spec.hooks.notification = spec.hook_of && (!ok || is_notification(arena, &spec));
 	spec.hooks.schedule = spec.schedule && worker_name_ok(spec.schedule) ? spec.schedule : NULL;
 	spec.hooks.scheduled_time = ok ? spec.scheduled_time : NULL;
+	spec.hooks.date = ok ? spec.date : NULL;
+	spec.hooks.time_of_day = ok ? spec.time_of_day : NULL;
 	task->hooks = hooks_copy(arena, &spec.hooks);
 	if (task->invalid)
 		return;
@@ -1424,6 +1434,8 @@ apply_changes(json_t *object, const struct rec_task *task)
 	jansson_set(object, "schedule", json_string(task->schedule));
 	jansson_set(object, "scheduled_time", json_string(scheduled_time));
 	jansson_set(object, "date", json_string(task->date));
+	if (task->time_of_day)
+		jansson_set(object, "time_of_day", json_string(task->time_of_day));
 	jansson_set(object, "missed", json_integer(task->missed));
 }
 

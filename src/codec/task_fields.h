@@ -382,6 +382,12 @@
 	    (MEMBER(FIELD_STRING, date), .ok = date_ok, .phrase = "must be a day, such as 2026-12-24"), \
 	    .name = "date", .argument = "WHEN", \
 	    .help = "set $ZKQ_DATE and $ZKQ_INSTANT as a schedule would: 2026-12-22, yesterday") \
+	/* string: The scheduled time of day in the schedule's time zone, such as 02:30. */ \
+	INTERNAL(time_of_day, (BOOKKEEPING, .also_job = true), (MEMBER(FIELD_STRING, time_of_day), \
+	    .ok = time_of_day_ok, .phrase = "must be a time of day, such as 02:30")) \
+	/* string: The day on which a pipeline was first submitted, which applies if it has no date. */ \
+	INTERNAL(default_date, (BOOKKEEPING, .also_job = true), (MEMBER(FIELD_STRING, default_date), \
+	    .ok = date_ok, .phrase = "must be a day, such as 2026-12-24")) \
 	/* integer: The runs that the schedule has missed since it last created a task. */ \
 	INTERNAL(missed, (BOOKKEEPING, .also_job = true), (MEMBER(FIELD_INT64, missed))) \
 	/* string: In a manual run or the retry of a run, the condition with which it waits for its turn. */ \

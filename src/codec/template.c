@@ -880,17 +880,30 @@ template_expand_variables(struct arena *arena, struct task_spec *spec, const cha
 	return spec->expand_variables ? expand_variables(arena, spec, others, false) : NULL;
 }
 
+/* The default must not replace a date that the task has as a variable of its own. */
+static const char *
+choose_date(const struct task_spec *spec)
+{
+	if (spec->date || !spec->default_date)
+		return spec->date;
+	for (const char *const *variable = spec->env; variable && *variable; variable++)
+		if (strncmp(*variable, "ZKQ_DATE=", strlen("ZKQ_DATE=")) == 0)
+			return NULL;
+	return spec->default_date;
+}
+
 size_t
 template_time_variables(struct arena *arena, const struct task_spec *spec, const char **list)
 {
+	const char *date = choose_date(spec);
 	size_t count = 0;
 
-	if (spec->date)
-		list[count++] = arena_printf(arena, "ZKQ_DATE=%s", spec->date);
+	if (date)
+		list[count++] = arena_printf(arena, "ZKQ_DATE=%s", date);
 	if (spec->scheduled_time)
 		list[count++] = arena_printf(arena, "ZKQ_INSTANT=%s", spec->scheduled_time);
-	else if (spec->date)
-		list[count++] = arena_printf(arena, "ZKQ_INSTANT=%sT00:00:00Z", spec->date);
+	else if (date)
+		list[count++] = arena_printf(arena, "ZKQ_INSTANT=%sT00:00:00Z", date);
 	return count;
 }
 

@@ -85,6 +85,7 @@ libclient_a_SOURCES = \
 	%D%/methods/retry/selection.c %D%/methods/retry/selection.h \
 	%D%/methods/retry/tasks.c \
 	%D%/methods/schedule/edit.c \
+	%D%/methods/schedule/effects.c %D%/methods/schedule/effects.h \
 	%D%/methods/schedule/list.c %D%/methods/schedule/list.h \
 	%D%/methods/schedule/merge.c %D%/methods/schedule/merge.h \
 	%D%/methods/schedule/record.c %D%/methods/schedule/record.h \

@@ -307,6 +307,7 @@ walk_spec(struct walk *walk, struct task_spec *task)
 	walk_string(walk, &task->schedule);
 	walk_string(walk, &task->scheduled_time);
 	walk_string(walk, &task->date);
+	walk_string(walk, &task->default_date);
 	FIELD(walk, task->missed);
 	walk_flag(walk, &task->has_index);
 	FIELD(walk, task->index);

@@ -19,9 +19,9 @@ from taskfields import (NEVER, OF_JOB, OF_START, SAMPLES, Layer, Refusal, as_dir
                         write_yaml, zkq)
 
 # The members of a stored task that describe its command, its submission or its place in a job.
-NOT_COMPARED = {"argv", "at", "by", "date", "files_base64", "files_digest", "index", "job_files", "job_size",
+NOT_COMPARED = {"argv", "at", "by", "date", "default_date", "files_base64", "files_digest", "index", "job_files", "job_size",
                 "label", "lineage", "missed", "noop", "retry_of", "schedule", "scheduled_time", "script", "script_returns",
-                "shell", "sig", "turn", "v"}
+                "shell", "sig", "time_of_day", "turn", "v"}
 JOB_KEYS = {key for option in OF_JOB for sample in SAMPLES[option].values() for key in sample}
 # What --here copies. A retry does not have these variables.
 CLIENT_VARIABLES = {"A": "here", "C": "here", "D": "$here"}

@@ -185,7 +185,8 @@ START_TEST(concurrent_change)
 {
 	ck_assert_int_eq(set_schedule("nightly", "@daily"), ZKQ_OK);
 	reads_sent = 0;
-	ck_assert_int_eq(invoke("schedule.set", "{'name':'nightly','times':'@hourly','dry_run':true}"), ZKQ_OK);
+	/* Without a change, the call ends where it would write. */
+	ck_assert_int_eq(invoke("schedule.set", "{'name':'nightly','times':'@daily','dry_run':true}"), ZKQ_OK);
 	reads_before_write = reads_sent;
 	reads_sent = 0;
 	world = replace_command_before_write;

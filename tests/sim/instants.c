@@ -2,6 +2,7 @@
 /* Checks the invariants of schedules; see instants.h. */
 #include "instants.h"
 
+#include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -79,14 +80,163 @@ waits_for(const struct txn *txn, const char *token)
 	return false;
 }
 
-static bool
-was_waiting(const struct rec_cursor *cursor, int64_t at_ms)
+static const struct rec_run *
+find_row(const struct rec_cursor *cursor, int64_t at_ms)
 {
 	for (int i = 0; i < cursor->run_count; i++)
 		if (cursor->runs[i].at_ms == at_ms)
-			return cursor->runs[i].reason == NO_TASK_WAITING;
-	return false;
+			return &cursor->runs[i];
+	return NULL;
 }
+
+static bool
+was_waiting(const struct rec_cursor *cursor, int64_t at_ms)
+{
+	const struct rec_run *row = find_row(cursor, at_ms);
+
+	return row && row->reason == NO_TASK_WAITING;
+}
+
+/* ---- lost times ---- */
+
+/* Returns whether a scheduled time gets no task, although its user has not asked for that. */
+static bool
+is_lost(const struct rec_run *row)
+{
+	if (!row || !row->reason || row->at_ms % 1000)
+		return false;
+	return row->reason != NO_TASK_OVERLAP && row->reason != NO_TASK_PAUSED && row->reason != NO_TASK_WAITING;
+}
+
+/* Returns the number of missed times in the hook records that the transaction creates. */
+static int64_t
+count_reported(const struct txn *txn)
+{
+	int64_t count = 0;
+
+	for (const struct change *change = txn->changes; change < txn->changes + txn->change_count; change++) {
+		if (change->kind != CHANGE_CREATE || !change->blob || !strstr(change->path, "/hooks/"))
+			continue;
+		json_auto_t *record = json_loadb(change->blob->data, change->blob->len, 0, NULL);
+
+		count +=
+		    json_integer_value(json_object_get(json_array_get(json_object_get(record, "events"), 0), "missed"));
+	}
+	return count;
+}
+
+/* R7. hooks.c checks that the record reaches its targets. */
+static void
+check_reported(struct invariant *invariant, const struct txn *txn, const struct znode *schedule,
+    const struct rec_cursor *old, const struct rec_cursor *new)
+{
+	const bool has_target = strstr(schedule->blob->data, "\"notify\":") != NULL;
+	int lost = 0;
+
+	for (const struct rec_run *row = new->runs; row < new->runs + new->run_count; row++)
+		lost += is_lost(row) && !is_lost(find_row(old, row->at_ms));
+	if (new->missed - old->missed < lost || (has_target && count_reported(txn) < lost))
+		invariant_break(invariant, "R7: %s loses a scheduled time without a report", schedule->path);
+}
+
+/* ---- followers ---- */
+
+/* A schedule of the form "@every 10s", as the tree has it. */
+struct stored {
+	const struct rec_cursor *table; /* NULL = there is no such schedule */
+	const char *follows;
+	int64_t interval_ms, changed_ms;
+	bool paused;
+};
+
+static struct stored
+read_stored(const struct tree *tree, const char *root, const char *name)
+{
+	struct record record;
+	const char *why;
+
+	if (!name)
+		return (struct stored){ 0 };
+	const char *path = arena_printf(&arena, "%s/queues/default/schedules/%s", root, name);
+	const struct znode *znode = tree_find(tree, path);
+	const struct znode *cursor = tree_find(tree, arena_printf(&arena, "%s/queues/default/cursors/%s", root, name));
+
+	if (!znode || !znode->blob || !cursor ||
+	    !record_decode(&arena, REC_SCHEDULE, znode->blob->data, znode->blob->len, &record, &why) ||
+	    record.schedule.removed || !is_every(record.schedule.times))
+		return (struct stored){ 0 };
+	return (struct stored){ .table = cursor_in(cursor->blob),
+		.follows = record.schedule.follows,
+		.interval_ms = 1000 * strtoll(record.schedule.times + strlen("@every "), NULL, 10),
+		.changed_ms = znode->stat.mtime_ms,
+		.paused = tree_find(tree, arena_printf(&arena, "%s.paused", path)) != NULL };
+}
+
+/* Returns whether both schedules have had their present times for all that the follower's run at at_ms depends on. */
+static bool
+have_steady_times(const struct stored *follower, const struct stored *followed, int64_t at_ms)
+{
+	if (!follower->table || !followed->table)
+		return false;
+	const int64_t previous_ms = at_ms - follower->interval_ms, needed_ms = at_ms - at_ms % followed->interval_ms;
+
+	return follower->changed_ms < previous_ms && followed->changed_ms < previous_ms &&
+	    followed->changed_ms < needed_ms;
+}
+
+/* Returns whether the rows and the regular tries of the followed schedule let the follower's run at at_ms start. */
+static bool
+may_start(const struct stored *follower, const struct stored *followed, int64_t at_ms)
+{
+	const struct rec_cursor *table = followed->table;
+	const int64_t needed_ms = at_ms - at_ms % followed->interval_ms;
+
+	for (int64_t time_ms = needed_ms; time_ms > at_ms - follower->interval_ms; time_ms -= followed->interval_ms) {
+		const struct rec_run *row = find_row(table, time_ms);
+
+		if (is_lost(row) || was_waiting(table, time_ms) || (row && task_state_is_failure(row->state)))
+			return false;
+		for (int i = 0; i < table->live_count; i++)
+			if (table->live[i].at_ms == time_ms && !table->live[i].by_user)
+				return false;
+	}
+	const struct rec_run *needed = find_row(table, needed_ms);
+
+	return needed && needed->state == STATE_DONE;
+}
+
+/* R6. A user's try does not count, because the leader may have admitted it at the same moment. */
+static void
+check_followed_times(struct invariant *invariant, const struct tree *tree, const char *root,
+    const struct znode *schedule, int64_t at_ms)
+{
+	const struct stored follower = read_stored(tree, root, schedule->name);
+	const struct stored followed = read_stored(tree, root, follower.follows);
+
+	if (have_steady_times(&follower, &followed, at_ms) && !may_start(&follower, &followed, at_ms))
+		invariant_break(invariant, "R6: %s runs for %lld although a time of %s is incomplete", schedule->name,
+		    (long long)at_ms, follower.follows);
+}
+
+int
+instants_count_needless_waits(const struct tree *tree, const char *root, const char *name)
+{
+	const struct stored follower = read_stored(tree, root, name);
+	const struct stored followed = read_stored(tree, root, follower.follows);
+	int count = 0;
+
+	if (!follower.table || follower.paused || follower.table->live_count > 0)
+		return 0;
+	for (int i = 0; i < follower.table->run_count; i++) {
+		const struct rec_run *row = &follower.table->runs[i];
+
+		if (row->reason == NO_TASK_WAITING && have_steady_times(&follower, &followed, row->at_ms))
+			count += may_start(&follower, &followed, row->at_ms);
+	}
+	return count;
+}
+
+/* ---- transactions ---- */
 
 static void
 look_at_cursor(struct invariant *invariant, const struct tree *tree, const char *root, const struct txn *txn,
@@ -113,8 +263,8 @@ look_at_cursor(struct invariant *invariant, const struct tree *tree, const char 
 	old = old ? old : &none;
 	const int64_t made = new->created - old->created, skipped = new->skipped - old->skipped,
 		      missed = new->missed - old->missed;
-	/* A run that has waited for another schedule counts as skipped until it gets its task. */
-	if (made < 0 || made > 1 || skipped < -made || missed < 0 || tasks != made) {
+	/* A run that has waited for another schedule counts as skipped until it gets its task or is missed. */
+	if (made < 0 || made > 1 || skipped < -made - missed || missed < 0 || tasks != made) {
 		invariant_break(invariant, "%s: %lld made, %lld skipped, %lld missed, and %d tasks created",
 		    change->path, (long long)made, (long long)skipped, (long long)missed, tasks);
 		return;
@@ -125,8 +275,12 @@ look_at_cursor(struct invariant *invariant, const struct tree *tree, const char 
 		if (is_in_tasks(tree, root, &old->live[i].id) && !waits_for(txn, old->live[i].id.token))
 			invariant_break(invariant, "%s makes another task although the last one has not ended",
 			    change->path);
-	if (skipped < 0 && !was_waiting(old, new->live[new->live_count - 1].at_ms))
+	const int64_t made_ms = made ? new->live[new->live_count - 1].at_ms : 0;
+	if (made && (skipped + missed < 0 || (made_ms <= from_ms && !jumped)) && !was_waiting(old, made_ms))
 		invariant_break(invariant, "%s makes a second task for one scheduled time", change->path);
+	check_reported(invariant, txn, schedule, old, new);
+	if (made && !jumped)
+		check_followed_times(invariant, tree, root, schedule, made_ms);
 	if (jumped && (new->at_ms < from_ms || schedule->stat.ctime_ms > from_ms))
 		return; /* set back, or to the creation of the schedule, which seemed to be in the future before */
 	if (is_every(new->times) &&
@@ -241,6 +395,7 @@ instants_schedules(const struct tree *tree, const char *root, int64_t now_ms, in
 		    ? count_until(cursor.times, now_ms - OVERDUE_MS) - count_until(cursor.times, cursor.at_ms)
 		    : 1;
 		*overdue += late > 1000 ? 1000 : late > 0 ? (int)late : 0; /* more are never made up for */
+		*overdue += instants_count_needless_waits(tree, root, node.schedule);
 	}
 	return count;
 }

@@ -373,7 +373,7 @@ follower(void)
 
 /*
  * The followed schedule fails twice. The follower's two runs wait without a task, also across a change of the leader,
- * and stay gaps when its third run starts.
+ * and are missed when its third run starts.
  */
 START_TEST(follower_waits_and_leaves_gaps)
 {
@@ -391,10 +391,93 @@ START_TEST(follower_waits_and_leaves_gaps)
 	ck_assert(follower().runs[0].reason == NO_TASK_WAITING && follower().runs[1].reason == NO_TASK_WAITING);
 	cluster->conf.fail_ppm = 0;
 	story_run_ms(story, 8000);
-	ck_assert(follower().runs[0].reason == NO_TASK_SUPERSEDED && follower().runs[1].reason == NO_TASK_SUPERSEDED);
-	ck_assert(follower().runs[2].state == STATE_DONE && follower().created == 1 && follower().skipped == 2);
+	ck_assert(follower().runs[0].reason == NO_TASK_LATE && follower().runs[1].reason == NO_TASK_LATE);
+	ck_assert(follower().runs[2].state == STATE_DONE && follower().created == 1 && follower().missed == 2);
 	person_schedule(cluster, "f", EVERY_10_S ",\"removed\":true}");
 	end();
+}
+END_TEST
+
+START_TEST(follower_misses_its_start_deadline)
+{
+	begin("{\"v\":1,\"times\":\"@yearly\",\"task\":{\"argv\":[\"true\"]}}");
+	struct cluster *cluster = story_cluster(story);
+
+	person_schedule(cluster, "f", EVERY_10_S ",\"follows\":\"s\",\"start_within\":4}");
+	story_run_ms(story, 13000);
+	ck_assert(follower().run_count == 1 && follower().runs[0].reason == NO_TASK_WAITING);
+	story_run_ms(story, 2000);
+	ck_assert(follower().runs[0].open && follower().missed == 1 && follower().skipped == 0);
+	person_schedule(cluster, "f", EVERY_10_S ",\"removed\":true}");
+	end();
+}
+END_TEST
+
+#define PAIRS 12
+#define MART_INTERVAL_MS 200000
+
+static void
+set_pairs(const char *load, const char *mart)
+{
+	char name[16], json[200];
+
+	for (int i = 0; i < PAIRS; i++) {
+		snprintf(name, sizeof name, "mart%d", i);
+		snprintf(json, sizeof json, "%s,\"follows\":\"load%d\"}", mart, i);
+		person_schedule(story_cluster(story), name, json);
+		snprintf(name, sizeof name, "load%d", i);
+		snprintf(json, sizeof json, "%s}", load);
+		person_schedule(story_cluster(story), name, json);
+	}
+}
+
+/*
+ * Each follower falls due while there is no leader, and needs two or three runs. The new leader reads the schedules
+ * in any order.
+ */
+static void
+change_leaders_under_followers(int fail_ppm)
+{
+	begin("{\"v\":1,\"times\":\"@yearly\",\"task\":{\"argv\":[\"true\"]}}");
+	struct cluster *cluster = story_cluster(story);
+	int64_t created = 0;
+	char name[16];
+
+	cluster->conf.fail_ppm = fail_ppm;
+	set_pairs("{\"v\":1,\"times\":\"@every 80s\",\"task\":{\"argv\":[\"true\"]}",
+	    "{\"v\":1,\"times\":\"@every 200s\",\"task\":{\"argv\":[\"true\"],\"notify\":[\"mailto:a\"]}");
+	for (int round = 0; round < 6; round++) {
+		story_run_ms(story, MART_INTERVAL_MS - (ensemble_time_ms(cluster->ensemble) + 1000) % MART_INTERVAL_MS);
+		for (int i = 0; i < cluster->conf.dispatchers; i++)
+			actor_kill(cluster->actors[i]);
+		story_run_ms(story, 2000);
+		for (int i = 0; i < cluster->conf.dispatchers; i++)
+			actor_start(cluster->actors[i]);
+		story_run_ms(story, 35000);
+		for (int i = 0; i < PAIRS; i++) {
+			snprintf(name, sizeof name, "mart%d", i);
+			ck_assert_msg(instants_count_needless_waits(ensemble_tree(cluster->ensemble), SIM_ROOT, name) ==
+				0,
+			    "R8: %s waits for nothing", name);
+			created += instants_cursor(ensemble_tree(cluster->ensemble), SIM_ROOT, name).created;
+		}
+	}
+	ck_assert_int_gt(created, 0);
+	cluster->conf.fail_ppm = 0;
+	set_pairs(EVERY_10_S ",\"removed\":true", EVERY_10_S ",\"removed\":true");
+	end();
+}
+
+START_TEST(new_leader_wakes_followers)
+{
+	change_leaders_under_followers(0);
+}
+END_TEST
+
+/* instants.c checks that no run starts too early, or is lost without a report. */
+START_TEST(followers_see_every_failure)
+{
+	change_leaders_under_followers(150000);
 }
 END_TEST
 
@@ -653,6 +736,9 @@ story_schedule(void)
 	tcase_add_test(tcase, replacement_does_not_expire_during_kill_grace);
 	tcase_add_test(tcase, pause_discards_missed_runs);
 	tcase_add_test(tcase, follower_waits_and_leaves_gaps);
+	tcase_add_test(tcase, follower_misses_its_start_deadline);
+	tcase_add_test(tcase, new_leader_wakes_followers);
+	tcase_add_test(tcase, followers_see_every_failure);
 	tcase_add_test(tcase, last_success_is_recorded);
 	tcase_add_test(tcase, overdue_only_when_tasks_hang);
 	tcase_add_test(tcase, server_clock_jumps_by_a_day);

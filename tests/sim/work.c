@@ -314,6 +314,7 @@ schedule(struct chaos *chaos, struct rng *rng)
 	    (int)pick(rng, 20, 60), overlap_word((enum overlap)pick(rng, 0, OVERLAPS - 1)),
 	    catch_up_word((enum catch_up)pick(rng, 0, 2)),
 	    what == 0                         ? ",\"removed\":true"
+		: what == 2 && name[1] != '0' ? ",\"start_within\":15,\"follows\":\"s0\""
 		: what <= 2                   ? ",\"start_within\":3"
 		: what <= 4 && name[1] != '0' ? ",\"follows\":\"s0\""
 					      : "",

@@ -116,18 +116,53 @@ START_TEST(a_backfill_does_not_displace_the_latest_failure)
 }
 END_TEST
 
+/* The follower has no rows, and runs at the given times in UTC. */
+static int64_t
+find_obstacle(const struct followed *followed, const char *times, int64_t at_ms)
+{
+	struct calendar own;
+	char why[CRON_EXPR_WHY_SIZE];
+
+	ck_assert(schedule_calendar(&(struct rec_schedule){ .times = times }, "f", &own.times, &own.zone, why));
+	return followed_find_obstacle(followed, &(struct rec_cursor){ 0 }, &own, at_ms);
+}
+
+START_TEST(weekly_follower_sees_every_day)
+{
+	const int64_t week_ms = 7 * DAY_MS, previous_ms = (FIRST_MS / week_ms + 1) * week_ms,
+		      at_ms = previous_ms + week_ms;
+	const int64_t bad_ms = previous_ms + 3 * DAY_MS;
+	struct followed followed = { .table = &table, .calendar = &calendar };
+
+	set_times("@every 24h");
+	for (int64_t day_ms = previous_ms; day_ms <= at_ms; day_ms += DAY_MS)
+		run(day_ms, RUN_REGULAR, day_ms == previous_ms || day_ms == bad_ms ? STATE_FAILED : STATE_DONE);
+	run(previous_ms + 1, RUN_MANUAL, STATE_FAILED);
+	ck_assert_int_eq(run_table_count_gaps(&table), 2);
+	ck_assert_int_eq(find_obstacle(&followed, "@every 168h", at_ms), bad_ms);
+	ck_assert_int_eq(find_obstacle(&followed, "@daily", bad_ms + DAY_MS), 0);
+	run(bad_ms, RUN_DATED, STATE_CANCELLED);
+	ck_assert_int_eq(find_obstacle(&followed, "@every 168h", at_ms), bad_ms);
+	run(bad_ms, RUN_DATED, STATE_DONE);
+	ck_assert_int_eq(find_obstacle(&followed, "@every 168h", at_ms), 0);
+	followed.waiting_ms = &bad_ms;
+	followed.waiting_count = 1;
+	ck_assert_int_eq(find_obstacle(&followed, "@every 168h", at_ms), bad_ms);
+}
+END_TEST
+
 /* The followed schedule ran at 00:00 UTC, and has other times now. */
 START_TEST(follower_needs_the_time_that_was_scheduled_then)
 {
-	const struct followed followed = { &table, &calendar };
+	const struct followed followed = { .table = &table, .calendar = &calendar };
 
 	for (int i = 0; i < 3; i++)
 		run(FIRST_MS + i * DAY_MS, RUN_REGULAR, i == 1 ? STATE_FAILED : STATE_DONE);
 	set_times("0 20 * * *");
 	table.at_ms += DAY_MS / 2;
-	ck_assert(!followed_is_done(&followed, FIRST_MS + 2 * DAY_MS - 1000));
-	ck_assert(followed_is_done(&followed, FIRST_MS + 2 * DAY_MS));
-	ck_assert(!followed_is_done(&followed, FIRST_MS + 3 * DAY_MS));
+	ck_assert(find_obstacle(&followed, "@every 1s", FIRST_MS + 2 * DAY_MS - 1000));
+	ck_assert(!find_obstacle(&followed, "@every 1s", FIRST_MS + 2 * DAY_MS));
+	ck_assert(find_obstacle(&followed, "@every 1s", FIRST_MS + 3 * DAY_MS));
 }
 END_TEST
 
@@ -160,6 +195,7 @@ main(void)
 	tcase_add_test(tcase, keeps_the_outcomes_of_400_times);
 	tcase_add_test(tcase, keeps_the_failure_of_a_date_until_it_ends);
 	tcase_add_test(tcase, a_backfill_does_not_displace_the_latest_failure);
+	tcase_add_test(tcase, weekly_follower_sees_every_day);
 	tcase_add_test(tcase, follower_needs_the_time_that_was_scheduled_then);
 	tcase_add_loop_test(tcase, latest_time_agrees_with_the_next, 0, 4);
 	suite_add_tcase(suite, tcase);

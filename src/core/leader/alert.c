@@ -369,6 +369,8 @@ describe_job(struct scan *scan, const struct alert *alert, const struct job *job
 	result->name = arena_string(arena, alert->name);
 	result->description = alert->hooks ? arena_string(arena, alert->hooks->description) : NULL;
 	result->scheduled_time = alert->hooks ? arena_string(arena, alert->hooks->scheduled_time) : NULL;
+	result->date = alert->hooks ? arena_string(arena, alert->hooks->date) : NULL;
+	result->time_of_day = alert->hooks ? arena_string(arena, alert->hooks->time_of_day) : NULL;
 	result->outcome.state = STATE_FAILED;
 	result->outcome.reason_code = END_MEMBERS;
 	result->outcome.reason =

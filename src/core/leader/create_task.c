@@ -115,9 +115,10 @@ create_job(struct txn *txn, const struct queue *queue, const char *token, const 
 	 * Add the scheduled time, its day and the number of missed runs to the JSON fields that all tasks of the job
 	 * share.
 	 */
-	run.shared = arena_printf(arena, "{\"scheduled_time\":\"%s\",\"date\":\"%s\",\"missed\":%lld%s%s",
-	    start_rule_time(arena, entry->scheduled_ms), entry->date, (long long)entry->missed, job->shared ? "," : "}",
-	    job->shared ? job->shared + 1 : "");
+	run.shared =
+	    arena_printf(arena, "{\"scheduled_time\":\"%s\",\"date\":\"%s\",\"time_of_day\":\"%s\",\"missed\":%lld%s%s",
+		start_rule_time(arena, entry->scheduled_ms), entry->date, entry->time_of_day, (long long)entry->missed,
+		job->shared ? "," : "}", job->shared ? job->shared + 1 : "");
 	for (int i = 0; i < run.part_count; i++)
 		add_job_part(txn->plan, txn->multi, queue->name, queue->tail_seg, token, &run.parts[i]);
 	add_job_commit(txn->plan, txn->multi, queue->name, queue->tail_seg, token, &run, NULL);

@@ -500,6 +500,35 @@ forget_former_targets(struct txn *txn, struct reported *reported, const char *sc
 		reported_end(reported, txn, marker);
 }
 
+static const char *
+append_gaps(struct arena *arena, const char *line, int gaps)
+{
+	if (strcmp(line, "{}\n") == 0)
+		return line;
+	return arena_printf(arena, "%.*s,\"gaps\":%d}\n", (int)(strlen(line) - strlen("}\n")), line, gaps);
+}
+
+/*
+ * Returns the record of a schedule's recovery with the number of gaps in its event. That event can supersede the report
+ * of a failure before it is delivered, and must not suggest that nothing is left to do.
+ */
+static const struct rec_hook *
+add_gaps(struct arena *arena, const struct queue *queue, const struct rec_hook *record)
+{
+	const int gaps = schedule_count_gaps(queue, record->problem_subject);
+
+	if (gaps == 0)
+		return record;
+	struct rec_hook *copy = arena_alloc(arena, sizeof *copy);
+	struct hook_event *events = hook_events_copy(arena, record->messages, record->event_count);
+
+	events[0].line = append_gaps(arena, events[0].line, gaps);
+	events[0].brief = append_gaps(arena, events[0].brief, gaps);
+	*copy = *record;
+	copy->messages = events;
+	return copy;
+}
+
 /*
  * Adds the deletion of a hook record to txn, with the tasks for its commands, and extends the digests of its targets.
  * record includes the hooks of the queue. The entry is kept until the reply, which may identify it as the cause of a
@@ -528,6 +557,8 @@ add_record(struct dispatcher *d, struct txn *txn, struct entry *entry, const str
 		add_rejection(d, txn, entry);
 	if (is_success_of_schedule(record) && !schedule_has_recovered(d, entry->hooks->queue, record->problem_subject))
 		return;
+	if (is_success_of_schedule(record))
+		record = add_gaps(arena, entry->hooks->queue, record);
 	const int64_t reported_ms = track_job(txn, entry);
 
 	for (int i = 0; i < record->target_count; i++) {

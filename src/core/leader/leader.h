@@ -236,6 +236,8 @@ bool schedule_is_recording(const struct queue *queue, const char *name, const ch
 bool schedule_request_row(struct dispatcher *d, const struct task *task);
 /* Returns whether the schedule has no problem left, such as an open failure. Only then is a success a recovery. */
 bool schedule_has_recovered(const struct dispatcher *d, const struct queue *queue, const char *name);
+/* Returns run_table_count_gaps() for the last known table of the schedule, or 0 if there is none. */
+int schedule_count_gaps(const struct queue *queue, const char *name);
 /* Returns whether a table may still need a result of this segment, which retention must then keep. */
 bool schedule_needs_results(const struct queue *queue, uint32_t seg);
 /* Returns the number of the queue's schedules that are overdue at wall_ms, a time on the servers' clock. */

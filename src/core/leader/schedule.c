@@ -38,6 +38,7 @@
 #define REREAD_INTERVAL_MS 60000 /* a manual change that does not write to schedules/ takes effect within this time */
 #define CHANGES_MS 1000          /* changes in quick succession are read together */
 #define POLL_INTERVAL_MS 100     /* the delay with which ended and waiting tries are noticed */
+#define FOLLOWED_POLL_MS 5000    /* the delay with which a follower notices that a waiting try was cancelled */
 #define RECENT_CHANGE_MS 600000  /* longer than most failovers */
 #define CLOCK_MOVED_MS 1000      /* a larger jump of the clock makes all schedules due for a check */
 
@@ -194,32 +195,26 @@ set_table(struct dispatcher *d, struct schedule *schedule, const struct rec_curs
 	schedule->queue->rules->schedule->must_poll |= schedule->table.live_count > 0;
 }
 
-static bool
-has_waiting_run(const struct schedule *schedule)
-{
-	for (int i = schedule->table.run_count - 1; i >= 0; i--)
-		if (schedule->table.runs[i].reason == NO_TASK_WAITING)
-			return true;
-	return schedule->turns != 0;
-}
-
 static void
 wake_followers(struct dispatcher *d, struct schedule *schedule)
 {
 	schedule->is_followable = true;
 	for (struct schedule *other = schedule->queue->rules->schedule->all; other; other = other->hh.next)
-		if (strcmp(other->follows, schedule->name) == 0 && has_waiting_run(other))
+		if (strcmp(other->follows, schedule->name) == 0)
 			check_soon(d, other);
 }
 
 static struct followed
-find_followed(const struct schedule *follower)
+find_followed(struct arena *arena, const struct schedule *follower)
 {
 	const struct schedule *schedule = find_schedule(follower->queue, follower->follows);
 
 	if (!schedule || !schedule->is_followable)
 		return (struct followed){ 0 };
-	return (struct followed){ &schedule->table, &schedule->calendar };
+	struct followed followed = { .table = &schedule->table, .calendar = &schedule->calendar };
+
+	tries_list_waiting(arena, schedule->queue, schedule->name, &followed);
+	return followed;
 }
 
 /* ---- the transaction ---- */
@@ -360,6 +355,7 @@ add_run(struct dispatcher *d, struct txn *txn, const struct schedule *schedule, 
 	task.schedule = arena_string(&d->plan->arena, schedule->name);
 	task.scheduled_ms = decided->created_run_ms;
 	task.date = schedule_date(&d->plan->arena, &schedule->calendar.zone, task.scheduled_ms);
+	task.time_of_day = schedule_time_of_day(&d->plan->arena, &schedule->calendar.zone, task.scheduled_ms);
 	task.missed = decided->missed;
 	txn_check(txn, node_of_segment(NODE_SEGMENT, queue->name, id->seg), 0);
 	for (int i = 0; i < class_count; i++) {
@@ -397,7 +393,9 @@ add_missed(struct dispatcher *d, struct txn *txn, const struct schedule *schedul
 		.schedule = arena_string(arena, schedule->name),
 		.description = record->task.hooks ? arena_string(arena, record->task.hooks->description) : NULL,
 		.count = decided->newly_missed,
-		.last = decided->last_missed };
+		.last = decided->last_missed,
+		.date = schedule_date(arena, &schedule->calendar.zone, decided->last_missed.at_ms),
+		.time_of_day = schedule_time_of_day(arena, &schedule->calendar.zone, decided->last_missed.at_ms) };
 	hook.hook.problem_subject = missed->schedule;
 	rng_token(&d->rng, node.task.token, TOKEN_LEN);
 	txn_create(txn, node, &hook);
@@ -508,7 +506,7 @@ decide_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_rep
 	struct arena *arena = &d->plan->arena;
 	struct rec_cursor table = run_table_copy(arena, &schedule->table);
 	const bool has_outcomes = tries_record(arena, &schedule->tries, &table);
-	const struct followed followed = find_followed(schedule);
+	const struct followed followed = find_followed(arena, schedule);
 	struct schedule_run_input input = { .schedule = record,
 		.created_ms = record->created_ms ? record->created_ms : reply->stat.ctime_ms,
 		.changed_ms = reply->stat.mtime_ms,
@@ -576,8 +574,13 @@ decide_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_rep
 
 	schedule->turns_checked = admits ? schedule->turns : 0;
 	if (admits)
-		turn_count = tries_admit(d->tree, schedule->queue, schedule->name, record, input.followed,
-		    &decided.cursor, &turns);
+		turn_count = tries_admit(d->tree, schedule->queue, schedule->name, record, &schedule->calendar,
+		    input.followed, &decided.cursor, &turns);
+	if (turn_count > 0)
+		schedule_run_miss_overtaken(arena, &decided);
+	/* A try that ends before its turn may leave its table as it is, and then wakes no follower. */
+	if (followed.waiting_count > 0)
+		decided.next_ms = MIN(decided.next_ms, input.now_ms + FOLLOWED_POLL_MS);
 	decided.changed |= tries_record_cancelled(arena, schedule->queue, schedule->name, &decided.cursor);
 	if (!decided.changed && !has_outcomes && turn_count == 0) {
 		set_next_check_at(d, schedule, decided.next_ms);
@@ -1119,6 +1122,14 @@ schedule_has_recovered(const struct dispatcher *d, const struct queue *queue, co
 	return !schedule ||
 	    (!run_table_open_failure(&schedule->table) && !lacks_followed(schedule) && !is_suspended(schedule) &&
 		(schedule->paused || schedule->overdue_ms > clock_for_deadlines(d->tree)));
+}
+
+int
+schedule_count_gaps(const struct queue *queue, const char *name)
+{
+	const struct schedule *schedule = find_schedule(queue, name);
+
+	return schedule ? run_table_count_gaps(&schedule->table) : 0;
 }
 
 bool

@@ -293,30 +293,39 @@ compare_candidates(const void *a, const void *b)
 	return segment_order(task->seq, task->token, other_task->seq, other_task->token);
 }
 
-/* Returns whether a try of this run waits for its turn. */
-static bool
-has_turn(const struct queue *queue, const char *name, int64_t at_ms)
+void
+tries_list_waiting(struct arena *arena, const struct queue *queue, const char *name, struct followed *followed)
 {
-	char prefix[TURN_PREFIX_SIZE];
-	const size_t len = turn_prefix(name, at_ms, prefix);
+	const struct condition_znode *znode;
+	struct turn turn;
+	int room, count = 0;
 
-	for (const struct condition_znode *znode = queue->turns; znode; znode = znode->waiting_next)
-		if (strncmp(znode->value.text, prefix, len) == 0)
-			return true;
-	return false;
+	LL_COUNT2(queue->turns, znode, room, waiting_next);
+	int64_t *times = arena_alloc(arena, ((size_t)room + 1) * sizeof *times);
+
+	for (znode = queue->turns; znode; znode = znode->waiting_next)
+		if (turn_parse(znode->value.text, &turn) && turn.origin != RUN_MANUAL &&
+		    strcmp(turn.schedule, name) == 0)
+			times[count++] = turn.at_ms;
+	followed->waiting_ms = times;
+	followed->waiting_count = count;
 }
 
 static bool
-waits_for_followed(const struct queue *queue, const char *name, const struct followed *followed,
+waits_for_followed(const struct followed *followed, const struct rec_cursor *table, const struct calendar *calendar,
     const struct turn *turn)
 {
 	if (!followed || turn->wait == TURN_NO_WAIT)
 		return false;
 	const int64_t needed_ms = followed_needed_ms(followed, turn->at_ms);
-	const bool is_exempt =
-	    turn->wait == TURN_WAIT_IF_KNOWN && needed_ms && run_table_has_forgotten(followed->table, needed_ms);
 
-	return (!is_exempt && !followed_is_done(followed, turn->at_ms)) || has_turn(queue, name, needed_ms);
+	if (followed_has_waiting_try(followed, needed_ms))
+		return true;
+	const int64_t obstacle_ms = followed_find_obstacle(followed, table, calendar, turn->at_ms);
+
+	if (obstacle_ms == needed_ms && turn->wait == TURN_WAIT_IF_KNOWN)
+		return !run_table_has_forgotten(followed->table, needed_ms);
+	return obstacle_ms != 0;
 }
 
 static int
@@ -331,7 +340,8 @@ count_peers(const struct rec_cursor *table, const struct turn *turn)
 
 int
 tries_admit(struct tree *tree, const struct queue *queue, const char *name, const struct rec_schedule *record,
-    const struct followed *followed, struct rec_cursor *table, struct node **conditions)
+    const struct calendar *calendar, const struct followed *followed, struct rec_cursor *table,
+    struct node **conditions)
 {
 	struct arena *arena = &tree->plan->arena;
 	const struct condition_znode *znode;
@@ -355,8 +365,7 @@ tries_admit(struct tree *tree, const struct queue *queue, const char *name, cons
 		const struct turn *turn = &candidates[i].turn;
 		const int peers = count_peers(table, turn);
 
-		if ((turn->backfill && peers >= turn->width) ||
-		    waits_for_followed(queue, record->follows, followed, turn))
+		if ((turn->backfill && peers >= turn->width) || waits_for_followed(followed, table, calendar, turn))
 			continue;
 		/* The later ones must not overtake it, or a backfill would keep it waiting. */
 		if (record->overlap != OVERLAP_ALLOW && table->live_count > peers)

@@ -40,9 +40,12 @@ bool tries_record_cancelled(struct arena *arena, const struct queue *queue, cons
 
 /* Parses a condition from queue.turns. Returns false if its task is unknown, or waits for something else as well. */
 bool tries_parse_turn(const struct tree *tree, const struct condition_znode *znode, struct turn *turn);
+/* Sets the times in *followed at which tries of the named schedule wait for their turn. They are in arena. */
+void tries_list_waiting(struct arena *arena, const struct queue *queue, const char *name, struct followed *followed);
 /*
  * Adds those waiting tries of the named schedule to the table that may start now. followed is NULL unless the schedule
  * follows another. Returns their number, and sets *conditions to the znodes to delete, in the arena of the plan.
  */
 int tries_admit(struct tree *tree, const struct queue *queue, const char *name, const struct rec_schedule *record,
-    const struct followed *followed, struct rec_cursor *table, struct node **conditions);
+    const struct calendar *calendar, const struct followed *followed, struct rec_cursor *table,
+    struct node **conditions);

@@ -13,7 +13,7 @@ bool
 hooks_any(const struct hooks *hooks)
 {
 	return hooks->on_fail || hooks->on_done || hooks->on_end || hooks->notify_count || hooks->schedule ||
-	    hooks->scheduled_time || hooks->description || hooks->hook_of;
+	    hooks->scheduled_time || hooks->date || hooks->description || hooks->hook_of;
 }
 
 const struct hooks *
@@ -28,6 +28,8 @@ hooks_copy(struct arena *arena, const struct hooks *hooks)
 	copy->on_end = arena_string(arena, hooks->on_end);
 	copy->schedule = arena_string(arena, hooks->schedule);
 	copy->scheduled_time = arena_string(arena, hooks->scheduled_time);
+	copy->date = arena_string(arena, hooks->date);
+	copy->time_of_day = arena_string(arena, hooks->time_of_day);
 	copy->description = arena_string(arena, hooks->description);
 	copy->hook_of = arena_string(arena, hooks->hook_of);
 	copy->signature = arena_string(arena, hooks->signature);

@@ -177,7 +177,6 @@ no_task_code(enum no_task_reason reason)
 		[NO_TASK_INVALID] = "Invalid",
 		[NO_TASK_CLOCK] = "ClockSetBack",
 		[NO_TASK_WAITING] = "Waiting",
-		[NO_TASK_SUPERSEDED] = "Superseded",
 	};
 
 	assert(reason < NO_TASK_REASONS);

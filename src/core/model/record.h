@@ -93,12 +93,13 @@ struct rec_task {
 	uint32_t workload;       /* hash of the command, for a task outside a job; 0 if the task is invalid */
 	/*
 	 * Encoding only: name of the schedule that creates the task. If not NULL, then schedule, scheduled_ms, date,
-	 * missed and when.by_ms replace the corresponding values in the text.
+	 * time_of_day, missed and when.by_ms replace the corresponding values in the text.
 	 */
 	const char *schedule;
-	int64_t scheduled_ms; /* scheduled time of this run */
-	const char *date;     /* the day in the schedule's time zone: "2026-12-24" */
-	int64_t missed;       /* number of earlier scheduled times that got no task */
+	int64_t scheduled_ms;    /* scheduled time of this run */
+	const char *date;        /* the day in the schedule's time zone: "2026-12-24" */
+	const char *time_of_day; /* in the same zone: "02:30" */
+	int64_t missed;          /* number of earlier scheduled times that got no task */
 	int64_t kill_grace_ms;
 	const char *key; /* idempotency key, or NULL; this and the next two members are used only for inbox tasks */
 	uint64_t idempotency_hash;   /* hash of key */
@@ -282,13 +283,13 @@ struct rec_result {
 		}; /* the members of id, for direct access */
 	};
 	struct outcome outcome;
-	uint32_t attempt;                  /* 0 = never assigned */
-	struct fence fence;                /* zero = never assigned */
-	const char *worker;                /* NULL = none */
-	const char *name;                  /* display name of the task; may be NULL */
-	const char *hook_of, *description; /* as in struct hooks */
-	const char *schedule;              /* the schedule that created the task or its job, or NULL */
-	const char *scheduled_time;        /* as in struct hooks */
+	uint32_t attempt;                                /* 0 = never assigned */
+	struct fence fence;                              /* zero = never assigned */
+	const char *worker;                              /* NULL = none */
+	const char *name;                                /* display name of the task; may be NULL */
+	const char *hook_of, *description;               /* as in struct hooks */
+	const char *schedule;                            /* the schedule that created the task or its job, or NULL */
+	const char *scheduled_time, *date, *time_of_day; /* as in struct hooks */
 	const char *error_line; /* of a failure other than that of a job (core/model/error_line.h), else NULL */
 	const char *submitter, *command; /* as in struct rec_task */
 	const char *item;                /* as in struct rec_task; NULL if "task" is set, which contains it */
@@ -859,8 +860,7 @@ enum no_task_reason {
 	NO_TASK_QUEUE_FULL,
 	NO_TASK_INVALID,
 	NO_TASK_CLOCK,
-	NO_TASK_WAITING,    /* the run of the followed schedule has not succeeded yet */
-	NO_TASK_SUPERSEDED, /* a later time has run during that wait */
+	NO_TASK_WAITING, /* the run of the followed schedule has not succeeded yet */
 	NO_TASK_REASONS
 };
 
@@ -982,6 +982,7 @@ struct rec_hook {
 		const char *queue, *schedule, *description;
 		int64_t count;
 		struct rec_run last;
+		const char *date, *time_of_day; /* of the last one, as in struct rec_task */
 	} * missed;
 	/* Decoded only: */
 	const char *rejected; /* a command or target that was removed because it has no valid signature, or NULL */

@@ -179,6 +179,8 @@ result_copy(struct arena *arena, const struct rec_result *result, struct rec_res
 	copy->return_spec = arena_string(arena, result->return_spec);
 	copy->hook_of = arena_string(arena, result->hook_of);
 	copy->scheduled_time = arena_string(arena, result->scheduled_time);
+	copy->date = arena_string(arena, result->date);
+	copy->time_of_day = arena_string(arena, result->time_of_day);
 	copy->description = arena_string(arena, result->description);
 	copy->schedule = arena_string(arena, result->schedule);
 	copy->error_line = arena_string(arena, result->error_line);

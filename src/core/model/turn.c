@@ -4,7 +4,6 @@
  */
 #include "core/model/turn.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "core/util/arena.h"
@@ -19,12 +18,6 @@ turn_format(struct arena *arena, const struct turn *turn)
 {
 	return arena_printf(arena, "%s.%lld.%c%c.%lld.%d", turn->schedule, (long long)turn->at_ms,
 	    origin_letters[turn->origin], wait_letters[turn->wait], (long long)turn->backfill, turn->width);
-}
-
-size_t
-turn_prefix(const char *schedule, int64_t at_ms, char prefix[TURN_PREFIX_SIZE])
-{
-	return (size_t)snprintf(prefix, TURN_PREFIX_SIZE, "%s.%lld.", schedule, (long long)at_ms);
 }
 
 /* Reads a dot and a number, and advances *text. */

@@ -7,8 +7,6 @@
 
 #include "core/model/record.h"
 
-#define TURN_PREFIX_SIZE (SCHEDULE_NAME_MAX + 24)
-
 /* How a try depends on the schedule that its own schedule follows. */
 enum turn_wait {
 	TURN_NO_WAIT,
@@ -28,7 +26,5 @@ struct turn {
 
 /* Returns the text, such as "nightly.1767225600000.dw.0.0", in arena. */
 const char *turn_format(struct arena *arena, const struct turn *turn);
-/* Writes the text with which all turns of one run begin, and returns its length. */
-size_t turn_prefix(const char *schedule, int64_t at_ms, char prefix[TURN_PREFIX_SIZE]);
 /* Returns false if the text is invalid. Does not validate the name of the schedule. */
 bool turn_parse(const char *text, struct turn *turn);

@@ -7,6 +7,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/model/plan.h"
+
 #define LIVE_MAX (2 * BACKFILL_WIDTH_MAX) /* bounds the cursor if overlapping runs never end */
 
 /* Returns a copy of an array with space for room elements. */
@@ -103,6 +105,51 @@ run_table_excludes(const struct rec_cursor *table, int64_t at_ms)
 	    !run_table_find(table, at_ms);
 }
 
+int64_t
+run_table_latest_time(const struct rec_cursor *table, const struct calendar *calendar, int64_t at_ms)
+{
+	const int64_t latest_ms = calendar_latest(&calendar->times, &calendar->zone, at_ms / 1000) * 1000;
+
+	if (!run_table_excludes(table, latest_ms))
+		return latest_ms;
+	for (int i = count_before(table, at_ms + 1) - 1; i >= 0; i--)
+		if (table->runs[i].origin != RUN_MANUAL && table->runs[i].at_ms > table->forgotten_ms)
+			return table->runs[i].at_ms;
+	return latest_ms;
+}
+
+static bool
+is_miss(enum no_task_reason reason)
+{
+	return reason == NO_TASK_LATE || reason == NO_TASK_QUEUE_FULL || reason == NO_TASK_INVALID;
+}
+
+static bool
+is_failed_or_missed(const struct rec_run *run)
+{
+	return is_miss(run->reason) || task_state_is_failure(run->state);
+}
+
+static bool
+is_gap(const struct rec_cursor *table, const struct rec_run *run)
+{
+	if (run->origin == RUN_MANUAL || run->at_ms <= table->zone_changed_ms || run_table_find_live(table, run->at_ms))
+		return false;
+	if (run->reason)
+		return run->reason != NO_TASK_WAITING;
+	return run->state != STATE_DONE && run->state != STATE_WAITING;
+}
+
+int
+run_table_count_gaps(const struct rec_cursor *table)
+{
+	int count = 0;
+
+	for (int i = 0; i < table->run_count; i++)
+		count += is_gap(table, &table->runs[i]);
+	return count;
+}
+
 /* ---- changes ---- */
 
 /* Adds a row, or replaces that of the same time. */
@@ -148,7 +195,7 @@ run_table_add_no_task(struct arena *arena, struct rec_cursor *table, int64_t at_
 		.why = why,
 		.reason = reason,
 		.origin = at_ms % 1000 ? RUN_MANUAL : RUN_REGULAR,
-		.open = reason == NO_TASK_LATE || reason == NO_TASK_QUEUE_FULL || reason == NO_TASK_INVALID });
+		.open = is_miss(reason) });
 }
 
 void
@@ -165,13 +212,8 @@ run_table_start_try(struct arena *arena, struct rec_cursor *table, const struct 
 	const struct rec_run *old = run_table_find(table, try->at_ms);
 
 	/* An outcome stays until the try has one of its own. */
-	if (!old || (old->reason && !old->open))
+	if (!old || (old->reason && !is_miss(old->reason)))
 		put_row(arena, table, describe_try(arena, try));
-	for (struct rec_run *run = table->runs; try->origin != RUN_MANUAL && run->at_ms < try->at_ms; run++)
-		if (run->reason == NO_TASK_WAITING) {
-			run->reason = NO_TASK_SUPERSEDED;
-			run->why = "a later time ran while this one was waiting for the schedule that it follows";
-		}
 	for (int i = 0; i < table->live_count && table->live_count >= LIVE_MAX; i++)
 		if (!table->live[i].by_user)
 			remove_live(table, i);
@@ -212,7 +254,7 @@ run_table_end_try(struct arena *arena, struct rec_cursor *table, const char *tok
 	struct rec_run run = describe_try(arena, &try);
 
 	remove_live(table, (int)(live - table->live));
-	if (state != STATE_DONE && !failed && old && old->open)
+	if (state != STATE_DONE && !failed && old && is_failed_or_missed(old))
 		return;
 	run.state = state;
 	run.ended_ms = ended_ms;
@@ -298,25 +340,66 @@ run_table_trim(struct rec_cursor *table)
 int64_t
 followed_needed_ms(const struct followed *followed, int64_t at_ms)
 {
-	const struct rec_cursor *table = followed->table;
-
-	if (!table)
-		return 0;
-	const int64_t needed_ms =
-	    calendar_latest(&followed->calendar->times, &followed->calendar->zone, at_ms / 1000) * 1000;
-
-	/* If the schedule had other times then, its rows show which. */
-	for (int i = count_before(table, at_ms + 1) - 1; i >= 0 && run_table_excludes(table, needed_ms); i--)
-		if (table->runs[i].origin != RUN_MANUAL && table->runs[i].at_ms > table->forgotten_ms)
-			return table->runs[i].at_ms;
-	return needed_ms;
+	return followed->table ? run_table_latest_time(followed->table, followed->calendar, at_ms) : 0;
 }
 
 bool
-followed_is_done(const struct followed *followed, int64_t at_ms)
+followed_has_waiting_try(const struct followed *followed, int64_t at_ms)
+{
+	for (int i = 0; i < followed->waiting_count; i++)
+		if (followed->waiting_ms[i] == at_ms)
+			return true;
+	return false;
+}
+
+/* Returns the scheduled time before at_ms. */
+static int64_t
+find_previous_time(const struct rec_cursor *table, const struct calendar *calendar, int64_t at_ms)
+{
+	const int64_t previous_ms = run_table_latest_time(table, calendar, at_ms - 1);
+
+	if (previous_ms > table->since_ms)
+		return previous_ms;
+	/* The row of a backfill from before the creation of the schedule can be any number of times ago. */
+	return calendar_latest(&calendar->times, &calendar->zone, (at_ms - 1) / 1000) * 1000;
+}
+
+/* Returns the first time after after_ms that is failed, missed, waiting or running, but at most limit_ms. */
+static int64_t
+find_incomplete_time(const struct followed *followed, int64_t after_ms, int64_t limit_ms)
+{
+	const struct rec_cursor *table = followed->table;
+	int64_t first_ms = limit_ms;
+
+	for (int i = 0; i < followed->waiting_count; i++)
+		if (followed->waiting_ms[i] > after_ms)
+			first_ms = MIN(first_ms, followed->waiting_ms[i]);
+	for (int i = count_before(table, after_ms + 1); i < table->run_count && table->runs[i].at_ms < first_ms; i++) {
+		const struct rec_run *run = &table->runs[i];
+
+		if (run->origin == RUN_MANUAL)
+			continue;
+		if (is_failed_or_missed(run) || run->reason == NO_TASK_WAITING ||
+		    run_table_find_live(table, run->at_ms))
+			return run->at_ms;
+	}
+	return first_ms;
+}
+
+int64_t
+followed_find_obstacle(const struct followed *followed, const struct rec_cursor *table, const struct calendar *calendar,
+    int64_t at_ms)
 {
 	const int64_t needed_ms = followed_needed_ms(followed, at_ms);
-	const struct rec_run *run = needed_ms ? run_table_find(followed->table, needed_ms) : NULL;
 
-	return run && run->state == STATE_DONE && !run_table_find_live(followed->table, needed_ms);
+	if (!needed_ms)
+		return NEVER;
+	const int64_t first_ms = find_incomplete_time(followed, find_previous_time(table, calendar, at_ms), needed_ms);
+	const struct rec_run *needed = run_table_find(followed->table, needed_ms);
+
+	if (first_ms < needed_ms)
+		return first_ms;
+	if (!needed || needed->state != STATE_DONE || run_table_find_live(followed->table, needed_ms))
+		return needed_ms;
+	return 0;
 }

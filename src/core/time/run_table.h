@@ -26,6 +26,10 @@ const struct rec_run *run_table_open_failure(const struct rec_cursor *table);
 bool run_table_has_forgotten(const struct rec_cursor *table, int64_t at_ms);
 /* Returns whether the table proves that this time was not scheduled, as happens after a change of the times. */
 bool run_table_excludes(const struct rec_cursor *table, int64_t at_ms);
+/* Returns the latest scheduled time that is not after at_ms, or 0. The rows show the times before a change. */
+int64_t run_table_latest_time(const struct rec_cursor *table, const struct calendar *calendar, int64_t at_ms);
+/* Returns the number of scheduled times that are known not to have succeeded, and that neither wait nor run. */
+int run_table_count_gaps(const struct rec_cursor *table);
 
 /* Records that a time gets no task, unless it has had one. why is borrowed, and may be NULL. */
 void run_table_add_no_task(struct arena *arena, struct rec_cursor *table, int64_t at_ms, enum no_task_reason reason,
@@ -48,9 +52,17 @@ void run_table_trim(struct rec_cursor *table);
 struct followed {
 	const struct rec_cursor *table;
 	const struct calendar *calendar;
+	const int64_t *waiting_ms; /* the scheduled times of its tries that have not been admitted, in any order */
+	int waiting_count;
 };
 
 /* Returns the time of the followed schedule that the follower's run at at_ms needs, or 0 if there is none. */
 int64_t followed_needed_ms(const struct followed *followed, int64_t at_ms);
-/* Returns whether that run has succeeded, and is not being tried again. */
-bool followed_is_done(const struct followed *followed, int64_t at_ms);
+/* Returns whether a try of this time of the followed schedule has not been admitted yet. */
+bool followed_has_waiting_try(const struct followed *followed, int64_t at_ms);
+/*
+ * Returns the earliest time of the followed schedule that holds up the follower's run at at_ms, or 0 if that run may
+ * start. Returns NEVER if followed_needed_ms() finds no time. table and calendar are those of the follower.
+ */
+int64_t followed_find_obstacle(const struct followed *followed, const struct rec_cursor *table,
+    const struct calendar *calendar, int64_t at_ms);

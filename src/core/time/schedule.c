@@ -28,6 +28,15 @@ schedule_date(struct arena *arena, const struct zone *zone, int64_t at_ms)
 	return arena_copy(arena, local, strcspn(local, "T"));
 }
 
+const char *
+schedule_time_of_day(struct arena *arena, const struct zone *zone, int64_t at_ms)
+{
+	const int64_t local_s = at_ms / 1000 + zone_at(zone, at_ms / 1000).offset_s;
+	const char *local = start_rule_time(arena, local_s * 1000);
+
+	return arena_copy(arena, strchr(local, 'T') + 1, strlen(local_s % 60 ? "02:30:15" : "02:30"));
+}
+
 bool
 schedule_calendar(const struct rec_schedule *schedule, const char *name, struct cron_expr *times, struct zone *zone,
     char why[CRON_EXPR_WHY_SIZE])

@@ -25,6 +25,8 @@ struct calendar {
 
 /* Returns the day of a time in a zone, such as "2026-12-24", in arena. */
 const char *schedule_date(struct arena *arena, const struct zone *zone, int64_t at_ms);
+/* Like schedule_date() for the time of day, such as "02:30". It has the seconds unless they are zero. */
+const char *schedule_time_of_day(struct arena *arena, const struct zone *zone, int64_t at_ms);
 /* Parses the cron expression and time zone of the named schedule. On error, returns false with a message in why. */
 bool schedule_calendar(const struct rec_schedule *schedule, const char *name, struct cron_expr *times,
     struct zone *zone, char why[CRON_EXPR_WHY_SIZE]);

@@ -156,6 +156,62 @@ add_no_tasks(struct arena *arena, struct schedule_run_decision *decision, const 
 	decision->changed |= count > 0;
 }
 
+/* Counts times as missed, so that they are reported. last is the latest of them. */
+static void
+count_missed(struct schedule_run_decision *decision, int count, struct rec_run last)
+{
+	decision->cursor.missed += count;
+	decision->cursor.missed_since += count;
+	decision->newly_missed += count;
+	if (last.at_ms > decision->last_missed.at_ms)
+		decision->last_missed = last;
+}
+
+/* Gives up the runs before end_ms that wait for the followed schedule. */
+static void
+miss_waiting_runs(struct arena *arena, struct schedule_run_decision *decision, int64_t end_ms, const char *why)
+{
+	struct rec_cursor *cursor = &decision->cursor;
+
+	for (int i = 0; i < cursor->run_count && cursor->runs[i].at_ms < end_ms; i++) {
+		if (cursor->runs[i].reason != NO_TASK_WAITING)
+			continue;
+		run_table_add_no_task(arena, cursor, cursor->runs[i].at_ms, NO_TASK_LATE, why);
+		cursor->skipped--;
+		count_missed(decision, 1, cursor->runs[i]);
+		decision->changed = true;
+	}
+}
+
+void
+schedule_run_miss_overtaken(struct arena *arena, struct schedule_run_decision *decision)
+{
+	const struct rec_cursor *cursor = &decision->cursor;
+	int64_t latest_ms = 0;
+
+	for (int i = 0; i < cursor->live_count; i++)
+		if (cursor->live[i].origin != RUN_MANUAL)
+			latest_ms = MAX(latest_ms, cursor->live[i].at_ms);
+	miss_waiting_runs(arena, decision, latest_ms,
+	    "a later time ran while this one was waiting for the schedule that it follows");
+}
+
+/* Applies start_within to the waiting runs, and plans a decision for the next of their deadlines. */
+static void
+expire_waiting_runs(struct arena *arena, const struct schedule_run_input *input, struct schedule_run_decision *decision)
+{
+	const struct rec_cursor *cursor = &decision->cursor;
+	const int64_t within_ms = input->schedule->start_within_ms;
+
+	if (!within_ms)
+		return;
+	miss_waiting_runs(arena, decision, input->now_ms - within_ms + 1,
+	    "its start deadline passed while it was waiting for the schedule that it follows");
+	for (int i = 0; i < cursor->run_count; i++)
+		if (cursor->runs[i].reason == NO_TASK_WAITING)
+			decision->next_ms = MIN(decision->next_ms, cursor->runs[i].at_ms + within_ms);
+}
+
 /* A decision creates at most one task. */
 static void
 create_run(struct arena *arena, const struct schedule_run_input *input, struct schedule_run_decision *decision,
@@ -165,6 +221,7 @@ create_run(struct arena *arena, const struct schedule_run_input *input, struct s
 
 	assert(decision->created_run_ms == 0);
 	run_table_start_try(arena, cursor, &(struct rec_try){ .id = input->next, .at_ms = at_ms });
+	schedule_run_miss_overtaken(arena, decision);
 	decision->changed = true;
 	decision->created_run_ms = at_ms;
 	decision->missed = cursor->missed_since;
@@ -180,24 +237,46 @@ is_prevented_by_overlap(const struct schedule_run_input *input, int64_t at_s)
 	return input->live_task && input->schedule->overlap != OVERLAP_ALLOW && !may_follow(input, at_s);
 }
 
-/* Creates the task of the oldest run whose wait for the followed schedule is over. */
+static bool
+waits_for_followed(const struct schedule_run_input *input, const struct rec_cursor *cursor, int64_t at_ms)
+{
+	if (!input->followed)
+		return false;
+	const struct calendar calendar = { *input->times, *input->zone };
+
+	return followed_find_obstacle(input->followed, cursor, &calendar, at_ms) != 0;
+}
+
+static void
+add_waiting_run(struct arena *arena, struct schedule_run_decision *decision, int64_t at_s)
+{
+	add_no_tasks(arena, decision, &at_s, 1, NO_TASK_WAITING, "waits for the schedule that it follows");
+	decision->cursor.skipped++;
+}
+
+/* Returns the time of the oldest waiting run whose wait for the followed schedule is over, or 0. */
+static int64_t
+find_ready_run(const struct schedule_run_input *input, const struct rec_cursor *cursor)
+{
+	for (const struct rec_run *run = cursor->runs; run < cursor->runs + cursor->run_count; run++)
+		if (run->reason == NO_TASK_WAITING && !waits_for_followed(input, cursor, run->at_ms))
+			return run->at_ms;
+	return 0;
+}
+
 static void
 release_waiting_run(struct arena *arena, const struct schedule_run_input *input, struct schedule_run_decision *decision)
 {
-	struct rec_cursor *cursor = &decision->cursor;
+	const int64_t at_ms = find_ready_run(input, &decision->cursor);
 
-	for (const struct rec_run *run = cursor->runs; run < cursor->runs + cursor->run_count; run++) {
-		if (run->reason != NO_TASK_WAITING ||
-		    (input->followed && !followed_is_done(input->followed, run->at_ms)))
-			continue;
-		if (input->error) {
-			decision->next_ms = MIN(decision->next_ms, input->now_ms + QUEUE_FULL_RETRY_MS);
-		} else if (!is_prevented_by_overlap(input, run->at_ms / 1000)) {
-			cursor->skipped--;
-			decision->next_ms = input->now_ms;
-			create_run(arena, input, decision, run->at_ms);
-		}
+	if (!at_ms)
 		return;
+	if (input->error) {
+		decision->next_ms = MIN(decision->next_ms, input->now_ms + QUEUE_FULL_RETRY_MS);
+	} else if (!is_prevented_by_overlap(input, at_ms / 1000)) {
+		decision->cursor.skipped--;
+		decision->next_ms = input->now_ms;
+		create_run(arena, input, decision, at_ms);
 	}
 }
 
@@ -225,19 +304,15 @@ decide_due(struct arena *arena, const struct schedule_run_input *input, struct s
 	}
 	assert(missed >= 0 && missed <= count);
 	add_no_tasks(arena, decision, due, missed, reason, why);
-	cursor->missed += missed;
-	cursor->missed_since += missed;
-	decision->newly_missed = missed;
 	if (missed)
-		decision->last_missed =
-		    (struct rec_run){ .at_ms = due[missed - 1] * 1000, .why = why, .reason = reason };
+		count_missed(decision, missed,
+		    (struct rec_run){ .at_ms = due[missed - 1] * 1000, .why = why, .reason = reason });
 	const int at = missed;
 
 	if (at == count || (missed && more))
 		return at;
-	if (!paused && input->followed && !followed_is_done(input->followed, due[at] * 1000)) {
-		add_no_tasks(arena, decision, &due[at], 1, NO_TASK_WAITING, "waits for the schedule that it follows");
-		cursor->skipped++;
+	if (!paused && waits_for_followed(input, cursor, due[at] * 1000)) {
+		add_waiting_run(arena, decision, due[at]);
 		return at + 1;
 	}
 	if (!paused && runs_in_sequence(input->schedule) &&
@@ -260,7 +335,11 @@ decide_due(struct arena *arena, const struct schedule_run_input *input, struct s
 		add_no_tasks(arena, decision, &due[at], count - at, paused ? NO_TASK_PAUSED : NO_TASK_OVERLAP, why);
 		return count;
 	}
-	create_run(arena, input, decision, due[at] * 1000);
+	/* An earlier run that is ready goes first, or it would be missed. */
+	if (find_ready_run(input, cursor))
+		add_waiting_run(arena, decision, due[at]);
+	else
+		create_run(arena, input, decision, due[at] * 1000);
 	return at + 1;
 }
 
@@ -292,6 +371,7 @@ schedule_run_decide(struct arena *arena, const struct schedule_run_input *input,
 		decision->next_ms = input->now_ms + SCHEDULE_RUN_LATE_MS;
 	else if (decision->next_ms == NEVER && next_s != CALENDAR_NEVER)
 		decision->next_ms = next_s * 1000;
+	expire_waiting_runs(arena, input, decision);
 	if (!decision->created_run_ms && !input->paused_ms)
 		release_waiting_run(arena, input, decision);
 }

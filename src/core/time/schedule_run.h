@@ -54,3 +54,5 @@ struct schedule_run_decision {
  */
 void schedule_run_decide(struct arena *arena, const struct schedule_run_input *input,
     struct schedule_run_decision *decision);
+/* Counts the waiting times as missed that a live try has overtaken. Call it after adding tries to the cursor. */
+void schedule_run_miss_overtaken(struct arena *arena, struct schedule_run_decision *decision);

@@ -264,6 +264,8 @@ describe_result(const struct task_id *id, const struct rec_result *result)
 	describe_return_spec(task, result);
 	put_string(task, "hook_of", result->hook_of);
 	put_string(task, "scheduled_time", result->scheduled_time);
+	put_string(task, "date", result->date);
+	put_string(task, "time_of_day", result->time_of_day);
 	put_string(task, "schedule",
 	    result->schedule ? result->schedule : get_string(json_object_get(task, "task"), "schedule"));
 	put_string(task, "submitter",
@@ -394,6 +396,8 @@ describe_definition(json_t *task, const char *json, size_t len, int64_t created_
 	put_string(task, "submitter", get_string(definition, "by"));
 	put_string(task, "schedule", get_string(definition, "schedule"));
 	put_string(task, "scheduled_time", get_string(definition, "scheduled_time"));
+	put_string(task, "date", get_string(definition, "date"));
+	put_string(task, "time_of_day", get_string(definition, "time_of_day"));
 	put_time(task, "submitted", task_submission_time(get_time(definition, "at"), created_ms));
 	arena_free(&arena);
 }

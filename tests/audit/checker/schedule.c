@@ -144,8 +144,8 @@ check_cursor(struct step *step, struct schedule *schedule, const struct change *
 
 	if (!step_find(step, CHANGE_CHECK, NODE_SCHEDULE, NULL, UINT32_MAX, NULL))
 		finding_fault(step, "I17", "%s is written without a check of its schedule", change->path);
-	/* A run that has waited for another schedule counts as skipped until it gets its task. */
-	if (made < 0 || made > 1 || skipped < -made || missed < 0) {
+	/* A run that has waited for another schedule counts as skipped until it gets its task or is missed. */
+	if (made < 0 || made > 1 || skipped < -made - missed || missed < 0) {
 		finding_fault(step, "I17", "schedule %s counts %lld made, %lld skipped, %lld missed", schedule->name,
 		    (long long)made, (long long)skipped, (long long)missed);
 		return;

@@ -6,10 +6,28 @@
  */
 #include <string.h>
 
+#include "core/model/turn.h"
 #include "core/util/array.h"
 #include "parts.h"
 
 #define PAST_MAX_S 300 /* dates are this recent, so that they meet each other and the regular runs */
+
+/* A run without a date may count as a retry, but only of a time that has failed. It then has the origin of that try. */
+static void
+check_undated_run(struct library *library, struct known_task *try, const json_t *definition)
+{
+	struct turn turn;
+
+	if (!turn_parse(get_string_or(definition, "turn", ""), &turn) || turn.origin == RUN_MANUAL)
+		return;
+	try->is_manual = false;
+	try->is_dated = turn.origin == RUN_DATED;
+	EACH_KNOWN_TASK (library, other)
+		if (other->schedule == try->schedule && other->at_ms == try->at_ms &&
+		    task_state_is_failure(other->end) && other->is_dated == try->is_dated)
+			return;
+	VIOLATION(library, "%s has no date, but repeats a time that has not failed", try->id);
+}
 
 void
 runs_on_created(struct library *library, struct known_task *try, const struct known_task *old, const json_t *definition)
@@ -22,6 +40,8 @@ runs_on_created(struct library *library, struct known_task *try, const struct kn
 	try->is_manual = old ? old->is_manual : try->is_own && !call;
 	try->must_follow = old ? false : !try->is_manual;
 	try->backfill = !old && call && get_string(call->request, "since") ? call : NULL;
+	if (!old && try->is_manual)
+		check_undated_run(library, try, definition);
 }
 
 void
@@ -63,7 +83,7 @@ record_outcome(struct known_schedule *schedule, const struct known_task *try, in
 
 	if (!run)
 		run = array_add(&schedule->runs, &schedule->run_count, &schedule->run_room, sizeof *run);
-	else if (run->open && !failed && try->end != STATE_DONE)
+	else if (task_state_is_failure(run->try->end) && !failed && try->end != STATE_DONE)
 		return;
 	*run = (struct known_run){ at_ms, try, failed };
 	for (struct known_run *other = schedule->runs; other < schedule->runs + schedule->run_count; other++) {
@@ -93,6 +113,15 @@ is_outcome_lost(const struct known_schedule *schedule, const struct known_task *
 {
 	return try->accepted_zxid < schedule->exists.changed_zxid && tasks_is_removed(try) && row &&
 	    row->state == STATE_WAITING;
+}
+
+/* R2: a try that is cancelled or skipped leaves a missed time missed. row is the one from before its end. */
+static bool
+leaves_miss(const struct known_task *try, const struct rec_run *row)
+{
+	if (!row || try->end == STATE_DONE || task_state_is_failure(try->end))
+		return false;
+	return row->reason == NO_TASK_LATE || row->reason == NO_TASK_QUEUE_FULL || row->reason == NO_TASK_INVALID;
 }
 
 /* The leader notices a dismissal at a time of its own choice. */
@@ -262,7 +291,7 @@ runs_on_cursor(struct library *library, const struct txn *txn, const struct chan
 			VIOLATION(library, "R1: %s is no longer live, but has not ended", try->id);
 		const int64_t at_ms = try->is_manual ? live->at_ms : try->at_ms;
 
-		if (!is_outcome_lost(schedule, try, find_row(&new, at_ms)))
+		if (!is_outcome_lost(schedule, try, find_row(&new, at_ms)) && !leaves_miss(try, find_row(&old, at_ms)))
 			record_outcome(schedule, try, at_ms);
 	}
 	accept_dismissals(schedule, &new);

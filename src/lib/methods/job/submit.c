@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <time.h>
 
 #include "base/foreign.h"
 #include "core/util/alloc.h"
@@ -160,6 +161,45 @@ job_normalize(struct zkq_call *call, json_t *job, enum task_source source)
 	return error == ZKQ_OK ? normalize_job(call, job, source) : error;
 }
 
+static bool
+is_pipeline(const json_t *job)
+{
+	EACH_ITEM (task, json_object_get(job, "tasks"))
+		if (get_string(task, "label"))
+			return true;
+	return false;
+}
+
+/* The zkq command sets the day itself, because zkq web may be in another time zone. */
+static void
+set_default_date(json_t *job)
+{
+	const time_t now = (time_t)(link_wall_ms() / 1000);
+	struct tm local;
+
+	if (is_pipeline(job) && !json_object_get(job, "default_date") && localtime_r(&now, &local))
+		put_format(job, "default_date", "%04d-%02d-%02d", local.tm_year + 1900, local.tm_mon + 1,
+		    local.tm_mday);
+}
+
+/* Copies the default date of a normalized job to the stages that need it. A retry has that of its first try. */
+static void
+apply_default_date(json_t *job)
+{
+	bool is_used = false;
+
+	EACH_ITEM (stage, json_object_get(job, "stages")) {
+		json_t *task = json_object_get(stage, "task");
+
+		if (get_string(task, "date"))
+			continue;
+		copy_members(task, job, "default_date");
+		is_used = true;
+	}
+	if (!is_used && !get_string(job, "retry_of"))
+		json_object_del(job, "default_date");
+}
+
 /* Records what a retry needs to compare its definition with this one. */
 static int
 add_lineage(struct zkq_call *call, const char *queue, json_t *job)
@@ -181,6 +221,8 @@ job_prepare(struct zkq_call *call, const char *queue, const json_t *given, enum 
 	json_t *job = xcheck(json_copy((json_t *)given));
 	int error = job_normalize(call, job, source);
 
+	if (error == ZKQ_OK)
+		apply_default_date(job);
 	/* The lineage of a retry also covers the members that it does not repeat. */
 	if (error == ZKQ_OK && !json_object_get(job, "definition"))
 		error = add_lineage(call, queue, job);
@@ -399,6 +441,7 @@ run_submit(struct zkq_call *call, const json_t *request)
 
 	if (error != ZKQ_OK)
 		return error;
+	set_default_date(job);
 	lineage_keep_options(lineage_edit(job), json_object_get(job, "options"));
 	const char *why = json_object_get(job, "stages") ? NULL : definition_collect_layers(job, true);
 

@@ -18,7 +18,7 @@
 #include "lib/methods/store/attach.h"
 
 /* What the members of a run get from their job. */
-#define RUN_FIELDS "schedule scheduled_time date missed"
+#define RUN_FIELDS "schedule scheduled_time date time_of_day missed"
 
 static int
 check_changes(struct zkq_call *call, json_t *changes)

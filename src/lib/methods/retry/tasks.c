@@ -197,12 +197,13 @@ start_retry(struct retry_set *set, struct retry_task *task, struct submit_task *
 	int error = make_definition(set, task, &definition);
 
 	/* A client builds its correction from these, so it needs them even if the plain retry is refused. */
-	if (set->dry_run) {
+	if (set->dry_run || task->result.schedule) {
 		put_string(task->details, "queue", task->id.queue);
 		put_string(task->details, "schedule", task->result.schedule);
 		put_string(task->details, "state", task_state_word(task->result.outcome.state));
-		json_object_set_new(task->details, "lineage", json_deep_copy(json_object_get(definition, "lineage")));
 	}
+	if (set->dry_run)
+		json_object_set_new(task->details, "lineage", json_deep_copy(json_object_get(definition, "lineage")));
 	if (error == ZKQ_OK && task->result.job)
 		error = job_retry(set, task, definition, reply);
 	else if (error == ZKQ_OK)

@@ -12,6 +12,7 @@
 #include "base/conf.h"
 #include "core/util/alloc.h"
 #include "lib/methods/cluster/worker.h"
+#include "lib/methods/schedule/effects.h"
 #include "lib/methods/schedule/list.h"
 #include "lib/methods/schedule/merge.h"
 #include "lib/methods/schedule/record.h"
@@ -490,8 +491,6 @@ describe_changes(json_t *reply, const json_t *before)
 
 	put_changed_fields(reply, old, new);
 	put_bool(reply, "paused", get_bool(before, "paused"));
-	if (get_bool(reply, "changed"))
-		copy_members(reply, before, "unfinished");
 	/* Changing the times restarts the schedule, so runs that were due but have no task yet are dropped. */
 	if (next_ms && next_ms <= link_wall_ms() && (differs(old, new, "times") || differs(old, new, "zone"))) {
 		put_string(reply, "dropped_since", get_string(before, "next"));
@@ -553,6 +552,8 @@ set_schedule(struct edit *edit)
 		describe_changes(call->reply, edit->before);
 	else
 		put_bool(call->reply, "paused", get_bool(call->request, "paused") || get_bool(edit->before, "paused"));
+	if (error == ZKQ_OK && existed && changed)
+		error = describe_effects(call, edit->queue, edit->name, json_object_get(edit->before, "schedule"));
 	return error;
 }
 
@@ -760,7 +761,9 @@ const struct method method_schedule_run = {
 		{ "day", .type = PARAM_TIME },
 		{ "dry_run", .type = PARAM_BOOLEAN },
 		{ "env", .type = PARAM_OBJECT },
+		{ "ignore_follows", .type = PARAM_BOOLEAN },
 		{ "max_running", PARAM_INTEGER, .min = 1, .max = BACKFILL_WIDTH_MAX },
+		{ "replace", .type = PARAM_BOOLEAN },
 		{ "scheduled_time", .type = PARAM_TIME },
 		{ "since", .type = PARAM_TIME },
 		{ "until", .type = PARAM_TIME },

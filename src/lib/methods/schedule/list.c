@@ -127,6 +127,27 @@ on_znode(void *context, const struct zk_reply *reply)
 	}
 }
 
+/* Drops the schedules that do not follow query.follows, before their tables are read. */
+static int
+select_followers(struct reading *reading)
+{
+	int count = 0;
+
+	for (int i = 0; i < reading->count; i++)
+		plan_get(&reading->call->plan, 0, (uint64_t)i, reading->schedules[i].node, REC_BYTES, false);
+	const int error = call_read(reading->call, on_znode, reading);
+
+	for (int i = 0; i < reading->count; i++) {
+		const struct schedule_znodes *schedule = &reading->schedules[i];
+		json_auto_t *record = schedule->text ? parse_json(schedule->text, JSON_ALLOW_NUL, NULL) : NULL;
+
+		if (has_string(record, "follows", reading->query.follows) && !get_bool(record, "removed"))
+			reading->schedules[count++] = *schedule;
+	}
+	reading->count = count;
+	return error;
+}
+
 static int
 read_znodes(struct reading *reading)
 {
@@ -224,6 +245,8 @@ describe_row(const struct schedule_znodes *schedule, const struct rec_run *run, 
 	put_id(row, "id", live ? &live->id : &waiting->id);
 	put_string(row, "state", live ? "waiting" : "blocked");
 	put_bool(row, "live", true);
+	if (waiting && waiting->turn.backfill)
+		put_int(row, "max_running", waiting->turn.width);
 	return row;
 }
 
@@ -304,6 +327,7 @@ describe_table(struct reading *reading, json_t *item, struct schedule_znodes *sc
 			add_string(try->turn.backfill ? ensure_array(item, "backfill") : unfinished,
 			    task_id_format(&reading->arena, &try->id));
 	}
+	put_int(item, "gaps", run_table_count_gaps(table));
 	table_add_unfinished(&reading->arena, table, &schedule->waiting, schedule->node.schedule);
 	if (reading->query.gaps)
 		fill_gaps(&reading->arena, table, calendar);
@@ -328,32 +352,62 @@ describe_table(struct reading *reading, json_t *item, struct schedule_znodes *sc
 	put_int(item, "missed", table->missed);
 }
 
-/* Adds whether the followed schedule is missing, and what each blocked run waits for. */
-static int
-describe_following(struct reading *reading, json_t *item, const struct schedule_znodes *schedule)
+static void
+describe_blocked_runs(struct arena *arena, json_t *item, const struct schedule_znodes *schedule,
+    const struct loaded_schedule *follower, const struct followed *followed)
 {
-	const char *name = get_string(item, "follows");
-	struct zkq_call *call = reading->call;
-	const struct zk_reply *znode = call_exists(call, node_schedule(NODE_SCHEDULE, schedule->node.queue, name));
-	struct loaded_schedule followed = { 0 };
-	int error = call_await(call);
-
-	if (znode->rc == RC_NONODE)
-		put_string(item, "missing_schedule", name);
 	EACH_ITEM (row, json_object_get(item, "last")) {
 		const int64_t at_ms = get_time(row, "at");
 		const struct waiting_try *try = waiting_tries_find(&schedule->waiting, schedule->node.schedule, at_ms);
 
 		if (!has_string(row, "state", "blocked") || (try && try->turn.wait != TURN_WAIT))
 			continue;
-		if (error == ZKQ_OK && znode->rc == RC_OK && !followed.is_valid)
-			error = schedule_load(call, schedule->node.queue, name, &followed);
-		json_object_del(row, "detail");
-		put_string(row, "detail", describe_wait(&reading->arena, name, &followed, &schedule->waiting, at_ms));
-		if (!get_string(row, "detail") && get_string(row, "reason_code"))
+		const char *wait = describe_wait(arena, follower, followed, at_ms);
+
+		if (wait) {
+			put_string(row, "detail", wait);
+			put_bool(row, "waits_for_followed", true);
+		} else if (get_string(row, "reason_code")) {
 			put_string(row, "detail", schedule->paused ? "the schedule is paused" : "waits for its turn");
+		}
 	}
-	return error;
+}
+
+static bool
+has_blocked_run(const json_t *item)
+{
+	EACH_ITEM (row, json_object_get(item, "last"))
+		if (has_string(row, "state", "blocked"))
+			return true;
+	return false;
+}
+
+/* Adds whether the followed schedule is missing, and which of its runs the blocked and upcoming runs need. */
+static int
+describe_following(struct reading *reading, json_t *item, const struct schedule_znodes *schedule)
+{
+	const char *name = get_string(item, "follows"), *queue = schedule->node.queue;
+	struct zkq_call *call = reading->call;
+	const struct zk_reply *znode = call_exists(call, node_schedule(NODE_SCHEDULE, queue, name));
+	struct loaded_schedule own, other;
+	int error = call_await(call);
+
+	if (znode->rc == RC_NONODE)
+		put_string(item, "missing_schedule", name);
+	if (error != ZKQ_OK || (!has_blocked_run(item) && !reading->query.upcoming))
+		return error;
+	error = schedule_load(call, queue, schedule->node.schedule, &own);
+	if (error == ZKQ_OK)
+		error = schedule_load(call, queue, name, &other);
+	if (error != ZKQ_OK)
+		return error;
+	const struct followed followed = schedule_as_followed(&reading->arena, name, &other, &schedule->waiting);
+
+	describe_blocked_runs(&reading->arena, item, schedule, &own, &followed);
+	if (reading->query.upcoming && get_time(item, "next"))
+		put_zoned_time(item, "next_needs", followed_needed_ms(&followed, get_time(item, "next")),
+		    &other.calendar.zone);
+	return ZKQ_OK;
 }
 
 static void
@@ -485,6 +539,8 @@ describe_schedules(struct zkq_call *call, struct schedule_query query, json_t **
 	uint64_t records_bytes = 0;
 
 	*array = json_array();
+	if (error == ZKQ_OK && query.follows)
+		error = select_followers(&reading);
 	if (error == ZKQ_OK && complete)
 		error = read_znodes(&reading);
 	for (int i = 0; error == ZKQ_OK && i < reading.count; i++) {

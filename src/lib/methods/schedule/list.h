@@ -10,6 +10,7 @@ struct tree;
 
 struct schedule_query {
 	const char *queue, *name; /* NULL = any */
+	const char *follows;      /* if not NULL, only the followers of this schedule */
 	int most;       /* if there are more schedules, only "name", "queue" and "paused" are read; 0 = no limit */
 	int upcoming;   /* the number of future runs to describe */
 	int history;    /* the number of past runs to describe, with the states of their tasks */

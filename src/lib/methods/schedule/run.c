@@ -25,7 +25,9 @@ struct runs {
 	struct zkq_call *call;
 	const char *queue, *name;
 	int64_t now_ms;
-	struct loaded_schedule schedule, followed;
+	bool is_dated; /* the request has a time or a range */
+	struct loaded_schedule schedule, other;
+	struct followed followed; /* refers to "other" */
 	struct waiting_tries waiting;
 	struct turn turn;                     /* the fields that all tries share */
 	int64_t times[RUN_TIMES_KEPT + 1];    /* ascending */
@@ -134,6 +136,44 @@ check_scheduled(struct runs *runs, int64_t at_ms)
 	    after_ms != NEVER ? format_run_time(arena, &calendar->zone, after_ms) : "none");
 }
 
+/* Returns the row of the failure that a run without a date retries, or NULL if it is a run of its own. */
+static const struct rec_run *
+find_retried_failure(const struct runs *runs)
+{
+	const json_t *request = runs->call->request;
+	const struct rec_cursor *table = &runs->schedule.table;
+	const struct rec_run *latest =
+	    run_table_find(table, run_table_latest_time(table, &runs->schedule.calendar, runs->now_ms));
+
+	if (json_object_size(json_object_get(request, "env")) || get_element(request, "args", 0))
+		return NULL;
+	if (!latest || latest->reason || !latest->open)
+		return NULL;
+	return local_day(runs, latest->at_ms) == local_day(runs, runs->now_ms) ? latest : NULL;
+}
+
+/* Also lists the failed and missed times that this run does not make up for. */
+static void
+choose_present_time(struct runs *runs)
+{
+	const struct rec_cursor *table = &runs->schedule.table;
+	const struct rec_run *retried = find_retried_failure(runs);
+	json_t *reply = runs->call->reply;
+
+	runs->turn.origin = retried ? retried->origin : RUN_MANUAL;
+	runs->times[runs->count++] = retried ? retried->at_ms : runs->now_ms | 1;
+	put_bool(reply, "is_retry", retried != NULL);
+	for (int i = table->run_count - 1; i >= 0; i--) {
+		const struct rec_run *run = &table->runs[i];
+
+		if (!run->open || run == retried || run->origin == RUN_MANUAL || run_table_find_live(table, run->at_ms))
+			continue;
+		json_t *failure = add_value(ensure_array(reply, "other_failures"), json_object());
+
+		put_zoned_time(failure, "scheduled_time", run->at_ms, &runs->schedule.calendar.zone);
+	}
+}
+
 static int
 choose_single_time(struct runs *runs)
 {
@@ -141,12 +181,15 @@ choose_single_time(struct runs *runs)
 	const int64_t given_ms = get_time(runs->call->request, "scheduled_time");
 	int64_t end_ms = day_ms + 22 * HOUR_MS;
 
-	runs->turn.origin = day_ms || given_ms ? RUN_DATED : RUN_MANUAL;
-	if (!day_ms) {
-		runs->times[runs->count++] = given_ms ? given_ms / 1000 * 1000 : runs->now_ms | 1;
+	if (!runs->is_dated) {
+		choose_present_time(runs);
+		return ZKQ_OK;
+	}
+	if (given_ms) {
+		runs->times[runs->count++] = given_ms / 1000 * 1000;
 		if (given_ms > runs->now_ms)
 			return reject_future(runs, given_ms);
-		return given_ms ? check_scheduled(runs, runs->times[0]) : ZKQ_OK;
+		return check_scheduled(runs, runs->times[0]);
 	}
 	/* A change of the clocks makes a day shorter or longer. */
 	while (local_day(runs, end_ms) == local_day(runs, day_ms))
@@ -170,10 +213,43 @@ choose_single_time(struct runs *runs)
 static bool
 needs_forgotten_run(const struct runs *runs, int64_t at_ms)
 {
-	const struct followed followed = schedule_as_followed(&runs->followed);
-	const int64_t needed_ms = followed_needed_ms(&followed, at_ms);
+	const int64_t needed_ms = followed_needed_ms(&runs->followed, at_ms);
 
-	return needed_ms && run_table_has_forgotten(followed.table, needed_ms);
+	return needed_ms && run_table_has_forgotten(runs->followed.table, needed_ms);
+}
+
+static enum turn_wait
+choose_wait(const struct runs *runs, int64_t at_ms)
+{
+	if (!runs->is_dated || get_bool(runs->call->request, "ignore_follows"))
+		return TURN_NO_WAIT;
+	return needs_forgotten_run(runs, at_ms) ? TURN_WAIT_IF_KNOWN : TURN_WAIT;
+}
+
+/* Returns whether the run of this time, or a user's try of it, is waiting for the followed schedule. */
+static bool
+is_held_up(const struct runs *runs, int64_t at_ms)
+{
+	const struct rec_run *run = run_table_find(&runs->schedule.table, at_ms);
+	const struct waiting_try *try = waiting_tries_find(&runs->waiting, runs->name, at_ms);
+	const bool may_wait = try ? try->turn.wait != TURN_NO_WAIT : run && run->reason == NO_TASK_WAITING;
+
+	if (!may_wait || run_table_find_live(&runs->schedule.table, at_ms))
+		return false;
+	return describe_wait(&runs->call->arena, &runs->schedule, &runs->followed, at_ms) != NULL;
+}
+
+/* Returns whether the new try of this time takes the place of the earlier ones, even if they are unfinished. */
+static bool
+replaces_tries(const struct runs *runs, int64_t at_ms)
+{
+	const struct rec_run *run = run_table_find(&runs->schedule.table, at_ms);
+
+	if (get_bool(runs->call->request, "ignore_follows") && is_held_up(runs, at_ms))
+		return true;
+	if (!get_bool(runs->call->request, "replace") || !run)
+		return false;
+	return run->reason != NO_TASK_WAITING || waiting_tries_find(&runs->waiting, runs->name, at_ms);
 }
 
 /* Returns whether the table cannot show if the work of this time has been done. run is its row, or NULL. */
@@ -196,6 +272,8 @@ find_exclusion(const struct runs *runs, int64_t at_ms)
 	const struct rec_cursor *table = &runs->schedule.table;
 	const struct rec_run *run = run_table_find(table, at_ms);
 
+	if (replaces_tries(runs, at_ms))
+		return NULL;
 	/* A time after the cursor is about to get its regular run. */
 	if (run_table_find_live(table, at_ms) || waiting_tries_find(&runs->waiting, runs->name, at_ms) ||
 	    (run ? run->reason == NO_TASK_WAITING : at_ms > table->at_ms))
@@ -206,7 +284,7 @@ find_exclusion(const struct runs *runs, int64_t at_ms)
 		return "forgotten";
 	if (run && run->state == STATE_DONE)
 		return "succeeded";
-	return needs_forgotten_run(runs, at_ms) ? "forgotten" : NULL;
+	return choose_wait(runs, at_ms) == TURN_WAIT_IF_KNOWN ? "forgotten" : NULL;
 }
 
 static int
@@ -252,15 +330,29 @@ find_unused_key(struct runs *runs, int64_t at_ms, const char **key)
 	}
 }
 
+/* Reads the schedule and the one that it follows, and for a request with a date the waiting tries. */
 static int
 load_schedules(struct runs *runs)
 {
-	int error = schedule_load(runs->call, runs->queue, runs->name, &runs->schedule);
+	struct zkq_call *call = runs->call;
 
-	if (error == ZKQ_OK && !runs->schedule.is_valid)
-		error = ZKQ_ENOENT;
-	if (error == ZKQ_OK && runs->schedule.record.follows)
-		error = schedule_load(runs->call, runs->queue, runs->schedule.record.follows, &runs->followed);
+	free(runs->waiting.list);
+	runs->waiting = (struct waiting_tries){ 0 };
+	int error = runs->is_dated ? waiting_tries_read(call, runs->queue, &runs->waiting) : ZKQ_OK;
+
+	if (error == ZKQ_OK)
+		error = schedule_load(call, runs->queue, runs->name, &runs->schedule);
+	if (error != ZKQ_OK)
+		return error;
+	if (!runs->schedule.is_valid)
+		return ZKQ_ENOENT;
+	table_add_unfinished(&call->arena, &runs->schedule.table, &runs->waiting, runs->name);
+	const char *follows = runs->schedule.record.follows;
+
+	if (follows) {
+		error = schedule_load(call, runs->queue, follows, &runs->other);
+		runs->followed = schedule_as_followed(&call->arena, follows, &runs->other, &runs->waiting);
+	}
 	return error;
 }
 
@@ -274,13 +366,7 @@ read_backfill_state(struct runs *runs)
 		call_progress(runs->call);
 		error = find_unused_key(runs, runs->times[i], &runs->keys[i]);
 	}
-	if (error == ZKQ_OK)
-		error = waiting_tries_read(runs->call, runs->queue, &runs->waiting);
-	if (error == ZKQ_OK)
-		error = load_schedules(runs);
-	if (error == ZKQ_OK)
-		table_add_unfinished(&runs->call->arena, &runs->schedule.table, &runs->waiting, runs->name);
-	return error;
+	return error == ZKQ_OK ? load_schedules(runs) : error;
 }
 
 static int
@@ -317,7 +403,6 @@ choose_range(struct runs *runs)
 		runs->times[count++] = runs->times[i];
 	}
 	runs->count = count;
-	runs->turn.origin = RUN_DATED;
 	runs->turn.backfill = runs->now_ms;
 	runs->turn.width = (int)get_int(call->request, "max_running", 1);
 	return check_room(runs);
@@ -400,15 +485,17 @@ submit_try(struct runs *runs, int index, json_t *item)
 	const char *key = runs->keys[index];
 	struct arena *arena = &runs->call->arena;
 	const struct zone *zone = &runs->schedule.calendar.zone;
-	const char *follows = runs->schedule.record.follows;
-	json_auto_t *times = json_pack("{ss ss ss}", "schedule", runs->name, "scheduled_time",
-	    start_rule_time(arena, at_ms), "date", schedule_date(arena, zone, at_ms));
+	json_auto_t *times =
+	    json_pack("{ss ss ss ss}", "schedule", runs->name, "scheduled_time", start_rule_time(arena, at_ms), "date",
+		schedule_date(arena, zone, at_ms), "time_of_day", schedule_time_of_day(arena, zone, at_ms));
 
 	runs->turn.at_ms = at_ms;
-	if (runs->turn.origin == RUN_DATED)
-		runs->turn.wait = needs_forgotten_run(runs, at_ms) ? TURN_WAIT_IF_KNOWN : TURN_WAIT;
-	if (follows && runs->turn.wait == TURN_WAIT)
-		put_string(item, "detail", describe_wait(arena, follows, &runs->followed, &runs->waiting, at_ms));
+	runs->turn.wait = choose_wait(runs, at_ms);
+	if (runs->turn.wait == TURN_WAIT)
+		put_string(item, "detail", describe_wait(arena, &runs->schedule, &runs->followed, at_ms));
+	if (replaces_tries(runs, at_ms))
+		list_unfinished(&runs->schedule.table, &runs->waiting, runs->name, at_ms,
+		    ensure_array(runs->call->reply, "replaced"));
 	put_zoned_time(item, "scheduled_time", at_ms / 1000 * 1000, zone);
 	return runs->schedule.record.job ? submit_job(runs, key, times, item) : submit_task(runs, key, times, item);
 }
@@ -442,12 +529,17 @@ submit_runs(struct zkq_call *call, const char *queue, const char *name)
 {
 	const json_t *request = call->request;
 	const bool is_range = get_time(request, "since") || get_time(request, "until");
+	const int dates = is_range + !!get_time(request, "day") + !!get_time(request, "scheduled_time");
 	struct runs *runs = arena_alloc(&call->arena, sizeof *runs);
 
-	if (is_range + !!get_time(request, "day") + !!get_time(request, "scheduled_time") > 1)
+	if (dates == 0 && (get_bool(request, "ignore_follows") || get_bool(request, "replace")))
+		return call_fail(call, ZKQ_EREQUEST, "ignore_follows and replace: require a day, a time or a range");
+	if (dates > 1)
 		return call_fail(call, ZKQ_EREQUEST,
 		    "day, scheduled_time and a range cannot be combined; give one of them");
-	*runs = (struct runs){ .call = call, .queue = queue, .name = name };
+	*runs = (struct runs){
+		.call = call, .queue = queue, .name = name, .is_dated = dates > 0, .turn.origin = RUN_DATED
+	};
 	strcpy(runs->turn.schedule, name);
 	int error = load_schedules(runs);
 

@@ -85,19 +85,11 @@ schedule_load(struct zkq_call *call, const char *queue, const char *name, struct
 	return tables_update(call, &call->arena, &(struct rec_cursor *){ &schedule->table }, 1);
 }
 
-struct followed
-schedule_as_followed(const struct loaded_schedule *schedule)
-{
-	return schedule->is_valid ? (struct followed){ &schedule->table, &schedule->calendar } : (struct followed){ 0 };
-}
-
 const char *
 format_run_time(struct arena *arena, const struct zone *zone, int64_t at_ms)
 {
-	const int64_t local_s = at_ms / 1000 + zone_at(zone, at_ms / 1000).offset_s;
-
-	return arena_printf(arena, "%s %.*s", schedule_date(arena, zone, at_ms), local_s % 60 ? 8 : 5,
-	    strchr(start_rule_time(arena, local_s * 1000), 'T') + 1);
+	return arena_printf(arena, "%s %s", schedule_date(arena, zone, at_ms),
+	    schedule_time_of_day(arena, zone, at_ms));
 }
 
 /* ---- waiting tries ---- */
@@ -151,17 +143,66 @@ table_add_unfinished(struct arena *arena, struct rec_cursor *table, const struct
 			run_table_ensure_row(arena, table, tries->list[i].turn.at_ms, STATE_WAITING);
 }
 
-const char *
-describe_wait(struct arena *arena, const char *name, const struct loaded_schedule *followed,
-    const struct waiting_tries *tries, int64_t at_ms)
+static void
+add_id(json_t *ids, const struct task_id *id)
 {
-	const struct followed other = schedule_as_followed(followed);
-	const int64_t needed_ms = followed_needed_ms(&other, at_ms);
+	char text[ID_MAX + 1];
+
+	id_write(id, text);
+	if (!contains_string(ids, text))
+		add_string(ids, text);
+}
+
+void
+list_unfinished(const struct rec_cursor *table, const struct waiting_tries *tries, const char *name, int64_t at_ms,
+    json_t *ids)
+{
+	for (int i = 0; i < table->live_count; i++)
+		if (!at_ms || table->live[i].at_ms == at_ms)
+			add_id(ids, &table->live[i].id);
+	for (int i = 0; i < tries->count; i++) {
+		const struct turn *turn = &tries->list[i].turn;
+
+		if (strcmp(turn->schedule, name) == 0 && (!at_ms || turn->at_ms == at_ms))
+			add_id(ids, &tries->list[i].id);
+	}
+}
+
+/* ---- following ---- */
+
+struct followed
+schedule_as_followed(struct arena *arena, const char *name, const struct loaded_schedule *schedule,
+    const struct waiting_tries *tries)
+{
+	if (!schedule->is_valid)
+		return (struct followed){ 0 };
+	int64_t *times = arena_alloc(arena, ((size_t)tries->count + 1) * sizeof *times);
+	int count = 0;
+
+	for (int i = 0; i < tries->count; i++) {
+		const struct turn *turn = &tries->list[i].turn;
+
+		if (turn->origin != RUN_MANUAL && strcmp(turn->schedule, name) == 0)
+			times[count++] = turn->at_ms;
+	}
+	return (struct followed){ &schedule->table, &schedule->calendar, times, count };
+}
+
+const char *
+describe_wait(struct arena *arena, const struct loaded_schedule *follower, const struct followed *followed,
+    int64_t at_ms)
+{
+	const char *name = follower->record.follows;
+
+	if (!name)
+		return NULL;
+	const int64_t needed_ms = followed_needed_ms(followed, at_ms);
+	const int64_t obstacle_ms = followed_find_obstacle(followed, &follower->table, &follower->calendar, at_ms);
 
 	if (!needed_ms)
 		return arena_printf(arena, "waits for the schedule %s", name);
-	if (followed_is_done(&other, at_ms) && !waiting_tries_find(tries, name, needed_ms))
+	if (!obstacle_ms && !followed_has_waiting_try(followed, needed_ms))
 		return NULL;
 	return arena_printf(arena, "waits for the run of %s for %s", name,
-	    format_run_time(arena, &followed->calendar.zone, needed_ms));
+	    format_run_time(arena, &followed->calendar->zone, obstacle_ms ? obstacle_ms : needed_ms));
 }

@@ -24,8 +24,6 @@ struct loaded_schedule {
 
 /* Reads a schedule and its updated table into the arena of the call. */
 int schedule_load(struct zkq_call *call, const char *queue, const char *name, struct loaded_schedule *schedule);
-/* Returns the table and calendar of a schedule that is followed. They point into *schedule. */
-struct followed schedule_as_followed(const struct loaded_schedule *schedule);
 /* Formats a time as "2026-12-24 02:30" in the zone, with the seconds if there are any. */
 const char *format_run_time(struct arena *arena, const struct zone *zone, int64_t at_ms);
 
@@ -46,9 +44,15 @@ const struct waiting_try *waiting_tries_find(const struct waiting_tries *tries, 
 /* Gives each live or waiting try of the named schedule a row in a table from run_table_copy(). */
 void table_add_unfinished(struct arena *arena, struct rec_cursor *table, const struct waiting_tries *tries,
     const char *name);
+/* Appends the ids of the named schedule's live and waiting tries for at_ms to an array. 0 stands for any time. */
+void list_unfinished(const struct rec_cursor *table, const struct waiting_tries *tries, const char *name, int64_t at_ms,
+    json_t *ids);
+/* Returns what the followers of the named schedule depend on. It points into *schedule and arena. */
+struct followed schedule_as_followed(struct arena *arena, const char *name, const struct loaded_schedule *schedule,
+    const struct waiting_tries *tries);
 /*
  * Returns a text such as "waits for the run of load for 2026-12-24 02:30", or NULL if the follower's run at at_ms does
- * not have to wait for the named schedule.
+ * not have to wait for the schedule that it follows.
  */
-const char *describe_wait(struct arena *arena, const char *name, const struct loaded_schedule *followed,
-    const struct waiting_tries *tries, int64_t at_ms);
+const char *describe_wait(struct arena *arena, const struct loaded_schedule *follower, const struct followed *followed,
+    int64_t at_ms);

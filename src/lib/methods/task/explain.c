@@ -277,7 +277,8 @@ dependency_remedy(struct arena *arena, const struct found_task *found)
 
 	if (!first && condition_find(run->conditions, CONDITION_TURN))
 		return "runs of its schedule must not overlap, or it needs "
-		       "a run of the schedule that is followed; see 'zkq cron show'";
+		       "a run of the schedule that is followed; "
+		       "see 'zkq cron show' and 'zkq cron run --ignore-follows'";
 	if (!first)
 		return "the members that it waits for, or the dependencies of its job, must end";
 	for (int i = 0;

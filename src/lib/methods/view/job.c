@@ -29,7 +29,8 @@
 #define STAGES_MAX 100
 #define TASK_MEMBERS \
 	"id member name queue state reason reason_code submitter schedule scheduled_time submitted claimed started " \
-	"ended delayed_until worker attempt exit signal run_seconds error_line message retried_as orphans_killed job"
+	"ended delayed_until worker attempt exit signal run_seconds error_line message retried_as orphans_killed " \
+	"date time_of_day job"
 
 struct sample {
 	json_t *stage;
@@ -337,7 +338,7 @@ add_error(json_t *stage, const struct zk_reply *reply)
 	if (!get_count(group, "count") || get_count(member, "member") < get_count(group, "member"))
 		replace_members(group,
 		    copy_members(copy_members(json_object(), group, "count"), member,
-			"id member state exit signal error_line error_hash"));
+			"id member item state exit signal error_line error_hash"));
 	add_int(group, "count", 1);
 }
 

@@ -14,6 +14,7 @@
 #include "lib/handle/method.h"
 #include "lib/methods/view/progress.h"
 #include "lib/reader/get.h"
+#include "lib/reader/member_names.h"
 
 #define RUNS_MAX 100
 /* Far more than a schedule can create. It bounds the work for a forged lineage. */
@@ -52,6 +53,19 @@ count_states(json_t *stages, const json_t *rows, const struct job *live, const j
 	free(ends);
 }
 
+/* Marks the stages that ID/NAME selects. */
+static void
+mark_selectable(json_t *stages, const json_t *entry)
+{
+	json_auto_t *named = names_make_stages(entry), *names = json_object();
+
+	EACH_ITEM (stage, named)
+		if (get_string(stage, "name"))
+			put_bool(names, get_string(stage, "name"), true);
+	EACH_ITEM (stage, stages)
+		put_bool(stage, "selectable", get_bool(names, get_string(stage, "name")));
+}
+
 static void
 inspect_run(struct zkq_call *call, const struct found_task *found, void *context)
 {
@@ -59,9 +73,12 @@ inspect_run(struct zkq_call *call, const struct found_task *found, void *context
 	const json_t *lists = json_object_get(json_object_get(found->object, "job"), "members");
 	const struct job *live = found->task && found->task->is_job ? found->task->job : NULL;
 
-	if (live || lists)
-		count_states(put_value(found->object, "stages", json_array()), json_object_get(lineage, "digests"),
-		    live, lists);
+	if (!live && !lists)
+		return;
+	json_t *stages = put_value(found->object, "stages", json_array());
+
+	count_states(stages, json_object_get(lineage, "digests"), live, lists);
+	mark_selectable(stages, json_object_get(found->object, "task"));
 }
 
 static void

@@ -72,8 +72,12 @@ static void
 on_result(void *runs, const struct zk_reply *reply)
 {
 	json_auto_t *result = reply->rc == RC_OK ? describe_ended(reply) : NULL;
+	json_t *run = json_array_get(runs, reply->arg);
 
-	copy_members(json_array_get(runs, reply->arg), result, "state started ended exit reason error_line");
+	copy_members(run, result, "state started ended exit reason error_line");
+	/* A retry that has kept some members does not show how long a whole run takes. */
+	if (get_count(json_object_get(result, "job"), "kept") > 0)
+		put_bool(run, "partial", true);
 }
 
 /* Adds the facts from their results to runs that have ended. */
@@ -295,7 +299,7 @@ static json_t *
 describe_brief(const json_t *schedule)
 {
 	json_t *item = copy_members(json_object(), schedule,
-	    "name queue times zone paused size next upcoming_series problem reason");
+	    "name queue times zone paused size next upcoming_series problem reason gaps");
 	json_t *runs = put_value(item, "runs", json_array()), *durations = json_array();
 
 	EACH_ITEM (run, json_object_get(schedule, "last")) {
@@ -303,7 +307,9 @@ describe_brief(const json_t *schedule)
 		    json_pack("[Io?o?ss?]", (json_int_t)(get_time(run, "at") / 1000), seconds_after_due(run, "started"),
 			seconds_after_due(run, "ended"), get_string(run, "state"),
 			get_string(run, get_string(run, "id") ? "id" : "reason_code")));
-		if (has_string(run, "state", "done") && get_time(run, "started"))
+		if (has_string(run, "trigger", "dated"))
+			add_string(json_array_get(runs, 0), "dated");
+		if (has_string(run, "state", "done") && get_time(run, "started") && !get_bool(run, "partial"))
 			put_int(add_value(durations, json_object()), "ms",
 			    get_time(run, "ended") - get_time(run, "started"));
 	}
@@ -396,6 +402,7 @@ run_list(struct zkq_call *call, const json_t *request)
 	const struct schedule_query query = {
 		.queue = get_string(request, "queue"),
 		.name = get_string(request, "name"),
+		.follows = get_string(request, "follows"),
 		.upcoming = (int)get_count(request, "upcoming"),
 		.history = (int)get_int(request, "history", brief ? RUNS_KEPT : 1),
 		.no_states = brief,
@@ -427,6 +434,7 @@ const struct method method_schedule_list = {
 	    (const struct param[]){
 		{ "brief", .type = PARAM_BOOLEAN, .console = true },
 		{ "count", PARAM_INTEGER, .min = 1, .max = PAGE_SCHEDULES, .console = true },
+		{ "follows", PARAM_STRING, .check = check_worker_name },
 		{ "gaps", .type = PARAM_BOOLEAN, .console = true },
 		{ "history", PARAM_INTEGER, .max = HISTORY_MAX },
 		{ "name", PARAM_STRING, .check = check_worker_name },
