@@ -63,6 +63,14 @@ def confirm(page, **fields):
     page.click(".confirm .verb")
 
 
+def enter_days(page, *preview, **fields):
+    page.wait(lambda: page.texts(".confirm [data-day]"), "the dialog offers days")
+    for name, value in fields.items():
+        page.run("const e = document.querySelector(arguments[0]); e.value = arguments[1]; e.dispatchEvent(new Event('input'))",
+                 ".confirm [data-day=%s]" % name, value)
+    page.wait_for_text(*preview, selector=".confirm")
+
+
 def take_outcome(page, *texts):
     """Checks and closes the outcome of an action. Returns the ids that it links to."""
     page.wait(lambda: page.text(".outcomes button"), "the action has ended")
@@ -213,10 +221,11 @@ class Actions(unittest.TestCase):
         zkq(cluster, "cron", "set", "export", RARELY, "--tz=UTC", "--on-fail=page-oncall", "--script", str(script))
         page.visit("/schedules?name=export&queue=default&utc=1", 'echo "$1/$REGION', "page-oncall")
         press(page, "Run now")
+        enter_days(page, "1 task in queue", first_day="2024-02-29", first_time="03:00")
         confirm(page, env="north")
         page.wait_for_text("is not a variable", selector=".confirm")
-        confirm(page, env="REGION=a=b", args="two words", scheduled_time="2024-02-29T03:00")
-        run, = take_outcome(page, "Run export now: submitted.")
+        confirm(page, env="REGION=a=b", args="two words")
+        run, = take_outcome(page, "Run export for 2024-02-29 03:00: submitted.")
         cluster.result(run)
         self.assertIn("two words/a=b/2024-02-29T03:00", zkq(cluster, "logs", run))
         page.wait(lambda: page.texts('.whole .done [href*="%s"]' % run), "the grid has the run")

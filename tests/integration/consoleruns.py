@@ -9,7 +9,7 @@ import urllib.parse
 
 import stories
 from console import open_console
-from consoleactions import confirm, press, start, submit_and_wait, take_outcome
+from consoleactions import confirm, enter_days, press, start, submit_and_wait, take_outcome
 from democlusters import json_lines, zkq
 from httpclient import serve
 from runs import daily
@@ -72,6 +72,34 @@ class Grid(unittest.TestCase):
             page.devtools("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(report.parent))
             page.click(".files a")
             page.wait(lambda: report.exists() and report.read_bytes() == b"2025-11-27\n", "the report is downloaded")
+
+    def test_backfill_from_another_time_zone(self):
+        """At 00:30 in Auckland, it is still the previous day in UTC and in the browser. The clocks move on the 28th."""
+        week = ["2025-09-%d" % day for day in range(24, 31)]
+        with open_console(start, "--allow-actions") as (cluster, _, page):
+            set_pipeline(cluster, ["--tz=Pacific/Auckland", "--at=30 0 * * *"], "load", "report")
+            zkq(cluster, "cron", "pause", "etl")
+            zkq(cluster, "cron", "set", "mart", *daily(2), "--follows=etl", "true")
+            page.devtools("Emulation.setTimezoneOverride", timezoneId="America/Los_Angeles")
+            page.visit("/schedules?name=etl", "Followers", "mart")
+            press(page, "Run now", "Pacific/Auckland")
+            enter_days(page, "is in the future", first_day="2099-01-01")
+            self.assertFalse(page.texts(".confirm .verb:enabled"))
+            enter_days(page, "5 times will run", first_day=week[0], first_time="00:31", last_day=week[-1], last_time="00:29")
+            enter_days(page, "7 times will run", "mart", *(day + " 00:30" for day in week), first_time="", last_time="")
+            confirm(page)
+            page.wait_for_text("Run etl for 2025-09-24 to 2025-09-30: submitted. Succeeded.", selector=".outcomes")
+            for day in week:
+                zkq(cluster, "get", "--directory=" + day, "etl@" + day)
+                self.assertEqual(pathlib.Path(cluster.folder, day, "out", "Umsätze Q4.csv").read_text("ascii"), day + "\n")
+            self.assertEqual(len(zkq(cluster, "status", "--schedule=etl", "--no-header", "-o", "id").split()), 7)
+
+            page.wait(lambda: page.texts(".stage a[title*='2025-09-28']"), "the grid has the stages")
+            page.click(".stage a[title*='2025-09-28']")
+            page.wait_for_text("hold-load", "etl, 2025-09-28 00:30")
+            page.visit("/jobs", *(day + " 00:30" for day in week))
+            page.visit("/schedules?table=runs", "etl")
+            self.assertNotIn("late", page.text("main"))
 
     @stories.slow
     def test_retries_and_changes(self):

@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // The dialog that shows what an action will do, and asks for its parameters.
 
+import { dayFields, dayParameters, readDays } from './backfill.js';
 import { h } from './dom.js';
 import { perform, reportFailure } from './outcomes.js';
-import { page, param } from './page.js';
+import { page } from './page.js';
 import { buildRequests, changesTasks, loadPreview, targets } from './preview.js';
 import { T } from './strings.js';
 
 const MAX_ROWS = 50; // shown for each queue
+const TYPING_PAUSE = 300; // milliseconds
 const S = T.actions;
 
 const lines = text => text.split('\n').filter(Boolean);
@@ -35,10 +37,6 @@ const FIELDS = {
 		draw: attributes => h('textarea', attributes),
 		parse: text => Object.fromEntries(lines(text).map(parseVariable)),
 	},
-	scheduled_time: {
-		draw: attributes => h('input', { ...attributes, type: 'datetime-local' }),
-		parse: text => new Date(text + (param('utc') ? 'Z' : '')).toISOString(),
-	},
 };
 
 const METHOD_FIELDS = {
@@ -46,11 +44,13 @@ const METHOD_FIELDS = {
 	'task.hold': ['reason'],
 	'queue.pause': ['reason'],
 	'schedule.pause': ['reason'],
-	'schedule.run': ['args', 'env', 'scheduled_time'],
+	'schedule.run': ['args', 'env'],
 	'worker.drain': ['mode', 'reason'],
 };
 
-let question; // while the dialog is open: { action, subject, preview, queues (the chosen ones), offers, inputError }
+// While the dialog is open: { action, subject, preview, queues (the chosen ones), offers, inputError }. If the user can
+// choose the days of a run, it also has these days, and the zone of the schedule.
+let question;
 
 const queuesOf = rows => [...new Set(rows.map(row => row.queue))].sort();
 const chosenRows = ({ preview, queues }) => targets(preview).filter(row => queues.includes(row.queue));
@@ -65,7 +65,8 @@ function isHarmless({ action: { method, request }, preview: { rows } }) {
 function titleOf(asked) {
 	const { method, request } = asked.action;
 	const rows = asked.preview?.rows && changesTasks(method) ? chosenRows(asked) : [];
-	if (request.scheduled_time) return S.runFor(request);
+	if (asked.days?.first_day) return T.backfill.title(request.name, asked.days);
+	if (request.scheduled_time && !asked.days) return S.runFor(request);
 	if (rows.length > 0) return S.title(method, rows.length === 1 ? rows[0].name : S.count(rows));
 	return S.title(method, asked.subject ?? S.subject(request));
 }
@@ -91,6 +92,7 @@ function carryOut(parameters) {
 export async function beginAction(action, subject) {
 	// Events patch the replies in place, and must not change what the user has been asked.
 	const asked = (question = { action: structuredClone(action), subject, queues: [], offers: {} });
+	if (action.method === 'schedule.run' && !action.request.scheduled_time) asked.days = readDays();
 	if (action.method === 'worker.resume' || action.method === 'schedule.resume') return carryOut();
 	await updatePreview(asked);
 	if (question === asked && asked.preview && isHarmless(asked)) carryOut();
@@ -116,6 +118,7 @@ async function updatePreview(asked) {
 		close();
 		return reportFailure(titleOf(asked), asked.preview.error);
 	}
+	asked.zone = preview.zone;
 	const queues = queuesOf(targets(asked.preview));
 	if (queues.length <= 1) asked.queues = queues;
 	addOffers(asked);
@@ -170,17 +173,39 @@ function retryChoices(asked) {
 	];
 }
 
-function onConfirm() {
-	const fields = [...document.querySelectorAll('.confirm [name]')];
-	if (!fields.every(field => field.reportValidity())) return;
+const fieldElements = () => [...document.querySelectorAll('.confirm [name]')];
+
+/** Returns the members of the request that the user has entered, or null after setting inputError. */
+function readParameters(asked) {
 	const parameters = {};
+	asked.inputError = null;
 	try {
-		for (const { name, value } of fields) parameters[name] = value ? FIELDS[name].parse(value) : undefined;
+		for (const { name, value } of fieldElements())
+			parameters[name] = value ? FIELDS[name].parse(value) : undefined;
+		return { ...parameters, ...(asked.days && dayParameters(readDays(), asked.zone)) };
 	} catch (error) {
-		question.inputError = error.message;
-		return page.redraw();
+		asked.inputError = error.message;
+		page.redraw();
+		return null;
 	}
-	carryOut(parameters);
+}
+
+/** Every field can change for which times a schedule runs, so the preview is withdrawn until there is a new one. */
+function onRunInput(asked) {
+	const { name, queue } = asked.action.request;
+	const action = { ...asked.action, request: { name, queue } };
+	Object.assign(asked, { action, preview: null, days: readDays() });
+	page.redraw();
+	setTimeout(() => {
+		const parameters = question === asked && asked.action === action && readParameters(asked);
+		if (parameters) changeRequest(asked, parameters);
+	}, TYPING_PAUSE);
+}
+
+function onConfirm() {
+	if (!fieldElements().every(field => field.reportValidity())) return;
+	const parameters = readParameters(question);
+	if (parameters) carryOut(parameters);
 }
 
 function queueSection(queue, isChoice) {
@@ -205,6 +230,7 @@ function queueSection(queue, isChoice) {
 function describePreview({ action: { method }, preview }) {
 	const choices = changesTasks(method) ? queuesOf(targets(preview)) : [];
 	return [
+		preview.refusal && h('p.red', { role: 'alert' }, preview.refusal),
 		preview.note && h('p', preview.note),
 		changesTasks(method) && preview.rows.length === 0 && h('p', S.nothing),
 		choices.length > 1 && h('p', S.chooseQueues),
@@ -224,17 +250,18 @@ export function confirmDialog() {
 	const asked = question;
 	const { method, request } = asked.action;
 	const title = titleOf(asked);
-	const fields = METHOD_FIELDS[method]?.filter(name => name !== 'scheduled_time' || !request[name]);
-	const isReady = asked.preview && (!changesTasks(method) || asked.queues.length > 0);
+	const oninput = asked.days && (() => onRunInput(asked));
+	const isReady = asked.preview && asked.preview.runs !== 0 && (!changesTasks(method) || asked.queues.length > 0);
 	return h(
 		'dialog.confirm',
 		{ 'aria-label': title, onclose: () => question === asked && close() },
 		h('h2.cut', h('b', title + '?')),
 		h('p.second', S.effects[method]),
-		asked.preview ? describePreview(asked) : h('p', S.checking),
+		asked.days && asked.zone && dayFields(asked.zone, oninput),
+		asked.preview ? describePreview(asked) : !asked.inputError && h('p', S.checking),
 		retryChoices(asked),
-		fields?.map(name =>
-			h('label.field', S.fields()[name], FIELDS[name].draw({ name, value: request[name] })),
+		METHOD_FIELDS[method]?.map(name =>
+			h('label.field', S.fields[name], FIELDS[name].draw({ name, value: request[name], oninput })),
 		),
 		asked.inputError && h('p.red', { role: 'alert' }, asked.inputError),
 		h(

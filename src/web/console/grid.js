@@ -4,8 +4,8 @@
 
 import { control, iconControl, scheduleStep } from './actions.js';
 import { h } from './dom.js';
-import { ms } from './format.js';
-import { amend, page, param, taskAddress } from './page.js';
+import { ms, sum } from './format.js';
+import { address, amend, page, param, taskAddress } from './page.js';
 import { T } from './strings.js';
 import { joined, legend, link, mark, markOf, second, table } from './widgets.js';
 
@@ -97,13 +97,21 @@ function headings(runs, row) {
 	return [row('groups', null, group), row('times', null, label)];
 }
 
+/** The only member of a stage, or else the list of its members. */
+function stageAddress(run, { name, counts, selectable }) {
+	if (!selectable) return taskAddress(run.id);
+	if (sum(Object.values(counts)) === 1) return address('/task/' + run.id, { member: '/' + name });
+	return address('/jobs', { job: `${run.id}/${name}` });
+}
+
 function gridTable(schedule, newestFirst) {
 	const runs = [...newestFirst].reverse();
-	const cell = (run, kind, text, tabindex) => {
+	const cell = (run, kind, text, stage) => {
 		const title = `${timeOf(run)}: ${text}`;
 		const picture = mark(kind, page.narrow ? 8 : 12);
+		const href = stage ? stageAddress(run, stage) : taskAddress(run.id);
 		return results[run.id]
-			? h('a.cell', { href: taskAddress(run.id), title, tabindex }, picture)
+			? h('a.cell', { href, title, tabindex: stage && -1 }, picture)
 			: h('span.cell', { role: 'img', title }, picture);
 	};
 	const classes = runs.map(run => [runMark(run), run.before_gap ? 'gap' : ''].join(' '));
@@ -118,7 +126,7 @@ function gridTable(schedule, newestFirst) {
 	const stageRow = (name, index) => {
 		const stages = runs.map(run => results[run.id]?.stages?.find(stage => stage.name === name));
 		const failures = stages.filter(stage => stage && stageMark(stage) === 'failed').length;
-		const draw = (run, i) => stages[i] && cell(run, stageMark(stages[i]), S.stage(stages[i]), -1);
+		const draw = (run, i) => stages[i] && cell(run, stageMark(stages[i]), S.stage(stages[i]), stages[i]);
 		return (
 			(index < MAX_STAGES || failures > 0) &&
 			row('stage', name, draw, failures > 0 && S.failures(failures))
@@ -154,7 +162,7 @@ const openTable = (schedule, runs) =>
 		'unsuccessful stack',
 		[
 			[S.open, 220, '', run => [mark(runMark(run)), runLink(run)]],
-			[null, 0, 'second below', describeRun],
+			[null, 0, 'second below', run => [describeRun(run), run.waits_for_followed && S.ignoreFollows]],
 			[
 				null,
 				page.status.allow_actions ? '10%' : '40%',

@@ -19,6 +19,7 @@ import {
 	progress,
 	runTime,
 	table,
+	taskDetail,
 	taskName,
 } from './widgets.js';
 
@@ -27,7 +28,7 @@ const FAILED = ['failed', 'timeout', 'lost', 'expired'];
 const STATES = { running: ['running', 'stopping'], waiting: ['waiting', 'blocked', 'delayed', 'held'], failed: FAILED };
 const FIELDS = (
 	'id name queue state reason job member worker claimed started ended run_seconds error_line ' +
-	'message attempt member_name job_name retried_as'
+	'message attempt member_name job_name retried_as item date time_of_day hook_of'
 ).split(' ');
 const MAX_EXAMINED = 500; // one second of the server's budget for reads; each round of a watch adds as many
 const S = T.jobs;
@@ -66,6 +67,8 @@ const counts = ({ size, kept = 0, counts: { done, running, ...others } }) => ({
 });
 
 export const itemAddress = item => (item.job ? jobAddress : taskAddress)(item.id);
+
+const isDeliveredNotification = ({ name, hook_of, state }) => name === 'notify' && hook_of && state === 'done';
 
 function filters() {
 	const active = FILTERS.filter(param);
@@ -109,7 +112,9 @@ export function render({ list, overview, errors }) {
 	const items = list.items.filter(item => !item.error);
 	const depth = Number(param('depth')) || MAX_EXAMINED;
 	const isSearching = list.unexamined > 0 && items.length < PAGE_SIZE;
-	const { checkbox, bar } = selection('task.cancel', items, item => item.id, taskSteps);
+	const showsAll = param('notifications') || param('name');
+	const shown = items.filter(item => showsAll || !isDeliveredNotification(item));
+	const { checkbox, bar } = selection('task.cancel', shown, item => item.id, taskSteps);
 	const isFiltered = ['state', 'since', 'until', ...FILTERS].some(param);
 	const total = list.matching ?? (Number(param('from')) || 0) + items.length + (list.truncated ? 1 : 0);
 	return [
@@ -131,6 +136,7 @@ export function render({ list, overview, errors }) {
 						checkbox(row),
 						mark(markOf(row.state)),
 						nameLink(itemAddress(row), taskName(row)),
+						taskDetail(row),
 					],
 				],
 				[C.state, 128, '', S.state],
@@ -168,10 +174,15 @@ export function render({ list, overview, errors }) {
 				[C.started, 110, 'right second', row => when(row.started ?? row.claimed)],
 				[C.time, 90, 'right second wide', row => duration(runTime(row))],
 			],
-			items,
+			shown,
 			row => row.id,
 			isSearching && [T.examined(list), ' ', link(amend({ depth: 4 * depth }), T.searchFurther)],
 		),
+		shown.length < items.length &&
+			h(
+				'p.second',
+				link(amend({ notifications: 1 }), S.showNotifications(items.length - shown.length)),
+			),
 		pager('from', total + (list.unexamined > 0 && !isSearching ? 1 : 0)),
 	];
 }

@@ -4,6 +4,7 @@ dist_console_DATA = \
 	%D%/ansi.js \
 	%D%/api.js \
 	%D%/app.js \
+	%D%/backfill.js \
 	%D%/charts.js \
 	%D%/confirm.js \
 	%D%/definition.js \

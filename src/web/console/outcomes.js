@@ -1,15 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// Performs actions, and shows their outcomes above every view until the user closes them.
+// Performs actions, and shows each outcome above every view until the user closes it, or its work has succeeded.
 
 import { h } from './dom.js';
-import { clock, now } from './format.js';
+import { SECOND, clock, now } from './format.js';
 import { page, taskAddress } from './page.js';
 import { callPromptly } from './preview.js';
 import { T } from './strings.js';
-import { joined, link, mark, second } from './widgets.js';
+import { isLive, joined, link, mark, second } from './widgets.js';
 
 const MAX_DETAILS = 5; // links or errors of one outcome
 const MAX_SUCCESSES = 3; // older ones make room; failures always stay
+const MAX_POLLED = 50; // tasks of one outcome
+const POLL_INTERVAL = 3 * SECOND;
+const SUCCESS_SHOWN = 15 * SECOND;
 const MARKS = {
 	running: 'running',
 	done: 'done',
@@ -24,7 +27,8 @@ const S = T.actions;
 let outcomes = []; // newest first
 
 function addOutcome(title, state, errors = []) {
-	const old = outcomes.filter(({ state }) => state === 'done' || state === 'submitted').slice(MAX_SUCCESSES - 1);
+	const isSuccess = other => other.state === 'done' || (other.state === 'submitted' && !other.failures);
+	const old = outcomes.filter(isSuccess).slice(MAX_SUCCESSES - 1);
 	const outcome = { title, state, errors, created: [], time: now() };
 	outcomes = [outcome, ...outcomes.filter(other => !old.includes(other))];
 	page.redraw();
@@ -43,12 +47,37 @@ function stateOf(method, results, errors) {
 	return results.some(result => result.pending) ? 'pending' : 'done';
 }
 
+function close(outcome) {
+	outcomes = outcomes.filter(other => other !== outcome);
+	page.redraw();
+}
+
+/** Sets outcome.failures when all tasks that it has created have ended. */
+async function awaitCreated(outcome) {
+	const pending = new Set(outcome.created);
+	let failures = 0;
+	while (pending.size > 0) {
+		await new Promise(resolve => setTimeout(resolve, POLL_INTERVAL));
+		if (!outcomes.includes(outcome)) return;
+		if (document.hidden) continue;
+		const { items = [] } = await callPromptly('task.get', { ids: [...pending].slice(0, MAX_POLLED) });
+		for (const task of items.filter(item => !item.error && !isLive(item))) {
+			pending.delete(task.id);
+			if (task.state !== 'done') failures++;
+		}
+	}
+	outcome.failures = failures;
+	page.redraw();
+	if (failures === 0) setTimeout(() => close(outcome), SUCCESS_SHOWN);
+}
+
 export async function perform(title, method, requests) {
 	const outcome = addOutcome(title, 'running');
 	let results = [];
 	for (const request of requests) {
 		const reply = await callPromptly(method, request);
-		results = results.concat(reply.items ?? [], reply.error || !reply.items ? reply : []);
+		const items = reply.items ?? reply.runs;
+		results = results.concat(items ?? [], reply.error || !items ? reply : []);
 	}
 	outcome.errors = results.filter(result => result.error).map(({ id, error }) => ({ id, ...error }));
 	outcome.state = stateOf(method, results, outcome.errors);
@@ -57,6 +86,7 @@ export async function perform(title, method, requests) {
 		.map(result => (method === 'schedule.run' ? result.id : !result.existed && result.retried_as))
 		.filter(Boolean);
 	page.redraw();
+	if (outcome.state === 'submitted' && outcome.created.length > 0) await awaitCreated(outcome);
 }
 
 const firstFew = (items, describe) =>
@@ -66,23 +96,22 @@ const firstFew = (items, describe) =>
 	]);
 
 function outcomeRow(outcome) {
-	const { title, state, errors, created, time } = outcome;
-	const close = () => {
-		outcomes = outcomes.filter(other => other !== outcome);
-		page.redraw();
-	};
+	const { title, state, errors, created, time, failures } = outcome;
+	const hasEnded = failures != null;
+	const endMark = failures ? 'failed' : 'done';
 	return h(
 		'div',
 		{ key: time },
-		mark(MARKS[state]),
+		mark(hasEnded ? endMark : MARKS[state]),
 		h(
 			'p',
 			h('b', `${title}: ${S.states[state]} `),
+			hasEnded && S.ended(failures),
 			created.length > 0 && [S.created, firstFew(created, id => link(taskAddress(id), id)), ' '],
 			firstFew(errors, S.error),
 		),
 		second(clock(time, 8)),
-		state !== 'running' && h('button.link', { onclick: close }, S.close),
+		state !== 'running' && h('button.link', { onclick: () => close(outcome) }, S.close),
 	);
 }
 

@@ -96,6 +96,29 @@ async function previewSchedule({ name, queue }) {
 	return { ...preview, note: preview.rows?.length > 0 && S.unfinishedRuns(preview.rows.length) };
 }
 
+/** Also has the zone of the schedule, and the number of runs. A refusal is no error, because the user can correct it. */
+async function previewRun(request) {
+	const { name, queue } = request;
+	const replies = await Promise.all([
+		callPromptly('schedule.run', { ...request, dry_run: true }),
+		callPromptly('schedule.list', { name, queue, history: 0 }),
+		callPromptly('schedule.list', { follows: name, queue, history: 0 }),
+	]);
+	const [planned, { error, items }, { items: followers = [] }] = replies;
+	if (error) return { error };
+	const { zone, unfinished } = items[0];
+	if (planned.error) return { zone, rows: [], runs: 0, refusal: planned.error.message };
+	const isDated = Boolean(request.since ?? request.day ?? request.scheduled_time);
+	const runs = planned.runs ?? [planned];
+	const toRow = run => ({ queue, name: T.backfill.time(run), effect: run.detail, isJob: Boolean(items[0].size) });
+	return {
+		zone,
+		runs: runs.length,
+		rows: isDated ? runs.map(toRow) : [],
+		note: T.backfill.note(planned, unfinished.length, isDated ? followers : []),
+	};
+}
+
 /** Methods without a dry run are previewed by listing what they select. */
 const PREVIEWS = {
 	'task.retry': previewRetry,
@@ -107,7 +130,7 @@ const PREVIEWS = {
 	'queue.resume': previewQueue,
 	'queue.set': previewQueue,
 	'schedule.pause': previewSchedule,
-	'schedule.run': previewSchedule,
+	'schedule.run': previewRun,
 	'worker.drain': previewDrain,
 };
 

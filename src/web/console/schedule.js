@@ -9,7 +9,7 @@ import { gridWatch, scheduleGrid } from './grid.js';
 import { address, param } from './page.js';
 import { problemTable } from './problems.js';
 import { T } from './strings.js';
-import { factSection, link, objectHeading, queueLink, scheduleAddress } from './widgets.js';
+import { factSection, joined, link, objectHeading, queueLink, scheduleAddress } from './widgets.js';
 
 const ALL_ROWS = 10000; // of the table of runs, which is one znode
 const MAX_SCRIPTS = 30;
@@ -23,6 +23,7 @@ export function scheduleWatches({ details }) {
 			{ name: param('name'), queue: param('queue'), history: ALL_ROWS, gaps: true, yaml: true },
 		],
 		queues: schedule && ['queue.list', { queue: schedule.queue }],
+		followers: schedule && ['schedule.list', { follows: schedule.name, queue: schedule.queue, history: 0 }],
 		runs: schedule && gridWatch(schedule),
 	};
 }
@@ -39,16 +40,27 @@ function scriptRows({ schedule: { task, job }, queue }) {
 	});
 }
 
-const definition = (schedule, queue) =>
+const definition = (schedule, queue, followers = []) =>
 	h(
 		'div.panels',
-		schedule.yaml && h('section', h('h2', h('b', S.definition)), h('pre.yaml', { tabindex: 0 }, schedule.yaml)),
+		schedule.yaml &&
+			h('section', h('h2', h('b', S.definition)), h('pre.yaml', { tabindex: 0 }, schedule.yaml)),
 		factSection(T.column.schedule, [
 			[T.column.queue, queueLink(schedule.queue)],
 			[
 				S.follows,
 				schedule.follows &&
 					link(scheduleAddress(schedule.follows, schedule.queue), schedule.follows),
+			],
+			[
+				S.followers,
+				followers.length > 0 &&
+					joined(
+						followers.map(({ name }) =>
+							link(scheduleAddress(name, schedule.queue), name),
+						),
+						', ',
+					),
 			],
 			[S.queueAlerts, alerts(queue?.config)],
 			[S.lastDone, schedule.last_done && when(schedule.last_done)],
@@ -62,7 +74,7 @@ const definition = (schedule, queue) =>
 	);
 
 /** The first argument has the replies of scheduleWatches(). */
-export function schedulePage({ details, queues, runs }, problem) {
+export function schedulePage({ details, queues, followers, runs }, problem) {
 	const schedule = details?.items[0];
 	if (!schedule) return null;
 	const steps = ['run', schedule.paused ? 'resume' : 'pause'].map(verb => scheduleStep(verb, schedule));
@@ -75,6 +87,6 @@ export function schedulePage({ details, queues, runs }, problem) {
 		),
 		problem && problemTable([problem]),
 		scheduleGrid(schedule, runs),
-		definition(schedule, queues?.items[0]),
+		definition(schedule, queues?.items[0], followers?.items),
 	];
 }

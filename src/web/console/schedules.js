@@ -48,7 +48,7 @@ export const watches = known => ({
 	...(param('name') && scheduleWatches(known)),
 });
 
-function parseRun([seconds, start, end, state, reference]) {
+function parseRun([seconds, start, end, state, reference, dated]) {
 	const due = seconds * SECOND;
 	const time = offset => (offset == null ? NaN : due + offset * SECOND);
 	const id = reference?.includes('.') && reference; // otherwise it is the code of the reason why there is no task
@@ -56,8 +56,10 @@ function parseRun([seconds, start, end, state, reference]) {
 	const kind =
 		{ missed: 'missed', expired: 'missed', unknown: 'done' }[state] ??
 		(hasTask ? markOf(state) : 'warning');
-	const length = (time(end) || now()) - (time(start) || (kind === 'waiting' ? due : NaN));
-	return { due, start: time(start), end: time(end), length, state, kind, id, reference };
+	// A run for a past time is not late, so it is drawn where it has run.
+	const expected = dated ? time(start) || time(end) || (id ? now() : due) : due;
+	const length = (time(end) || now()) - (time(start) || (kind === 'waiting' && !dated ? due : NaN));
+	return { at: due, due: expected, start: time(start), end: time(end), length, state, kind, id, reference };
 }
 
 const describe = run =>
@@ -127,7 +129,9 @@ function calendarRow(schedule, axis, width) {
 	}
 	if (runs.length >= RUNS_KEPT && x(runs[0].due) > 150)
 		picture.label(S.notKept, x(runs[0].due) - 8, 20, null, 'end');
-	merge(done).forEach(({ left, right }) => picture.add('done', box(left, 10.5, right - left, 12)));
+	merge(done.sort((a, b) => a[0] - b[0])).forEach(({ left, right }) =>
+		picture.add('done', box(left, 10.5, right - left, 12)),
+	);
 	for (const { left, right } of merge(upcoming.sort((a, b) => a[0] - b[0])))
 		picture.add(
 			'upcoming',
@@ -139,7 +143,7 @@ function calendarRow(schedule, axis, width) {
 			each => x(each.due) - 4 <= at && at <= x(each.end || each.due + (each.length || 0)) + 6,
 		);
 		const href = run?.id ? taskAddress(run.id) : scheduleAddress(schedule.name, schedule.queue);
-		return run && { title: `${when(run.due)}: ${describe(run)}`, href };
+		return run && { title: `${when(run.at)}: ${describe(run)}`, href };
 	});
 }
 
@@ -151,10 +155,14 @@ function calendarHeading(axis, width) {
 	return [h('span.unseen', C.runs), picture.svg(width, 16)];
 }
 
-function lastRun({ runs, exit }) {
+function lastRun({ runs, exit, gaps }) {
 	if (!runs.length) return UNKNOWN;
 	const run = parseRun(runs.at(-1));
-	return [mark(run.kind), run.kind === 'failed' && exit ? T.ending({ exit }) : describe(run)];
+	return [
+		mark(run.kind),
+		gaps > 0 && `${S.gaps(gaps)}; `,
+		run.kind === 'failed' && exit ? T.ending({ exit }) : describe(run),
+	];
 }
 
 const city = zoneName => zoneName?.split('/').at(-1);
@@ -189,7 +197,7 @@ const runTable = schedules =>
 		'runs',
 		[
 			[C.schedule, 0, '', run => run.name],
-			[C.due, 110, 'right', run => when(run.due)],
+			[C.due, 110, 'right', run => when(run.at)],
 			[C.started, 130, 'right second wide', run => when(run.start, 8)],
 			[
 				C.state,

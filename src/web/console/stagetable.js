@@ -16,7 +16,7 @@ import {
 	stageMark,
 } from './stages.js';
 import { T } from './strings.js';
-import { link, mark, nameLink, second, table } from './widgets.js';
+import { link, mark, nameLink, second, table, taskDetail } from './widgets.js';
 
 const ZOOM = 100; // a click on a square of several members opens this many squares
 const MAX_IN_COLUMN = 24; // more squares get a line of their own
@@ -83,6 +83,7 @@ export const errorLine = (stage, error) =>
 	h(
 		'p.error',
 		link(taskAddress(error.id), memberName(stage, error.member)),
+		taskDetail(error),
 		error.count > 1 && [' ', second(S.andMore(error.count - 1, countUnlisted(stage) > 0))],
 		' ',
 		h('span.red', T.failure(error)),

@@ -2,7 +2,7 @@
 // All text of the console, except what the API delivers. Functions build sentences from values.
 // Use the words of the command line. A state is shown as the API names it.
 
-import { MINUTE, bytes, duration, number, when, zone } from './format.js';
+import { MINUTE, bytes, duration, number, when } from './format.js';
 
 const count = (n, one, many = one + 's') => `${number(n)} ${n === 1 ? one : many}`;
 const tasks = n => count(n, 'task');
@@ -51,6 +51,7 @@ export const T = {
 			? task.error_line
 			: list([...new Set([T.ending(task), task.error_line ?? task.reason])], ': '),
 
+	runDate: ({ date, time_of_day }) => list([date, time_of_day], ' '),
 	remark: (user, reason) => list([user, reason], ': '),
 	changed: (time, user) => list([when(time), user], ' by '),
 	copy: line => `Copy: ${line}`,
@@ -80,8 +81,7 @@ export const T = {
 			'task.cancel': 'Running tasks are stopped, and waiting tasks never start.',
 			'task.hold': 'Waiting tasks do not start until they are released.',
 			'task.release': 'The tasks start as soon as workers are free.',
-			'schedule.run':
-				'One run is submitted. It starts from the beginning, with the present definition.',
+			'schedule.run': 'Each run starts from the beginning, with the present definition.',
 			'schedule.pause': 'Runs are skipped until the schedule is resumed. Unfinished runs continue.',
 			'queue.pause': 'No task starts until the queue is resumed. Running tasks continue.',
 			'queue.resume': 'Waiting tasks start as soon as workers are free.',
@@ -89,13 +89,12 @@ export const T = {
 			'limit.remove': 'The maximum that the tasks themselves specify applies again.',
 			'worker.drain': 'A drained worker gets no new tasks until it is resumed.',
 		},
-		fields: () => ({
+		fields: {
 			reason: 'Reason (optional)',
 			mode: 'Running tasks',
 			args: 'Additional arguments, one per line (optional)',
 			env: 'Variables, one NAME=VALUE per line (optional)',
-			scheduled_time: `Run as if scheduled at this time (${zone()}, optional)`,
-		}),
+		},
 		retryChoices: {
 			again: ['Work that was already retried', { '': 'Leave it out', again: 'Retry it again' }],
 			from: ['Continue from', { '': 'Where it stopped' }],
@@ -177,9 +176,47 @@ export const T = {
 		checking: 'Checking what this affects…',
 		chooseQueues: 'These tasks are in several queues. Choose the queues to include.',
 		nothing: 'There is no task to which this applies.',
+		ended: failures => (failures ? `Ended; ${number(failures)} did not succeed. ` : 'Succeeded. '),
 		created: 'Created ',
 		back: 'Go back',
 		close: 'Close',
+	},
+
+	backfill: {
+		fields: {
+			first_day: 'First day',
+			first_time: 'Time (optional)',
+			last_day: 'Last day (optional)',
+			last_time: 'Time (optional)',
+			again: 'Include times that have succeeded or are not remembered',
+		},
+		zone: name => `To run for the past, give a day or a range in the schedule's time zone, ${name}.`,
+		partial: 'A day or time is incomplete; complete it, or clear it.',
+		noFirstDay: 'The first day is missing.',
+		title: (name, { first_day, first_time, last_day, last_time }) =>
+			`Run ${name} for ` +
+			list([list([first_day, first_time], ' '), list([last_day, last_time], ' ')], ' to '),
+		time: run => run.scheduled_time.slice(0, 19).replace('T', ' ').replace(/:00$/, ''),
+		note(
+			{ runs, succeeded, forgotten, unfinished, is_retry, other_failures = [], ...run },
+			live,
+			followers,
+		) {
+			const times = other_failures.slice(0, 3).map(T.backfill.time);
+			const more = other_failures.length > times.length && 'and earlier times';
+			return sentences([
+				runs && `${count(runs.length, 'time')} will run`,
+				succeeded && `left out: ${number(succeeded)} that had succeeded`,
+				forgotten && `left out: ${number(forgotten)} whose outcome is not remembered`,
+				unfinished && `left out: ${number(unfinished)} already waiting or running`,
+				is_retry && `this counts as a retry of the failed run for ${T.backfill.time(run)}`,
+				times.length &&
+					`this does not make up for ${list([...times, more])}; give a day for that`,
+				live && T.actions.unfinishedRuns(live),
+				followers.length &&
+					`its followers do not repeat their runs: ${list(followers.map(each => each.name))}`,
+			]);
+		},
 	},
 
 	definition: {
@@ -237,6 +274,7 @@ export const T = {
 			]),
 		definition: 'Definition',
 		follows: 'Follows',
+		followers: 'Followers',
 		queueAlerts: 'Queue alerts',
 		lastDone: 'Last success',
 		history: 'History',
@@ -244,6 +282,7 @@ export const T = {
 	},
 
 	grid: {
+		ignoreFollows: '; zkq cron run --ignore-follows does not wait',
 		title: 'Runs',
 		whole: 'Outcome',
 		open: 'Not succeeded',
@@ -516,6 +555,7 @@ export const T = {
 			list([state, job?.try && `try ${job.try}`, retried_as && 'retried']),
 		all: 'all',
 		chooseQueue: 'Choose a queue that you may read:',
+		showNotifications: n => `Show ${count(n, 'delivered notification')}`,
 		removeFilter: 'Remove this filter',
 		hint: 'For more filters, press / and type queue:etl since:2h',
 	},
@@ -540,7 +580,7 @@ export const T = {
 					failed && `${number(failed)} failed`,
 					skipped && `${number(skipped)} skipped or cancelled`,
 				]),
-				task.scheduled_time && `scheduled for ${when(task.scheduled_time)}`,
+				task.date && `scheduled for ${T.runDate(task)}`,
 				task.job?.try && `this is try ${task.job.try}`,
 				task.state === 'done' && task.reason,
 				task.orphans_killed && T.orphansKilled,
@@ -690,6 +730,7 @@ export const T = {
 			...words('failed missed'),
 		},
 		chart: runs => `${count(runs, 'run')} in the last 24 hours`,
+		gaps: n => count(n, 'gap'),
 		notKept: 'earlier runs are not kept',
 		late: time => `${time} late`,
 		run: (state, time, late) =>
@@ -706,7 +747,6 @@ export const T = {
 						Invalid: 'the task is invalid',
 						ClockSetBack: 'the clock was set back',
 						Waiting: 'waits for the schedule that it follows',
-						Superseded: 'a later time ran while it waited',
 					}[code],
 				],
 				': ',

@@ -118,13 +118,13 @@ function details(task, job, stage) {
 		?.slice(0, MAX_ATTEMPTS);
 	const schedule = task.schedule ?? job?.task.schedule;
 	const submitted = task.submitted ?? job?.task.submitted;
-	const scheduled = task.scheduled_time ?? job?.task.scheduled_time;
+	const scheduled = T.runDate(task.date || !job ? task : job.task);
 	const submitter = schedule
 		? [
 				T.schedule,
 				' ',
 				link(scheduleAddress(schedule, task.queue), schedule),
-				scheduled && [', ', when(scheduled)],
+				scheduled && [', ', scheduled],
 			]
 		: (task.submitter ?? job?.task.submitter);
 	return facts([

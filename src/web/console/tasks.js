@@ -5,10 +5,24 @@ import { selection, taskSteps } from './actions.js';
 import { duration, number } from './format.js';
 import { address, taskAddress } from './page.js';
 import { T } from './strings.js';
-import { link, mark, markOf, nameLink, queueLink, runTime, table, taskName, workerLink } from './widgets.js';
+import {
+	link,
+	mark,
+	markOf,
+	nameLink,
+	queueLink,
+	runTime,
+	table,
+	taskDetail,
+	taskName,
+	workerLink,
+} from './widgets.js';
 
 const COUNT = 50;
-const FIELDS = 'id name queue state reason job member member_name job_name worker claimed started'.split(' ');
+const FIELDS =
+	'id name queue state reason job member member_name job_name worker claimed started item date time_of_day'.split(
+		' ',
+	);
 const C = T.column;
 
 /** filter is { worker } or { queue }. */
@@ -33,6 +47,7 @@ export function liveTasks(list, filter) {
 						checkbox(task),
 						mark(markOf(task.state)),
 						nameLink(taskAddress(task.id), taskName(task)),
+						taskDetail(task),
 					],
 				],
 				[C.state, 84, '', task => task.state],

@@ -65,6 +65,12 @@ export function taskName({ id, name, member, member_name: memberName, job_name: 
 	return jobName ? `${jobName}/${memberName}` : memberName;
 }
 
+/** What distinguishes a task from others of its name: the item of a member, or the date of a run. */
+export function taskDetail(task) {
+	const text = task.item ?? T.runDate(task);
+	return text !== '' && [' ', h('span.second', { title: text }, text)];
+}
+
 /** How long a task or an attempt has run, or NaN. */
 export const runTime = task =>
 	task.run_seconds * SECOND ||
