@@ -100,7 +100,7 @@ class Tasks(unittest.TestCase):
             self.assertTrue(read("%s/%s" % (home, output)) == "".join(sorted(rows[name])), output)
 
     @recipe("Fanning out over a computed list")
-    def test_shards(self, site):
+    def test_fan_out(self, site):
         site.workers("node07")
         site.save()
         site.run()
