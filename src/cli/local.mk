@@ -26,10 +26,12 @@ libcli_a_SOURCES = \
 	%D%/common/output_stream.c %D%/common/output_stream.h \
 	%D%/common/print.c %D%/common/print.h \
 	%D%/common/request.c %D%/common/request.h \
+	%D%/common/run_time.c %D%/common/run_time.h \
 	%D%/common/selector.c %D%/common/selector.h \
 	%D%/common/spill.c %D%/common/spill.h \
 	%D%/common/task_detail.c %D%/common/task_detail.h \
 	%D%/common/task_view.c %D%/common/task_view.h \
+	%D%/cron/advice.c %D%/cron/advice.h \
 	%D%/cron/apply.c %D%/cron/apply.h \
 	%D%/cron/cron.c %D%/cron/cron.h \
 	%D%/cron/crontab.c %D%/cron/crontab.h \

@@ -1233,7 +1233,7 @@ def schedules():
            "SCHEDULE  TIMES      ZONE           NEXT                  RESULT  NOTE\n"
            "hand      -          -              -                     -       cannot be used: times: missing\n"
            'hourly    @hourly    UTC            -                     -       paused "disk swap" anna\n'
-           "nightly   0 0 1 1 *  Europe/Berlin  " + days[0] + "  DONE    \n")
+           "nightly   0 0 1 1 *  Europe/Berlin  " + days[0] + "  DONE    1 gap\n")
     seen = on_terminal(["cron", "list"], columns=80, more=schedules_fixture())
     if days[0] + "  Europe/Berlin" not in seen:
         failures.append("cron list on 80 columns: %r" % seen)

@@ -210,7 +210,7 @@ class Alerts(unittest.TestCase):
             self.wait_until_idle(cluster)
             self.assertNotEqual(cluster.leader_pid(), leader)
             (mail,), (post,) = to.mails, to.posts
-            self.assertRegex(mail["Subject"], r"^zkq: backup exceeded its time limit; scheduled for \S+Z$")
+            self.assertRegex(mail["Subject"], r"^zkq: backup exceeded its time limit; scheduled for \d{4}-\d\d-\d\d [\d:]+$")
             for text in ("  copying /home", "zkq logs " + task, "zkq cron show -Q default backup"):
                 self.assertIn(text, mail.get_content())
             self.assertEqual([(event["id"], event["state"], event["schedule"]) for event in post["events"]], [(task, "timeout", "backup")])
@@ -224,6 +224,18 @@ class Alerts(unittest.TestCase):
     def wait_for_text(self, cluster, to, text):
         cluster.wait(lambda: any(text in mail.get_content() for mail in list(to.mails)), 120, "a mail with " + text)
         return next(mail.get_content() for mail in to.mails if text in mail.get_content())
+
+    def test_follower_reports_its_lost_times(self):
+        with Receivers() as to, Cluster() as cluster:
+            targets = self.start(cluster, to)
+            self.zkq(cluster, "cron", "set", "mart", "--every=1s", "--tz=Pacific/Auckland", "--follows=load", "--start-within=1s",
+                     *targets, "true")
+            self.assertRegex(self.wait_for_text(cluster, to, "mart missed"), r"schedule that it follows; scheduled for [\d-]+ [\d:]+\s")
+            self.zkq(cluster, "cron", "set", "mart", "--follows=", "--start-within=1h")
+            self.assertRegex(self.wait_for_text(cluster, to, "mart has recovered"), r"has recovered, but has \d+ gap")
+            self.zkq(cluster, "cron", "remove", "mart")
+            self.wait_until_idle(cluster)
+            cluster.audit()
 
     def test_failed_job_and_its_failed_hook(self):
         with Receivers() as to, Cluster() as cluster:

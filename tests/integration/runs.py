@@ -4,8 +4,10 @@ import concurrent.futures
 import datetime
 import json
 import os
+import re
 import shlex
 import unittest
+import zoneinfo
 
 import stories
 from files import Client
@@ -22,6 +24,12 @@ def daily(hours_ago):
     """Returns the options for a daily schedule that does not fall due during a test."""
     now = datetime.datetime.now(datetime.timezone.utc)
     return "--tz=UTC", "--at=" + (now - datetime.timedelta(hours=hours_ago)).strftime("%H:%M")
+
+
+def zone_at_noon():
+    """Returns a time zone whose date does not change during a test, and that date."""
+    zone = "Etc/GMT%+d" % (datetime.datetime.now(datetime.timezone.utc).hour - 12)
+    return zone, datetime.datetime.now(zoneinfo.ZoneInfo(zone)).date().isoformat()
 
 
 class Runs(unittest.TestCase):
@@ -46,6 +54,12 @@ class Runs(unittest.TestCase):
 
     def problems(self):
         return json.loads(self.zkq("status", "--json").stdout)["problems"]
+
+    def paste(self, text, *options):
+        """Runs every "zkq cron run" that the text proposes, and returns the ids."""
+        commands = re.findall(r"zkq cron run (.*)", text)
+        self.assertTrue(commands, text)
+        return [run for command in commands for run in self.zkq("cron", "run", *options, *shlex.split(command)).stdout.split()]
 
     @stories.sanitized
     @stories.short
@@ -276,3 +290,124 @@ class Runs(unittest.TestCase):
         for date, problem in (("2099-01-01", "future"), ("2025-11-01..2099-01-01", "future"), ("2023-01-01..2025-01-01", "more than 400"),
                               ("2025-11-02..2025-11-01", "earlier date first"), ("2025-11-01..2025-11-30", "has room for 20")):
             self.assertIn(problem, zkq("cron", "run", "--date=" + date, "tokyo", code=65).stderr)
+
+    def test_daily_total_waits_for_every_hour(self):
+        zkq = self.zkq
+        zkq("cron", "set", "hours", "--tz=UTC", "--at=0 */6 * * *", "sh", "-c", '[ ! -e "$0/$ZKQ_INSTANT" ]', self.client.directory)
+        zkq("cron", "set", "total", "--tz=UTC", "--at=23:30", "--follows=hours", "true")
+        for name in "hours", "total":
+            zkq("cron", "pause", name)
+        for name in "2025-11-01T06:00:00Z", "2025-11-02T00:00:00Z":
+            self.client.write(name, "")
+        said = zkq("cron", "run", "-w", "-j4", "--date=2025-11-01..2025-11-03", "hours", code=1).stderr
+        self.assertIn("total follows hours", said)
+        self.assertIn("(hours for 2025-11-01 06:00): FAILED", said)
+        done = zkq("cron", "run", "--date=2025-11-01..2025-11-03", "total")
+        self.assertRegex(done.stderr, "waits for the run of hours for 2025-11-01 06:00\n.*--ignore-follows")
+        holiday, repaired, complete = done.stdout.split()
+        zkq("wait", complete)
+        self.assertEqual(zkq("status", "--no-header", "-o", "state", holiday, repaired).stdout.split(), ["BLOCKED"] * 2)
+
+        self.paste(re.search("Waiting .*", zkq("cron", "show", "total").stdout)[0], "--wait")
+        self.assertEqual(self.cluster.result(holiday)["state"], "cancelled")
+        zkq("wait", "total@2025-11-01")
+        os.remove(self.client.path("2025-11-02T00:00:00Z"))
+        self.assertIn("several runs on that day", zkq("retry", "hours@2025-11-02", code=65).stderr)
+        zkq("retry", "hours@2025-11-02 00:00")
+        zkq("wait", repaired)
+        self.cluster.audit()
+
+    def test_manual_run_retries_only_the_failure_of_today(self):
+        zone, today = zone_at_noon()
+        self.set_load("--tz=" + zone, "--at=02:00")
+        for day in "2025-11-01", today:
+            self.client.write("bad-" + day, "")
+            self.zkq("cron", "run", "-w", "--date=" + day, "load", code=3)
+            os.remove(self.client.path("bad-" + day))
+        self.assertIn("--date %sT02:00" % today, self.zkq("cron", "run", "-w", "-e", "A=1", "load").stderr)
+        self.assertIn("2 gaps", self.zkq("cron", "list").stdout)
+        said = self.zkq("cron", "run", "-w", "load").stderr
+        self.assertRegex(said, "retry of the failed run for ... %s 02:00" % today)
+        self.assertEqual(self.schedule("load")["gaps"], 1)
+        self.paste(said, "--wait")
+        self.assertEqual((self.schedule("load")["gaps"], self.problems()), (0, []))
+        self.assertNotIn("retry", self.zkq("cron", "run", "load").stderr)
+
+    def test_moved_time_names_the_lost_day_and_the_followers(self):
+        def apply(at, *options, code=0):
+            self.client.write("s.yaml", json.dumps({"tz": zone, "shell": "echo $ZKQ_DATE", "schedules": {
+                "load": {"at": at}, "mart": {"at": "19:00", "follows": "load"}}}))
+            return self.zkq("cron", "apply", *options, "s.yaml", code=code).stderr
+
+        zone, today = zone_at_noon()
+        apply("18:00")
+        self.assertIn("would leave %s without a run" % today, apply("06:00", "--dry-run", code=1))
+        said = apply("06:00")
+        self.assertRegex(said, "mart follows load: its run for ... {0} 19:00 will need that of load for ... {0} 06:00".format(today))
+        self.assertNotIn("without a run", self.zkq("cron", "set", "load", "--at=20:00").stderr)
+        self.assertIn(today + " without a run", self.zkq("cron", "set", "load", "--at=06:00").stderr)
+        run, = self.paste(said, "--wait")
+        self.assertEqual(self.zkq("logs", "--no-header", run).stdout, today + "\n")
+        apply("18:00")
+        self.assertNotIn("without a run", apply("06:00"))
+
+    def test_advice_replaces_exactly_the_runs_with_the_old_definition(self):
+        def define(version, hours_ago):
+            script = 'cd "$0"; while [ -e hold ]; do sleep 0.05; done; echo $ZKQ_DATE %s $A "$@" >>log' % version
+            return self.zkq("cron", "set", "load", *daily(hours_ago), "--", "sh", "-c", script, self.client.directory).stderr
+
+        define("old", 2)
+        self.zkq("cron", "run", "-w", "--date=2025-11-03", "load")
+        self.client.write("hold", "")
+        old = self.zkq("cron", "run", "-j2", "--date=2025-11-01..2025-11-05", "load").stdout.split()
+        old += self.zkq("cron", "run", "--date=2025-11-07..2025-11-07", "load").stdout.split()
+        old += self.zkq("cron", "run", "--date=2025-11-08..2025-11-09", "-e", "A=it's", "load", "--", "x").stdout.split()
+        self.assertNotIn("old definition", self.zkq("cron", "set", "load", "--catch-up=none").stderr)
+        said = define("new", 3)
+        self.assertIn("7 unfinished runs still have the old definition", said)
+        new = self.paste(said)
+        self.assertEqual({self.cluster.result(run)["state"] for run in old}, {"cancelled"})
+        self.cluster.wait(lambda: "running" in [run["state"] for run in self.schedule("load")["last"]], 60, "a new run starts")
+        new += self.paste(self.zkq("cron", "cancel", "load").stderr)
+        os.remove(self.client.path("hold"))
+        for run in new:
+            self.cluster.result(run)
+        self.assertCountEqual(self.logged(), [["2025-11-03", "old"], *(["2025-11-0%d" % day, "new"] for day in (1, 2, 4, 5, 7)),
+                                              *(["2025-11-0%d" % day, "new", "it's", "x"] for day in (8, 9))])
+
+    def test_name_means_the_latest_time(self):
+        zkq = self.zkq
+        zkq("cron", "set", "sales", "--at=00:30", "--tz=Pacific/Auckland", "--return=report", "--shell=echo $ZKQ_DATE >report")
+        zkq("cron", "pause", "sales")
+        for day in "2025-11-20", "2025-11-01":
+            zkq("cron", "run", "-w", "--date=" + day, "sales")
+        for word, day in ("sales", "2025-11-20"), ("sales@2025-11-01", "2025-11-01"), ("sales@2025-11-20T00:30", "2025-11-20"):
+            self.assertIn("the run for %s 00:30" % day, zkq("get", "--force", word).stderr)
+            self.assertEqual(self.client.read("report"), day + "\n")
+            for command in "show", "status":
+                self.assertIn(day + " 00:30", zkq(command, word).stdout)
+        self.assertIn("no run for that time", zkq("get", "sales@2025-11-02", code=1).stderr)
+        zkq("get", "sales@2025-11-01..2025-11-20", code=65)
+        manual = zkq("cron", "run", "-w", "sales").stdout.strip()
+        zkq("cron", "run", "-w", "--date=2025-11-21", "sales")
+        self.assertIn(manual, zkq("show", "sales").stdout)
+        self.assertIn(zkq("submit", "--name=sales@db1", "true").stdout.strip(), zkq("show", "sales@db1").stdout)
+
+    def test_default_date_of_a_pipeline(self):
+        """The later commands run where it is another day."""
+        def write(last):
+            self.client.write("p.yaml", json.dumps({"stages": {
+                "a": {"shell": "true"}, "b": {"after": "a", "shell": "echo $ZKQ_DATE >>%s; %s" % (self.client.path("log"), last)}}}))
+
+        zone, today = zone_at_noon()
+        hours = int(zone[len("Etc/GMT"):])
+        elsewhere = {"TZ": "FAR%+d" % (hours - 16 if hours > 0 else hours + 16)}
+        write("false")
+        job = self.zkq("submit", "-w", "--idempotency-key=k", "p.yaml", env={"TZ": zone}, code=1).stdout.strip()
+        self.assertEqual(self.zkq("submit", "--idempotency-key=k", "p.yaml", env=elsewhere).stdout.strip(), job)
+        job = self.zkq("retry", "-w", job, env=elsewhere, code=1).stdout.strip()
+        write("true")
+        job = self.zkq("retry", "-w", "--reread", job, env=elsewhere).stdout.strip()
+        job = self.zkq("retry", "-w", "--file=p.yaml", "--from=b", job, env=elsewhere).stdout.strip()
+        self.assertEqual(self.logged(), [[today]] * 4)
+        self.assertIn("Date      " + today, self.zkq("show", job).stdout)

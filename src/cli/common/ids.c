@@ -16,6 +16,7 @@
 #include "base/last_id.h"
 #include "base/words.h"
 #include "cli/admin/progress.h"
+#include "cli/common/run_time.h"
 #include "cli/common/task_view.h"
 #include "core/util/alloc.h"
 
@@ -24,7 +25,9 @@
 #define PREFIX_MIN 4
 /* A word of this length does not match a token by chance, so the slow search for a name is not needed then. */
 #define PREFIX_CERTAIN 8
-#define WORD_MAX 256 /* longer than any name */
+#define WORD_MAX 256          /* longer than any name */
+#define ALL_ROWS 10000        /* of the table of a schedule */
+#define CLOCK_SKEW_MS 3600000 /* the end of a task is on the clock of its worker */
 
 /* Returns the token of "QUEUE.SEGMENT.TOKEN" or "TOKEN", which may be incomplete, or NULL for any other word. */
 static const char *
@@ -88,10 +91,13 @@ struct lookup {
 	const char *word, *states;
 	json_t *selector;
 	bool jobs_only;
-	const json_t *superseding; /* searches ignore the earlier tasks of its series; may be NULL */
-	json_t *task;              /* the best match so far */
-	const char *doubt;         /* why the word is ambiguous; NULL = it is not */
-	int code;                  /* after an error, further searches find nothing */
+	bool by_run_time;               /* ended tasks are ordered by their scheduled times */
+	char date[sizeof "2026-12-24"]; /* only runs with this date match; "" = any */
+	int64_t scheduled_ms;           /* only runs for this time match; 0 = any */
+	const json_t *superseding;      /* searches ignore the earlier tasks of its series; may be NULL */
+	json_t *task;                   /* the best match so far */
+	const char *doubt;              /* why the word is ambiguous; NULL = it is not */
+	int code;                       /* after an error, further searches find nothing */
 };
 
 struct matches {
@@ -111,18 +117,45 @@ is_superseded(const json_t *task, const json_t *latest)
 	return latest && json_equal(ours, theirs) && !has_string(task, "id", get_string(latest, "id"));
 }
 
+static bool
+has_wanted_time(const struct lookup *lookup, const json_t *task)
+{
+	if (lookup->date[0] && !has_string(task, "date", lookup->date))
+		return false;
+	return !lookup->scheduled_ms || get_time(task, "scheduled_time") == lookup->scheduled_ms;
+}
+
+static bool
+was_withdrawn(const json_t *task)
+{
+	return has_any(task, "state", "cancelled skipped") && !get_time(task, "started");
+}
+
 /* Results arrive newest first, but unfinished tasks in the order in which they start. */
+static bool
+is_later(const struct lookup *lookup, const json_t *task, const json_t *latest)
+{
+	if (!task_has_ended(task))
+		return get_time(task, "submitted") >= get_time(latest, "submitted");
+	if (!lookup->by_run_time || !task_has_ended(latest))
+		return false;
+	if (get_time(task, "scheduled_time") != get_time(latest, "scheduled_time"))
+		return get_time(task, "scheduled_time") > get_time(latest, "scheduled_time");
+	/* As in the table of runs, a try that never had its turn leaves the outcome of its time as it was. */
+	return was_withdrawn(latest) && !was_withdrawn(task);
+}
+
 static void
 on_match(void *context, json_t *task)
 {
 	struct matches *matches = context;
+	const struct lookup *lookup = matches->lookup;
 
-	if (progress_show(task) || (matches->lookup->jobs_only && !json_object_get(task, "job")) ||
-	    is_superseded(task, matches->lookup->superseding))
+	if (progress_show(task) || (lookup->jobs_only && !json_object_get(task, "job")) ||
+	    is_superseded(task, lookup->superseding) || !has_wanted_time(lookup, task))
 		return;
 	matches->count += !get_string(task, "retried_as");
-	if (matches->latest &&
-	    (task_has_ended(task) || get_time(task, "submitted") < get_time(matches->latest, "submitted")))
+	if (matches->latest && !is_later(lookup, task, matches->latest))
 		return;
 	json_decref(matches->latest);
 	matches->latest = json_incref(task);
@@ -149,13 +182,34 @@ search(struct lookup *lookup, json_t *conditions)
 	return matches;
 }
 
+/* Goes from an ended run to the one of its schedule with the latest time. No run ends before its scheduled time. */
+static void
+prefer_latest_time(struct lookup *lookup)
+{
+	json_t *conditions = copy_members(json_pack("{ss}", "scope", "all"), lookup->task, "queue schedule");
+
+	put_time(conditions, "since", get_time(lookup->task, "scheduled_time") - CLOCK_SKEW_MS);
+	lookup->by_run_time = true;
+	json_t *latest = search(lookup, conditions).latest;
+
+	lookup->by_run_time = false;
+	if (!latest)
+		return;
+	json_decref(lookup->task);
+	lookup->task = latest;
+}
+
 static void
 find_latest(struct lookup *lookup)
 {
+	const bool filters = lookup->jobs_only || lookup->date[0] || lookup->scheduled_ms;
+
 	lookup->task = search(lookup, json_pack("{ss}", "scope", "live")).latest;
 	if (!lookup->task)
-		lookup->task =
-		    search(lookup, json_pack("{ss si}", "scope", "all", "count", lookup->jobs_only ? 0 : 1)).latest;
+		lookup->task = search(lookup, json_pack("{ss si}", "scope", "all", "count", filters ? 0 : 1)).latest;
+	/* A retry is for the run that has just failed, whatever its date. */
+	if (get_string(lookup->task, "schedule") && task_has_ended(lookup->task) && !ids_latest_states)
+		prefer_latest_time(lookup);
 }
 
 static const char *
@@ -194,6 +248,64 @@ find_by_name(struct lookup *lookup)
 	json_object_del(lookup->selector, "name");
 	put_string(lookup->selector, "schedule", lookup->word);
 	find_latest(lookup);
+}
+
+/* Restricts the lookup to one time of the schedule, an item of schedule.list. Returns the exit code. */
+static int
+choose_time(struct lookup *lookup, const json_t *schedule, const char *when)
+{
+	struct run_time time;
+	const char *why = run_time_parse(when, get_string_or(schedule, "zone", "UTC"), &time);
+
+	if (why)
+		return cli_fail(EXIT_DATA, "Invalid", NULL, false, "%s: '%s': %s", lookup->word, when, why);
+	if (!time.is_day) {
+		lookup->scheduled_ms = time.start_ms;
+		return EXIT_OK;
+	}
+	strcpy(lookup->date, time.date);
+	EACH_ITEM (row, json_object_get(schedule, "last")) {
+		const int64_t at_ms = get_time(row, "at");
+
+		/* In another zone, the time of a row may have had another date. */
+		if (at_ms < time.start_ms || at_ms >= time.end_ms || has_string(row, "trigger", "manual") ||
+		    at_ms <= get_time(schedule, "zone_changed"))
+			continue;
+		if (lookup->scheduled_ms)
+			return cli_fail(EXIT_DATA, "Ambiguous", NULL, true,
+			    "%s: the schedule has several runs on that day; add the time of day, as in %s@%.16s",
+			    lookup->word, get_string(schedule, "name"), get_string(row, "at"));
+		lookup->scheduled_ms = at_ms;
+	}
+	return EXIT_OK;
+}
+
+/* Looks up a word of the form SCHEDULE@WHEN, if there is such a schedule. Returns the exit code. */
+static int
+find_by_time(struct lookup *lookup)
+{
+	const char *sign = strchr(lookup->word, '@');
+	json_t *request = copy_members(json_pack("{si}", "history", ALL_ROWS), lookup->selector, "queue"), *reply;
+
+	put_format(request, "name", "%.*s", (int)(sign - lookup->word), lookup->word);
+	if (cli_try("schedule.list", request, NULL, NULL, &reply) != ZKQ_OK)
+		return EXIT_OK;
+	if (get_element(reply, "items", 1))
+		return cli_fail(EXIT_DATA, "Ambiguous", NULL, true,
+		    "%s: several queues have this schedule; add --queue", lookup->word);
+	json_auto_t *schedule = json_incref(get_element(reply, "items", 0));
+	const int code = choose_time(lookup, schedule, sign + 1);
+
+	if (code != EXIT_OK)
+		return code;
+	json_object_del(lookup->selector, "name");
+	put_string(copy_members(lookup->selector, schedule, "queue"), "schedule", get_string(schedule, "name"));
+	find_latest(lookup);
+	if (lookup->task || lookup->code != EXIT_OK)
+		return lookup->code;
+	return cli_fail(EXIT_NO, "NotFound", NULL, true,
+	    "%s: there is no run for that time, or its result has expired; to list the runs: zkq cron show %s -Q %s",
+	    lookup->word, get_string(schedule, "name"), get_string(schedule, "queue"));
 }
 
 /* If the name is that of a schedule, goes back to its latest run in ids_run_states, provided that there is one. */
@@ -263,6 +375,22 @@ check_other_users(struct lookup *lookup)
 		lookup->doubt = "you and another user have tasks of this name";
 }
 
+/* The date of a run is printed without a terminal too, so that the log of a script shows which day it has used. */
+static void
+print_choice(const struct lookup *lookup)
+{
+	const char *id = get_string(lookup->task, "id"), *state = get_string(lookup->task, "state");
+	char buffer[32];
+	const char *date = task_format_date(lookup->task, buffer);
+
+	if (settings.quiet || settings.json)
+		return;
+	if (date)
+		cli_message("%s is %s (%s), the run for %s", lookup->word, id, state, date);
+	else if (lookup->doubt || isatty(STDERR_FILENO))
+		cli_message("%s is %s (%s)", lookup->word, id, state);
+}
+
 /* Shows which task the name stands for, and asks if it is ambiguous. Returns the exit code. */
 static int
 confirm_name(const struct lookup *lookup)
@@ -272,12 +400,12 @@ confirm_name(const struct lookup *lookup)
 	    get_string(lookup->task, "schedule") ? "a schedule" : "an unknown user");
 
 	if (!lookup->states || !lookup->doubt) {
-		if (!settings.quiet && !settings.json && (lookup->doubt || isatty(STDERR_FILENO)))
-			cli_message("%s is %s (%s)", lookup->word, id, state);
+		print_choice(lookup);
 		return EXIT_OK;
 	}
 	if (!isatty(STDIN_FILENO) || !isatty(STDERR_FILENO) || options_given("yes")) {
-		char *name = shell_quote(get_string_or(lookup->selector, "name", lookup->word));
+		char *name =
+		    shell_quote(get_string_or(lookup->selector, "name", get_string(lookup->selector, "schedule")));
 		const int code = cli_fail(EXIT_DATA, "Ambiguous", NULL, true,
 		    "%s: ambiguous name: %s; give an id, such as %s (%s, by %s); "
 		    "to list them: zkq status --all --%s=%s",
@@ -340,6 +468,8 @@ resolve_name(const char *word, const char *members, const char *states, const js
 	struct lookup lookup = { .word = word, .states = states, .selector = selector };
 
 	find_by_name(&lookup);
+	if (!lookup.task && lookup.code == EXIT_OK && strchr(word, '@'))
+		lookup.code = find_by_time(&lookup);
 	if (!lookup.task)
 		return lookup.code;
 	if (!json_object_get(lookup.task, "job") && *members)

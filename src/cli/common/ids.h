@@ -7,9 +7,9 @@
 #include "cli/common/call.h"
 
 /*
- * Sets "ids" in request from words, an array of ids, prefixes, names and "last", each optionally with "/STAGE" or
- * brackets. The request's "queue" and "submitter" narrow the search for a name. A word that matches nothing is passed
- * on, so that the method reports it along with the other tasks.
+ * Sets "ids" in request from words, an array of ids, prefixes, names, SCHEDULE@WHEN and "last", each optionally with
+ * "/STAGE" or brackets. The request's "queue" and "submitter" narrow the search for a name. A word that matches nothing
+ * is passed on, so that the method reports it along with the other tasks.
  *
  * states lists, with commas, the states of the tasks that the caller acts on; an ambiguous name then needs the user's
  * confirmation. It is NULL for a caller that only reads. inbox allows the names of inbox znodes.
@@ -25,6 +25,7 @@ char *ids_name_pattern(const char *name);
 extern const char *ids_run_states;
 /*
  * If not NULL, the end states, separated by spaces, in which the latest run of a schedule is meant although the command
- * also applies to earlier runs. With "done", the same holds for the latest task of a user if that has succeeded.
+ * also applies to earlier runs. With "done", the same holds for the latest task of a user if that has succeeded. The
+ * latest run is then the one that has ended last, and not the one with the latest time.
  */
 extern const char *ids_latest_states;

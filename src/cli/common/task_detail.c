@@ -120,7 +120,6 @@ static const struct definition_row {
 	{ "Left out", "removed_workers", "" },
 	{ "Hook of", "hook_of", "" },
 	{ "Schedule", "schedule", "" },
-	{ "Scheduled", "scheduled_time", "" },
 	{ "Limit", "time_limit", " s" },
 	{ "Warning", "warn_signal", "" },
 	{ "Warned", "warn_before", " s" },

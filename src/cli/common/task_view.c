@@ -27,7 +27,7 @@ const struct table_column task_columns[TASK_COLUMNS] = {
 	{ .title = "NAME", .field = "name", .max = 40, .least = 24, .whole = true },
 	{ .title = "QUEUE", .field = "queue", .drop = 1 },
 	{ .title = "STATE", .field = "state" },
-	[SCHEDULED_COLUMN] = { .title = "SCHEDULED", .field = "scheduled", .drop = 6, .optional = true },
+	[SCHEDULED_COLUMN] = { .title = "SCHEDULED", .field = "scheduled", .optional = true },
 	{ .title = "TRY", .field = "try", .right = true, .drop = 2 },
 	{ .title = "AGE", .field = "age", .right = true },
 	{ .title = "TIME", .field = "time", .right = true, .drop = 5 },
@@ -377,6 +377,26 @@ format_usage(const json_t *task, char cpu[32], char memory[32])
 	snprintf(memory, 32, "%s%s", bound, size_short((uint64_t)bytes, size));
 }
 
+const char *
+task_format_date(const json_t *task, char buffer[32])
+{
+	if (!get_string(task, "date") || !get_string(task, "time_of_day"))
+		return get_string(task, "date");
+	snprintf(buffer, 32, "%s %s", get_string(task, "date"), get_string(task, "time_of_day"));
+	return buffer;
+}
+
+char *
+task_name_with_date(const json_t *task, const char *unnamed)
+{
+	char buffer[32];
+	const char *name = get_string_or(task, "name", unnamed), *date = task_format_date(task, buffer);
+
+	if (!name)
+		return NULL;
+	return date ? xasprintf("%s for %s", name, date) : xstrdup(name);
+}
+
 int64_t
 task_wait_ms(const json_t *task)
 {
@@ -418,7 +438,6 @@ task_format_cells(const json_t *task, task_cells_fn *use, void *context)
 	const int64_t wait_ms = task_wait_ms(task);
 	const int64_t submitted_ms = get_time(task, "submitted"), ended_ms = get_time(task, "ended");
 	const int64_t started_ms = get_time(task, get_string(task, "started") ? "started" : "claimed");
-	const int64_t scheduled_ms = get_time(task, "scheduled_time");
 	char outcome[TASK_TEXT_SIZE], text[TASK_COLUMNS][32], cpu[32], memory[32];
 	size_t len;
 	char *line = task_last_line(task), *message = get_bytes(task, "message", &len);
@@ -436,7 +455,7 @@ task_format_cells(const json_t *task, task_cells_fn *use, void *context)
 		get_string(task, "name"),
 		get_string(task, "queue"),
 		task_state_title(task, text[0]),
-		scheduled_ms ? cli_format_time(scheduled_ms, text[10]) : NULL,
+		task_format_date(task, text[10]),
 		json_object_get(task, "job") ? format_integer(json_object_get(task, "job"), "try", text[1])
 					     : format_integer(task, "attempt", text[1]),
 		cli_format_age(ended_ms ? ended_ms : submitted_ms, text[2]),

@@ -58,3 +58,7 @@ bool task_was_not_executed(const json_t *task);
  * not the command has decided that it failed. A cancellation or time limit does not count: the user has asked for it.
  */
 bool task_must_explain(const json_t *task);
+/* Returns the stored date of a task or event with its time of day, such as "2026-12-24 02:30", or NULL. */
+const char *task_format_date(const json_t *task, char buffer[32]);
+/* Returns a new text such as "load for 2026-12-24 02:30". unnamed replaces a missing name; NULL gives NULL. */
+char *task_name_with_date(const json_t *task, const char *unnamed);

@@ -16,6 +16,7 @@
 #include "base/words.h"
 #include "base/yaml_text.h"
 #include "cli/common/local_files.h"
+#include "cli/cron/advice.h"
 #include "cli/returned/permit.h"
 #include "cli/submit/files.h"
 #include "cli/submit/task_options.h"
@@ -480,16 +481,46 @@ execute_step(json_t *step, bool check_workers)
 		cli_message("%s: the schedule is paused; 'zkq cron resume' resumes it", name);
 	delete_members(step, CRON_LEFT_BEHIND);
 	copy_members(step, reply, CRON_LEFT_BEHIND);
+	json_object_set(step, "reply", reply);
 	if (!get_bool(reply, "has_leader") && !settings.quiet)
 		cli_message_once("no dispatcher is the leader; the changes take effect once there is one");
 	return 0;
+}
+
+/* An error is ignored, because it may only be due to the earlier steps, which a dry run has not made. */
+static void
+preview_step(json_t *step)
+{
+	json_t *request = cron_request(get_string(step, "name")), *reply;
+
+	json_object_update(request, json_object_get(step, "request"));
+	put_bool(request, "dry_run", true);
+	if (cli_try("schedule.set", request, NULL, NULL, &reply) == ZKQ_OK)
+		json_object_set(step, "reply", reply);
+}
+
+/* Adds the name of the schedule to moved if its times have changed. */
+static void
+report_effects(json_t *step, json_t *moved)
+{
+	if (has_string(step, "change", "removed"))
+		cron_warn_left_behind(step);
+	if (!has_string(step, "change", "changed"))
+		return;
+	if (dry)
+		preview_step(step);
+	const json_t *reply = json_object_get(step, "reply");
+
+	advice_report_change(reply, dry);
+	if (advice_is_moved(reply))
+		add_string(moved, get_string(step, "name"));
 }
 
 /* The plan begins with the removals, so that a renamed schedule never exists twice. */
 static int
 cmd_cron_apply(int argc, char **argv)
 {
-	json_auto_t *plan = json_array(), *reply = cli_request("schema", "zkq.cron.apply/1");
+	json_auto_t *plan = json_array(), *moved = json_array(), *reply = cli_request("schema", "zkq.cron.apply/1");
 	const bool prints = !settings.json && !settings.quiet;
 	int code = apply_plan(argv[0], dry, plan), changed = 0;
 
@@ -506,12 +537,13 @@ cmd_cron_apply(int argc, char **argv)
 			changed++;
 			if (prints)
 				print_step(step);
-			cron_warn_left_behind(step, has_string(step, "change", "removed"));
+			report_effects(step, moved);
 		}
 		if (!dry && permit_is_needed(json_object_get(step, "request")))
 			cron_save_permit(get_string(step, "name"), NULL);
-		json_object_del(step, "request");
+		delete_members(step, "request reply");
 	}
+	advice_report_moves(cron_queue, moved, dry);
 	put_time(reply, "time", cli_wall());
 	put_string(reply, "queue", cron_queue);
 	json_object_set(reply, "items", plan);

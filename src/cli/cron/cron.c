@@ -188,14 +188,14 @@ cron_save_permit(const char *name, const json_t *earlier)
 }
 
 void
-cron_warn_left_behind(const json_t *schedule, bool removed)
+cron_warn_left_behind(const json_t *schedule)
 {
 	const char *name = get_string(schedule, "name");
 
-	EACH_ITEM (id, removed || !settings.quiet ? json_object_get(schedule, "unfinished") : NULL)
+	EACH_ITEM (id, json_object_get(schedule, "unfinished"))
 		cli_message("%s: a run of the old definition has not ended; to stop it: zkq cancel %s", name,
 		    json_string_value(id));
-	if (removed && get_bool(schedule, "paused"))
+	if (get_bool(schedule, "paused"))
 		cli_message("%s: the removal ends the pause by %s (%s); a new schedule will be active", name,
 		    get_string_or(schedule, "paused_by", "a user"),
 		    get_string_or(schedule, "paused_reason", "no reason given"));

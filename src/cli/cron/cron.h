@@ -9,6 +9,7 @@
 
 #define CRON_TEXT 40
 #define CRON_SCHEDULES_MAX 1000 /* the library's limit for one queue */
+#define CRON_ALL_ROWS 10000     /* the largest history that the library accepts */
 
 /* The value of --queue for commands that describe no task; NULL = any. */
 extern const char *cron_queue;
@@ -42,10 +43,10 @@ int cron_select_queue(void);
 int cron_list_existing(json_t *schedules);
 /* Sets *schedule to a new reference to the item of schedule.list, or to NULL if there is none. */
 int cron_find(const char *name, json_t **schedule);
-/* The members of a schedule, or of the reply to its change, that cron_warn_left_behind() needs besides "name". */
+/* The members of a schedule, or of the reply to its removal, that cron_warn_left_behind() needs besides "name". */
 #define CRON_LEFT_BEHIND "paused paused_by paused_reason unfinished"
-/* Names the runs that continue although their schedule is changed or removed, and the pause that a removal ends. */
-void cron_warn_left_behind(const json_t *schedule, bool removed);
+/* Names the runs that continue although their schedule is removed, and the pause that the removal ends. */
+void cron_warn_left_behind(const json_t *schedule);
 /* Prints YAML, or with --json an object that contains it. */
 void cron_print_yaml(const char *text);
 /*

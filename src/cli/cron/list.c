@@ -4,6 +4,7 @@
  */
 #include "config.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/duration.h"
@@ -11,12 +12,11 @@
 #include "base/words.h"
 #include "cli/common/task_detail.h"
 #include "cli/common/task_view.h"
-#include "cli/cron/cron.h"
+#include "cli/cron/advice.h"
 
 /* A run is reported as late only after this time, because the leader needs a moment to create its task. */
 #define LATE_MS 60000
 #define NOTE_SIZE 256
-#define ALL_ROWS 10000 /* the most that the library accepts */
 
 static int upcoming;
 
@@ -51,6 +51,7 @@ static const struct table_column columns[] = {
 	{ .title = "CREATED", .field = "created", .right = true, .extra = true },
 	{ .title = "SKIPPED", .field = "skipped", .right = true, .extra = true },
 	{ .title = "MISSED", .field = "missed", .right = true, .extra = true },
+	{ .title = "GAPS", .field = "gaps", .right = true, .extra = true },
 	{ .title = "BY", .field = "by", .extra = true },
 };
 
@@ -108,6 +109,10 @@ format_schedule(const json_t *schedule, json_t *cells)
 	/* This reason begins with a task id, which would fill the column. */
 	if (has_string(run, "reason_code", "Overlap"))
 		why = "the previous run had not ended";
+	if (why && get_bool(run, "waits_for_followed")) {
+		snprintf(note, NOTE_SIZE, "%s; see --ignore-follows in 'zkq cron show'", why);
+		why = note;
+	}
 	EACH_ITEM (failure, json_object_get(schedule, "open_failures"))
 		if (!why && get_time(failure, "at") != get_time(run, "at") && has_string(failure, "trigger", "dated")) {
 			snprintf(note, NOTE_SIZE, "the run for %s has failed",
@@ -116,7 +121,13 @@ format_schedule(const json_t *schedule, json_t *cells)
 		}
 	if (describe_problem(schedule, note))
 		why = note;
-	put_format(cells, "note", "%s", why ? why : "");
+	const long long gaps = get_count(schedule, "gaps");
+
+	/* The number comes first, because a narrow table cuts the text. */
+	if (gaps)
+		put_format(cells, "note", "%lld gap%s%s%s", gaps, plural(gaps), why ? "; " : "", why ? why : "");
+	else
+		put_format(cells, "note", "%s", why ? why : "");
 }
 
 static int
@@ -192,13 +203,6 @@ print_table(const json_t *runs)
 	}
 }
 
-/* Returns the length of a time in a reply without its fraction and zone, and without seconds if they are zero. */
-static int
-measure_time(const char *time)
-{
-	return has_prefix(time + strlen("2026-12-24T02:30"), ":00") ? 16 : 19;
-}
-
 /*
  * Prints how many scheduled times have not succeeded, and the command that runs them. A range must not include times
  * without a row, which would run too, so each gap in the table begins another line.
@@ -220,11 +224,29 @@ print_missing(const json_t *schedule)
 		}
 		if (count == 0 || (older && !get_bool(older, "before_gap")))
 			continue;
-		printf("Missing   %d time%s: zkq cron run %s -Q %s --date %.*s..%.*s\n", count, plural(count),
-		    get_string(schedule, "name"), get_string(schedule, "queue"), measure_time(first), first,
-		    measure_time(last), last);
+		char *command = advice_format_run(schedule, first, last);
+
+		printf("Missing   %d time%s: %s\n", count, plural(count), command);
+		free(command);
 		count = 0;
 	}
+}
+
+/* Prints the command for the oldest run that waits for the followed schedule. A later one would make it a gap. */
+static void
+print_waiting(const json_t *schedule)
+{
+	const char *oldest = NULL;
+
+	EACH_ITEM (run, json_object_get(schedule, "last"))
+		if (get_bool(run, "waits_for_followed"))
+			oldest = get_string(run, "at");
+	if (!oldest)
+		return;
+	char *command = advice_format_run(schedule, oldest, NULL);
+
+	printf("Waiting   to run without %s: %s --ignore-follows\n", get_string(schedule, "follows"), command);
+	free(command);
 }
 
 /* printf() escapes line feeds, so each line is printed by itself. */
@@ -258,6 +280,7 @@ print_schedule(const json_t *schedule)
 	if (cron_clock(get_string(schedule, "zone_changed"), time))
 		printf("          the time zone was changed on %s; earlier times may have run for other dates\n", time);
 	print_missing(schedule);
+	print_waiting(schedule);
 	printf("See also  'zkq status -Q %s --schedule %s', which lists its runs\n", get_string(schedule, "queue"),
 	    get_string(schedule, "name"));
 	if (get_string(schedule, "yaml")) {
@@ -272,7 +295,7 @@ cmd_cron_show(int argc, char **argv)
 	json_t *request = cron_request(argv[0]);
 
 	put_int(request, "upcoming", upcoming);
-	put_int(request, "history", ALL_ROWS);
+	put_int(request, "history", CRON_ALL_ROWS);
 	put_bool(request, "yaml", true);
 	return cli_show("schedule.list", request, print_schedule);
 }

@@ -32,7 +32,7 @@ change_schedule(const char *method, const char *name, const char *with_leader, c
 	put_string(request, "reason", reason);
 	const int code = cli_call(method, request, &reply);
 	if (code == EXIT_OK && !settings.json)
-		cron_warn_left_behind(reply, true); /* only the reply to a removal has anything to name */
+		cron_warn_left_behind(reply); /* only the reply to a removal has anything to name */
 	if (code != EXIT_OK || (settings.quiet && !settings.json))
 		return code;
 	if (settings.json)

@@ -7,14 +7,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "base/exit_codes.h"
 #include "base/last_id.h"
-#include "base/timestamp.h"
 #include "base/words.h"
 #include "cli/common/local_files.h"
-#include "cli/cron/cron.h"
+#include "cli/common/run_time.h"
+#include "cli/cron/advice.h"
 #include "cli/returned/permit.h"
 #include "cli/submit/follow.h"
 #include "cli/submit/follow_job.h"
@@ -23,9 +22,9 @@
 #include "cli/task/wait.h"
 #include "core/util/alloc.h"
 
-#define DAY_MS 86400000LL
+#define FAILURES_SHOWN 3
 
-static bool wait_for, follow, again, dry_run;
+static bool wait_for, follow, again, replace, ignore_follows, dry_run;
 static int max_running;
 static const char *date;
 
@@ -55,6 +54,14 @@ static const struct option_row options[] = {
 	    .kind = OPTION_FLAG,
 	    .into = &again,
 	    .help = "include times that have succeeded or are no longer remembered" },
+	{ .name = "replace",
+	    .kind = OPTION_FLAG,
+	    .into = &replace,
+	    .help = "repeat the times of --date, and cancel their unfinished runs" },
+	{ .name = "ignore-follows",
+	    .kind = OPTION_FLAG,
+	    .into = &ignore_follows,
+	    .help = "run the times of --date without waiting for the followed schedule" },
 	{ .name = "dry-run",
 	    .kind = OPTION_FLAG,
 	    .into = &dry_run,
@@ -69,46 +76,12 @@ static const struct option_row options[] = {
 	{ 0 },
 };
 
-/* Returns the offset of the local time zone from UTC at a time, in milliseconds. */
-static int64_t
-local_offset_ms(int64_t wall_ms)
-{
-	const time_t seconds = (time_t)(wall_ms / 1000);
-	struct tm tm = { 0 };
-
-	localtime_r(&seconds, &tm);
-	return (int64_t)tm.tm_gmtoff * 1000;
-}
-
-/* Returns the first or last time at which the local clock reads as at wall_ms. They differ if the clock moves back. */
-static int64_t
-choose_occurrence(int64_t wall_ms, bool last)
-{
-	const int64_t offset_ms = local_offset_ms(last ? wall_ms + DAY_MS : wall_ms - DAY_MS);
-	const int64_t other_ms = wall_ms + local_offset_ms(wall_ms) - offset_ms;
-
-	return local_offset_ms(other_ms) == offset_ms ? other_ms : wall_ms;
-}
-
-/* Sets *wall_ms to a time, or to the start of a day. is_end marks the end of a range. Returns an exit code. */
 static int
-parse_date(const char *given, bool is_end, int64_t *wall_ms, bool *is_day)
+parse_date(const char *text, const json_t *schedule, struct run_time *time)
 {
-	const char *text = has_prefix(given, "last ") ? given + strlen("last ") : given;
-	const char *clock = strchr(text, ':');
-	int64_t today_ms;
+	const char *why = run_time_parse(text, get_string_or(schedule, "zone", "UTC"), time);
 
-	/* On a Tuesday, "last tuesday" is a week ago. */
-	timestamp_parse("today", false, cli_wall(), &today_ms);
-	const char *why = timestamp_parse(text, false, text == given ? cli_wall() : today_ms - 1, wall_ms);
-	if (why || *wall_ms <= 0)
-		return cli_option_error("date", "'%s': %s", given, why ? why : "too early");
-	timestamp_parse("today", false, *wall_ms, &today_ms);
-	*is_day = *wall_ms == today_ms && !clock;
-	/* Without an offset, the time may occur twice, and mktime() returns either occurrence. */
-	if (clock && !strpbrk(clock, "Z+-"))
-		*wall_ms = choose_occurrence(*wall_ms, is_end);
-	return 0;
+	return why ? cli_option_error("date", "'%s': %s", text, why) : 0;
 }
 
 /* Like all times of a schedule, the dates are in the schedule's time zone. A range includes its end. */
@@ -117,23 +90,20 @@ add_date(json_t *request, const json_t *schedule)
 {
 	const char *dots = strstr(date, "..");
 	char *first = xasprintf("%.*s", (int)(dots ? (size_t)(dots - date) : strlen(date)), date);
-	int64_t wall_ms;
-	bool is_day = false;
+	struct run_time time;
+	int code = parse_date(first, schedule, &time);
 
-	setenv("TZ", get_string_or(schedule, "zone", "UTC"), true);
-	tzset();
-	int code = parse_date(first, false, &wall_ms, &is_day);
 	free(first);
+	put_bool(request, "ignore_follows", ignore_follows);
+	put_bool(request, "replace", replace);
 	if (code == 0 && !dots)
-		put_time(request, is_day ? "day" : "scheduled_time", wall_ms);
+		put_time(request, time.is_day ? "day" : "scheduled_time", time.start_ms);
 	if (code || !dots)
 		return code;
-	put_time(request, "since", wall_ms);
-	if ((code = parse_date(dots + 2, true, &wall_ms, &is_day)))
+	put_time(request, "since", time.start_ms);
+	if ((code = parse_date(dots + 2, schedule, &time)))
 		return code;
-	if (is_day)
-		timestamp_parse("today", false, wall_ms + DAY_MS * 3 / 2, &wall_ms);
-	put_time(request, "until", is_day ? wall_ms : wall_ms + 1000);
+	put_time(request, "until", time.end_ms);
 	put_int(request, "max_running", max_running);
 	put_bool(request, "again", again);
 	return 0;
@@ -165,7 +135,97 @@ print_left_out(const json_t *reply)
 			    "of the times or the time zone; --again includes them",
 		    get_count(reply, "forgotten"));
 	if (get_count(reply, "unfinished"))
-		cli_message("left out %lld that are already waiting or running", get_count(reply, "unfinished"));
+		cli_message("left out %lld that are already waiting or running; --replace starts them again",
+		    get_count(reply, "unfinished"));
+}
+
+/* Returns the exit code for a reply of task.cancel. ignored has the error codes that do not matter. */
+static int
+check_cancelled(const json_t *reply, const char *ignored)
+{
+	int code = EXIT_OK;
+
+	EACH_ITEM (item, json_object_get(reply, "items")) {
+		const json_t *error = json_object_get(item, "error");
+
+		if (!error || has_any(error, "code", ignored))
+			continue;
+		cli_message("%s: %s", get_string(item, "id"), get_string(error, "message"));
+		code = cli_exit_code(error);
+	}
+	return code;
+}
+
+/* The new runs exist already, so no follower can start between the end of the old ones and their start. */
+static int
+cancel_replaced(const char *name, json_t *ids)
+{
+	const size_t count = json_array_size(ids);
+	json_t *reply;
+
+	if (count == 0)
+		return EXIT_OK;
+	if (!settings.quiet && !settings.json)
+		cli_message("%s: %s %zu unfinished run%s", name, dry_run ? "would cancel" : "cancelling", count,
+		    plural((int64_t)count));
+	if (dry_run)
+		return EXIT_OK;
+	const int code =
+	    cli_call("task.cancel", json_pack("{sO ss}", "ids", ids, "reason", "replaced by a new run"), &reply);
+
+	return code ? code : check_cancelled(reply, "Ended");
+}
+
+/* Prints what a run without a date does about the failures of its schedule. */
+static void
+print_failures(const json_t *reply)
+{
+	const json_t *others = json_object_get(reply, "other_failures");
+	const char *name = get_string(reply, "name");
+	char time[CRON_TEXT];
+
+	if (get_bool(reply, "is_retry"))
+		cli_message("%s: this counts as a retry of the failed run for %s, with the present definition", name,
+		    cron_clock(get_string(reply, "scheduled_time"), time));
+	for (size_t i = 0; i < json_array_size(others) && i < FAILURES_SHOWN; i++) {
+		const char *at = get_string_or(json_array_get(others, i), "scheduled_time", "");
+		char *command = advice_format_run(reply, at, NULL);
+
+		cli_message("%s: this does not make up for %s; to run that time: %s", name, cron_clock(at, time),
+		    command);
+		free(command);
+	}
+	if (json_array_size(others) > FAILURES_SHOWN)
+		cli_message("%s: for the %zu earlier failures, see: zkq cron show %s -Q %s", name,
+		    json_array_size(others) - FAILURES_SHOWN, name, get_string(reply, "queue"));
+}
+
+/* Submits the runs. *reply is a new reference. */
+static int
+submit_runs(json_t *request, json_t **reply)
+{
+	json_t *received;
+	const int code = cli_call("schedule.run", json_incref(request), &received);
+
+	if (code)
+		return code;
+	*reply = json_incref(received);
+	const char *name = get_string(*reply, "name");
+
+	if (!settings.quiet && !settings.json)
+		print_failures(*reply);
+	if (date && (get_string(*reply, "scheduled_time") || get_element(*reply, "runs", 0)))
+		advice_report_repeat(get_string(*reply, "queue"), name);
+	return cancel_replaced(name, json_object_get(*reply, "replaced"));
+}
+
+static void
+print_wait(const char *name, const json_t *run)
+{
+	char time[CRON_TEXT];
+
+	cli_message("%s: %s %s", name, cron_clock(get_string(run, "scheduled_time"), time), get_string(run, "detail"));
+	cli_message_once("%s: to run without waiting, repeat the command with --ignore-follows", name);
 }
 
 /* Prints the ids of a backfill, or the times of a dry run, and waits for the runs if that is wanted. */
@@ -186,7 +246,7 @@ finish_runs(const char *name, json_t *reply)
 		if (!settings.json)
 			puts(dry_run ? time : get_string(run, "id"));
 		if (get_string(run, "detail") && !settings.quiet && !settings.json)
-			cli_message("%s: %s %s", name, time, get_string(run, "detail"));
+			print_wait(name, run);
 	}
 	fflush(stdout);
 	if (!settings.quiet && !settings.json) {
@@ -207,8 +267,7 @@ static int
 cmd_cron_run(int argc, char **argv)
 {
 	char id[ZKQ_ID_SIZE], time[CRON_TEXT];
-	json_t *reply;
-
+	json_auto_t *reply = NULL;
 	const bool is_range = date && strstr(date, "..");
 
 	if ((wait_for || follow) && !is_range)
@@ -217,6 +276,8 @@ cmd_cron_run(int argc, char **argv)
 		return cli_usage("--follow shows only one run; use --wait with a range");
 	if (options_given("max-running") && !is_range)
 		return cli_usage("--max-running requires a range, such as --date 2026-11-01..2026-11-30");
+	if ((replace || ignore_follows) && !date)
+		return cli_usage("--%s requires --date", replace ? "replace" : "ignore-follows");
 	if (argc < 1)
 		return cli_usage("the name of a schedule is missing");
 	if (argc > 1 && !cli_has_separator(argv + 1))
@@ -229,12 +290,12 @@ cmd_cron_run(int argc, char **argv)
 		code = cron_find(argv[0], &schedule);
 	if (code == 0 && date)
 		code = add_date(request, schedule);
-	if (code || (code = cli_call("schedule.run", json_incref(request), &reply)))
+	if (code || (code = submit_runs(request, &reply)))
 		return code;
 	if (is_range || dry_run)
 		return finish_runs(argv[0], reply);
 	if (get_string(reply, "detail") && !settings.quiet)
-		cli_message("%s: the run %s", argv[0], get_string(reply, "detail"));
+		print_wait(argv[0], reply);
 	else if (date && !settings.quiet)
 		cli_message("%s: running for %s", argv[0], cron_clock(get_string(reply, "scheduled_time"), time));
 	snprintf(id, sizeof id, "%s", get_string(reply, "id"));
@@ -291,22 +352,22 @@ cmd_cron_cancel(int argc, char **argv)
 		    argv[0], argv[0]);
 		return EXIT_NO;
 	}
+	json_auto_t *schedule = json_incref(get_element(reply, "items", 0));
+	json_auto_t *commands = advice_list_repeats(schedule, ids, "--again");
+
 	request = json_pack("{sO ss}", "ids", ids, "reason", "the rest of its backfill was cancelled");
 	if ((code = cli_call("task.cancel", request, &reply)))
 		return code;
 	if (settings.json)
 		cli_print_json(reply);
-	EACH_ITEM (item, json_object_get(reply, "items"))
-		if (json_object_get(item, "error")) {
-			cli_message("%s: %s", get_string(item, "id"),
-			    get_string(json_object_get(item, "error"), "message"));
-			code = cli_exit_code(json_object_get(item, "error"));
-		}
-	if (code == EXIT_OK && !settings.quiet && !settings.json)
-		cli_message("%s: cancelled %zu waiting run%s; those that have started continue, "
-			    "and repeating the backfill runs the rest",
-		    argv[0], json_array_size(ids), plural((int64_t)json_array_size(ids)));
-	return code;
+	code = check_cancelled(reply, "");
+	if (code != EXIT_OK || settings.quiet || settings.json)
+		return code;
+	cli_message("%s: cancelled %zu waiting run%s; those that have started continue%s", argv[0],
+	    json_array_size(ids), plural((int64_t)json_array_size(ids)),
+	    json_array_size(commands) ? "; to run the cancelled times later:" : "");
+	advice_print_commands(commands);
+	return EXIT_OK;
 }
 
 const struct command command_cron_cancel = {

@@ -10,6 +10,7 @@
 #include "base/exit_codes.h"
 #include "base/words.h"
 #include "cli/common/local_files.h"
+#include "cli/cron/advice.h"
 #include "cli/cron/cron.h"
 #include "cli/returned/permit.h"
 #include "cli/submit/job_options.h"
@@ -89,22 +90,15 @@ static void
 print_warnings(const char *queue, const char *name, const char *script, const json_t *reply)
 {
 	const char *used = get_string(reply, "zone");
-	char time[CRON_TEXT];
 
 	if (has_command && json_object_get(reply, "kept_fields"))
 		cli_message("%s: to remove the settings that were kept, repeat the command with --replace", name);
 	if (has_prefix(used, "Etc/GMT") && (used[7] == '+' || used[7] == '-') && used[8] != '0')
 		cli_message("%s: %s is %s hours %s UTC: the sign in these zone names is inverted", name, used, used + 8,
 		    used[7] == '+' ? "behind" : "ahead of");
-	if (cron_clock(get_string(reply, "dropped_since"), time))
-		cli_message(
-		    "%s: the runs of the old schedule from %s (%s) until now %s caught up: there was no leader at "
-		    "that time",
-		    name, time, get_string(reply, "dropped_zone"), dry ? "would not be" : "are not");
 	if (script && get_bool(reply, "changed"))
 		cli_message("%s: the schedule keeps a copy of %s; repeat this command after you change the script",
 		    name, script);
-	cron_warn_left_behind(reply, false);
 	if (get_bool(reply, "paused"))
 		cli_message("%s: the schedule is paused; to resume it: zkq cron resume %s -Q %s", name, name, queue);
 	if (!get_bool(reply, "has_leader"))
@@ -230,6 +224,16 @@ warn_of_namesake(void *context, json_t *schedule)
 		    name, cron_queue, queue, queue, name);
 }
 
+static void
+report_effects(const json_t *reply)
+{
+	json_auto_t *names = json_pack("[s]", get_string(reply, "name"));
+
+	advice_report_change(reply, dry);
+	if (advice_is_moved(reply))
+		advice_report_moves(get_string(reply, "queue"), names, dry);
+}
+
 /* A partial change inherits the ownership of a schedule, and never creates it. */
 static void
 save_permits(const struct change *change, const json_t *reply)
@@ -269,6 +273,9 @@ store(const struct change *change)
 	if (!settings.json && get_string(reply, "no_worker"))
 		cli_message("warning: no worker can run the tasks of %s now: %s", name, get_string(reply, "no_worker"));
 	cron_warn_of_missing(name, reply);
+	json_auto_t *outcome = json_incref(reply); /* keeps the reply during further calls */
+	if (!settings.json)
+		report_effects(outcome);
 	const bool existed = get_bool(reply, "existed");
 	if (!dry)
 		save_permits(change, reply);

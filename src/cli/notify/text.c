@@ -66,6 +66,9 @@ describe_event(const json_t *event)
 
 	if (has_string(event, "event", "missed"))
 		return xasprintf("missed its scheduled time: %s", get_string_or(event, "reason", "unknown reason"));
+	if (has_string(event, "event", "recovered") && get_count(event, "gaps") > 0)
+		return xasprintf("has recovered, but has %lld gap%s", get_count(event, "gaps"),
+		    plural(get_count(event, "gaps")));
 	if (has_string(event, "event", "recovered"))
 		return xstrdup("has recovered");
 	if (has_string(event, "event", "test"))
@@ -84,7 +87,8 @@ format_title(const json_t *event)
 {
 	if (has_string(event, "event", "problem"))
 		return xstrdup(get_string_or(event, "title", "-"));
-	const char *stage = get_string(find_cause(event), "member_name"), *time = get_string(event, "scheduled_time");
+	char date[32];
+	const char *stage = get_string(find_cause(event), "member_name"), *time = task_format_date(event, date);
 	char *what = describe_event(event);
 	char *title = xasprintf("%s %s%s%s%s%s", name_of(event), what, stage ? "; stage " : "", stage ? stage : "",
 	    time ? "; scheduled for " : "", time ? time : "");
@@ -243,10 +247,9 @@ print_event(FILE *out, const json_t *event)
 {
 	static const char *const rows[][2] = { { "Problem", "detail" }, { "Error", "error_line" }, { "Task", "id" },
 		{ "About", "description" }, { "Stage", "member_name" }, { "Item", "item" }, { "Hook of", "hook_of" },
-		{ "Queue", "queue" }, { "Schedule", "schedule" }, { "Scheduled", "scheduled_time" },
-		{ "Command", "command" }, { "Submitter", "submitter" }, { "Worker", "worker" },
-		{ "Started", "started" }, { "Ended", "ended" }, { "Message", "message" }, { "Stdout", "stdout_file" },
-		{ "Stderr", "stderr_file" } };
+		{ "Queue", "queue" }, { "Schedule", "schedule" }, { "Date", "date" }, { "Command", "command" },
+		{ "Submitter", "submitter" }, { "Worker", "worker" }, { "Started", "started" }, { "Ended", "ended" },
+		{ "Message", "message" }, { "Stdout", "stdout_file" }, { "Stderr", "stderr_file" } };
 	char *what = format_title(event);
 
 	print_line(out, "%s", what);
@@ -258,6 +261,9 @@ print_event(FILE *out, const json_t *event)
 		print_line(out, "Attempts   %lld", get_count(event, "attempt"));
 	if (get_count(event, "missed") > 0)
 		print_line(out, "Missed     %lld", get_count(event, "missed"));
+	if (get_count(event, "gaps") > 0)
+		print_line(out, "Gaps       %lld (times that have not succeeded; 'zkq cron show' lists them)",
+		    get_count(event, "gaps"));
 	if (has_string(event, "event", "problem") && get_count(event, "exit"))
 		print_line(out, "Exit code  %lld", get_count(event, "exit"));
 	if (find_cause(event) != event)

@@ -226,7 +226,10 @@ print_end(const json_t *task, const char *name, bool with_output)
 void
 follow_report_failure(const json_t *task)
 {
-	print_end(task, get_string(task, "name"), true);
+	char *name = task_name_with_date(task, NULL);
+
+	print_end(task, name, true);
+	free(name);
 }
 
 void

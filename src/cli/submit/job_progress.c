@@ -178,7 +178,8 @@ static void
 print_counts(const json_t *job, const struct totals *totals)
 {
 	const json_t *counts = json_object_get(json_object_get(job, "job"), "counts");
-	const char *name = get_string(job, "name"), *reason = find_cause(job, totals);
+	const char *reason = find_cause(job, totals);
+	char *name = task_name_with_date(job, "job");
 	char text[LINE_SIZE] = "", title[32], number[NUMBER_SIZE], time[DURATION_SIZE];
 
 	for (size_t i = 0; i < END_STATES; i++) {
@@ -191,10 +192,11 @@ print_counts(const json_t *job, const struct totals *totals)
 	if (get_count(json_object_get(job, "job"), "kept"))
 		append_format(text, sizeof text, ", ", "%s kept",
 		    number_grouped(get_count(json_object_get(job, "job"), "kept"), number));
-	cli_message("%s (%s): %s: %s%s%s%s%s", get_string(job, "id"), name ? name : "job", task_state_title(job, title),
-	    text, totals->started_ms ? " in " : "",
+	cli_message("%s (%s): %s: %s%s%s%s%s", get_string(job, "id"), name, task_state_title(job, title), text,
+	    totals->started_ms ? " in " : "",
 	    totals->started_ms ? duration_age(get_time(job, "ended") - totals->started_ms, time) : "",
 	    reason ? "; " : "", reason ? reason : "");
+	free(name);
 }
 
 /* Returns the new array of the items of a call, or NULL. The call is only for a hint, so errors are ignored. */

@@ -21,6 +21,7 @@
 #include "cli/submit/follow_job.h"
 #include "cli/submit/job_options.h"
 #include "cli/submit/job_preview.h"
+#include "cli/submit/layer.h"
 #include "cli/submit/reread.h"
 #include "cli/submit/script.h"
 #include "cli/submit/task_options.h"
@@ -303,6 +304,8 @@ submit_job(const struct definition *definition, enum submit_then then)
 		return EXIT_OK;
 	}
 	json_object_set(definition->job, "options", definition->options);
+	if (json_object_get(json_object_get(definition->origin, "local"), "file"))
+		put_format(definition->job, "default_date", "%.10s", cli_format_time(cli_wall(), (char[32]){ 0 }));
 	if (then == SUBMIT_DRY)
 		return preview_job(definition, job);
 	if (watch.output && get_string(json_object_get(job, "defaults"), "restart"))

@@ -16,6 +16,7 @@
 #include "cli/common/local_files.h"
 #include "cli/common/request.h"
 #include "cli/common/task_view.h"
+#include "cli/cron/advice.h"
 #include "cli/returned/permit.h"
 #include "cli/submit/definition.h"
 #include "cli/submit/files.h"
@@ -372,6 +373,15 @@ print_retry(const json_t *item)
 		    get_string(item, "changed_schedule"));
 }
 
+/* Followers may have used the results of a successful run. */
+static void
+name_followers(void)
+{
+	EACH_ITEM (item, state.created)
+		if (get_string(item, "schedule") && has_string(item, "state", "done"))
+			advice_report_repeat(get_string(item, "queue"), get_string(item, "schedule"));
+}
+
 static int
 report_retry(const json_t *item)
 {
@@ -390,7 +400,8 @@ report_retry(const json_t *item)
 	if (!error && !get_bool(item, "existed")) {
 		if (!dry_run) {
 			cli_accepted();
-			add_value(state.created, copy_members(json_object(), item, "id retried_as"));
+			add_value(state.created,
+			    copy_members(json_object(), item, "id retried_as queue schedule state"));
 		}
 		state.dependents += dependent;
 		print_retry(item);
@@ -576,6 +587,7 @@ cmd_retry(int argc, char **argv)
 	state.old = json_object();
 	int code = request_run(&command, argv, request);
 	keep_new_ids();
+	name_followers();
 	if (!settings.json && !settings.quiet && state.items > (state.by_options ? 0 : 1))
 		print_summary();
 	/* The user may mean a job that has succeeded, so repeating nothing is no success. */

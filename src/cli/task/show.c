@@ -43,6 +43,22 @@ print_time(const char *label, const json_t *task, const char *key)
 }
 
 static void
+print_date(const json_t *task)
+{
+	char buffer[32];
+	const char *date = task_format_date(task, buffer);
+
+	if (!date)
+		date = get_string(json_object_get(task, "task"), "default_date");
+	if (!date)
+		return;
+	print_labelled("Date", "%s", date);
+	if (get_string(task, "scheduled_time"))
+		printf("  (%s)", get_string(task, "scheduled_time"));
+	putchar('\n');
+}
+
+static void
 print_number(const char *prefix, const json_t *object, const char *key)
 {
 	if (json_is_integer(json_object_get(object, key)))
@@ -291,6 +307,7 @@ print_task(const json_t *task, bool first)
 		print_text("Hook of", "", task, "hook_of");
 		print_text("Schedule", "", task, "schedule");
 	}
+	print_date(task);
 	if (get_real(task, "time_limit_seconds") > 0)
 		printf("New limit %.15g s, set while it was running\n", get_real(task, "time_limit_seconds"));
 	else if (json_object_get(task, "time_limit_seconds"))

@@ -142,7 +142,7 @@ add_task(void *context, json_t *task)
 		if (view->named && options_given("count") && count && view->shown >= count)
 			return;
 		view->shown++;
-		columns[SCHEDULED_COLUMN].optional &= !get_string(task, "scheduled_time");
+		columns[SCHEDULED_COLUMN].optional &= !get_string(task, "date");
 		view->shown_failed += task_has_failed(task);
 		if (view->failed_jobs && json_object_get(task, "job"))
 			put_value(view->failed_jobs, get_string(task, "id"),

@@ -61,15 +61,23 @@ class Schedule:
 
     @operation
     async def run(
-        self, *, date: datetime.date | None = None, env: Mapping[str, str] | None = None, args: Sequence[Any] = ()
+        self,
+        *,
+        date: datetime.date | None = None,
+        env: Mapping[str, str] | None = None,
+        args: Sequence[Any] = (),
+        ignore_follows: bool = False,
     ) -> Task:
         """Submit the task or job of the schedule now, and return it.
+
+        Without arguments, it counts as a retry of the latest time if that has failed today; see zkq-cron(1).
 
         Args:
             date: the run to repeat, which the task gets in ZKQ_DATE: a datetime, or a date with exactly one run.
                 Without a time zone, it is in that of the schedule.
             env: variables for this run.
             args: arguments to append to the command.
+            ignore_follows: do not wait for the followed schedule, and cancel the runs for this date that do.
         """
         if isinstance(args, (str, bytes)):
             raise TypeError(f"args must be a list such as ['--draft']: {args!r}")
@@ -77,7 +85,11 @@ class Schedule:
         if date is not None:
             key = "scheduled_time" if isinstance(date, datetime.datetime) else "day"
             request[key] = _to_time(date, await self._read_zone())
-        return await self._client.task.aio((await self._call("schedule.run", **to_request(request)))["id"])
+            request["ignore_follows"] = ignore_follows
+        reply = await self._call("schedule.run", **to_request(request))
+        if reply.get("replaced"):
+            await self._client._call("task.cancel", {"ids": reply["replaced"], "reason": "replaced by a new run"})
+        return await self._client.task.aio(reply["id"])
 
     @operation
     async def backfill(

@@ -627,6 +627,7 @@ start_manual_run(struct edit *edit)
 
 	if (error == ZKQ_OK && why)
 		return call_fail(edit->call, ZKQ_EINVAL, "%s: invalid schedule: %s", edit->name, why);
+	copy_members(edit->call->reply, edit->before, "zone");
 	return error == ZKQ_OK ? submit_runs(edit->call, edit->queue, edit->name) : error;
 }
 

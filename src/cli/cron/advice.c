@@ -1,0 +1,274 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * advice.c: the consequences of changing or repeating a schedule. zkq never runs anything because of them.
+ */
+#include "config.h"
+
+#include "cli/cron/advice.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "base/words.h"
+#include "cli/common/run_time.h"
+#include "core/util/alloc.h"
+
+/* ---- commands ---- */
+
+/* Shortens a timestamp for --date. Only a time that occurs twice needs its offset. The caller frees the result. */
+static char *
+shorten_time(const json_t *schedule, const char *time)
+{
+	const size_t minutes_len = strlen("2026-12-24T02:30"), seconds_len = strlen("2026-12-24T02:30:00");
+
+	if (strlen(time) < seconds_len)
+		return xstrdup(time);
+	char *text = xstrndup(time, has_prefix(time + minutes_len, ":00") ? minutes_len : seconds_len);
+	struct run_time parsed;
+
+	if (!run_time_parse(text, get_string_or(schedule, "zone", "UTC"), &parsed) &&
+	    parsed.end_ms == parsed.start_ms + 1000)
+		return text;
+	free(text);
+	return xasprintf("%.*s%s", (int)seconds_len, time, time + seconds_len + strcspn(time + seconds_len, "Z+-"));
+}
+
+static json_t *
+make_command(const json_t *schedule)
+{
+	return json_pack("[ssssss]", "zkq", "cron", "run", get_string(schedule, "name"), "-Q",
+	    get_string(schedule, "queue"));
+}
+
+static void
+add_date(json_t *words, const json_t *schedule, const char *first, const char *last)
+{
+	char *start = shorten_time(schedule, first), *end = last ? shorten_time(schedule, last) : NULL;
+
+	add_string(words, "--date");
+	add_value(words, end ? json_sprintf("%s..%s", start, end) : json_string(start));
+	free(start);
+	free(end);
+}
+
+char *
+advice_format_run(const json_t *schedule, const char *first, const char *last)
+{
+	json_auto_t *words = make_command(schedule);
+
+	add_date(words, schedule, first, last);
+	return join_command(words);
+}
+
+/* Records the words that give a new run the variables and arguments of this one, by its id. */
+static void
+on_try(void *extras, json_t *task)
+{
+	const json_t *lineage = json_object_get(json_object_get(task, "task"), "lineage");
+	json_t *words = ensure_array(extras, get_string_or(task, "id", "")), *value;
+	const char *name;
+
+	json_object_foreach (json_object_get(json_object_get(lineage, "corrections"), "env"), name, value) {
+		if (!json_is_string(value))
+			continue;
+		add_string(words, "-e");
+		add_value(words, json_sprintf("%s=%s", name, json_string_value(value)));
+	}
+	if (get_element(lineage, "args", 0)) {
+		add_string(words, "--");
+		json_array_extend(words, json_object_get(lineage, "args"));
+	}
+}
+
+/* Consecutive times of a schedule that one command can run. */
+struct range {
+	const char *first, *last; /* NULL = the range is empty */
+	json_t *extra;            /* from on_try() */
+	long long max_running;
+};
+
+/* Adds the command for a range, if it has any times, and empties the range. */
+static void
+flush_range(json_t *commands, const json_t *schedule, struct range *range, const char *option)
+{
+	if (!range->first)
+		return;
+	json_auto_t *words = make_command(schedule);
+
+	add_date(words, schedule, range->first, range->last);
+	add_string(words, option);
+	if (range->max_running > 1)
+		add_value(words, json_sprintf("-j%lld", range->max_running));
+	json_array_extend(words, range->extra);
+	char *command = join_command(words);
+
+	add_string(commands, command);
+	free(command);
+	*range = (struct range){ 0 };
+}
+
+/* A manual run has no scheduled time by which a new one could replace it. */
+static void
+add_manual_run(json_t *commands, const json_t *schedule, const char *id, json_t *extra)
+{
+	json_auto_t *words = make_command(schedule);
+
+	json_array_extend(words, extra);
+	char *command = join_command(words);
+
+	add_value(commands, json_sprintf("zkq cancel %s; %s", id, command));
+	free(command);
+}
+
+json_t *
+advice_list_repeats(const json_t *schedule, const json_t *ids, const char *option)
+{
+	json_t *request = copy_members(json_object(), schedule, "name queue"), *commands = json_array(), *reply;
+	json_auto_t *extras = json_object();
+	struct range range = { 0 };
+
+	put_int(request, "history", CRON_ALL_ROWS);
+	cli_try("schedule.list", request, NULL, NULL, &reply);
+	json_auto_t *listed = json_incref(get_element(reply, "items", 0));
+	const json_t *rows = json_object_get(listed, "last");
+
+	cli_try("task.get", json_pack("{sO}", "ids", ids), on_try, extras, NULL);
+	for (size_t i = json_array_size(rows); i-- > 0;) {
+		const json_t *row = json_array_get(rows, i);
+		json_t *extra = get_string(row, "id") ? json_object_get(extras, get_string(row, "id")) : NULL;
+
+		if (has_string(row, "trigger", "manual")) {
+			if (extra)
+				add_manual_run(commands, listed, get_string(row, "id"), extra);
+			continue;
+		}
+		if (!json_equal(extra, range.extra))
+			flush_range(commands, listed, &range, option);
+		if (!extra)
+			continue;
+		if (!range.first)
+			range = (struct range){ .first = get_string(row, "at"), .extra = extra };
+		range.last = get_string(row, "at");
+		range.max_running = MAX(range.max_running, get_count(row, "max_running"));
+		if (get_bool(row, "before_gap"))
+			flush_range(commands, listed, &range, option);
+	}
+	flush_range(commands, listed, &range, option);
+	return commands;
+}
+
+void
+advice_print_commands(const json_t *commands)
+{
+	EACH_ITEM (command, commands)
+		fprintf(stderr, "  %s\n", json_string_value(command));
+}
+
+/* ---- changes ---- */
+
+static void
+report_old_runs(const json_t *reply, bool dry_run)
+{
+	const json_t *ids = json_object_get(reply, "unfinished");
+	const size_t count = json_array_size(ids);
+	const char *name = get_string(reply, "name");
+
+	if (count == 0)
+		return;
+	if (dry_run) {
+		cli_message("%s: %zu unfinished run%s would keep the old definition", name, count,
+		    plural((int64_t)count));
+		return;
+	}
+	json_auto_t *commands = advice_list_repeats(reply, ids, "--replace");
+
+	cli_message("%s: %zu unfinished %s the old definition; %s", name, count,
+	    count == 1 ? "run still has" : "runs still have",
+	    json_array_size(commands) ? "to start again with the new one:" : "see 'zkq cron show'");
+	advice_print_commands(commands);
+}
+
+static void
+report_lost_day(const json_t *reply, const json_t *day, bool dry_run)
+{
+	const char *name = get_string(reply, "name"), *date = get_string(day, "date");
+	json_auto_t *words = make_command(reply);
+
+	if (dry_run) {
+		cli_message("%s: the new times would leave %s without a run", name, date);
+		return;
+	}
+	if (get_string(day, "scheduled_time"))
+		add_date(words, reply, get_string(day, "scheduled_time"), NULL);
+	char *command = join_command(words);
+
+	cli_message("%s: the new times leave %s without a run; to run it: %s", name, date, command);
+	free(command);
+}
+
+void
+advice_report_change(const json_t *reply, bool dry_run)
+{
+	char time[CRON_TEXT];
+
+	if (settings.quiet)
+		return;
+	if (cron_clock(get_string(reply, "dropped_since"), time))
+		cli_message(
+		    "%s: the runs of the old schedule from %s (%s) until now %s caught up: there was no leader at "
+		    "that time",
+		    get_string(reply, "name"), time, get_string(reply, "dropped_zone"),
+		    dry_run ? "would not be" : "are not");
+	EACH_ITEM (day, json_object_get(reply, "days_without_run"))
+		report_lost_day(reply, day, dry_run);
+	report_old_runs(reply, dry_run);
+}
+
+/* ---- followers ---- */
+
+bool
+advice_is_moved(const json_t *reply)
+{
+	const json_t *changes = json_object_get(reply, "changes");
+
+	return contains_string(changes, "times") || contains_string(changes, "zone") ||
+	    contains_string(json_object_get(reply, "removed_fields"), "zone");
+}
+
+void
+advice_report_moves(const char *queue, const json_t *names, bool dry_run)
+{
+	char next[CRON_TEXT], needed[CRON_TEXT];
+	json_t *reply;
+
+	if (settings.quiet || json_array_size(names) == 0)
+		return;
+	cli_try("schedule.list", json_pack("{ss si}", "queue", queue, "upcoming", 1), NULL, NULL, &reply);
+	EACH_ITEM (follower, json_object_get(reply, "items")) {
+		const char *name = get_string(follower, "name"), *followed = get_string(follower, "follows");
+
+		if (!followed || (!contains_string(names, followed) && !contains_string(names, name)))
+			continue;
+		if (!dry_run && cron_clock(get_string(follower, "next_needs"), needed))
+			cli_message("%s follows %s: its run for %s will need that of %s for %s", name, followed,
+			    cron_clock(get_string(follower, "next"), next), followed, needed);
+		else
+			cli_message("%s follows %s: check that their times still fit together", name, followed);
+	}
+}
+
+void
+advice_report_repeat(const char *queue, const char *name)
+{
+	json_t *reply;
+
+	if (settings.quiet || settings.json)
+		return;
+	cli_try("schedule.list", json_pack("{ss ss si}", "queue", queue, "follows", name, "history", 0), NULL, NULL,
+	    &reply);
+	EACH_ITEM (follower, json_object_get(reply, "items"))
+		cli_message_once("%s follows %s, but does not repeat its ended or missed runs; to list them: "
+				 "zkq cron show %s -Q %s",
+		    get_string(follower, "name"), name, get_string(follower, "name"), queue);
+}

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * advice.h: prints what a command means for other runs and schedules, with the commands that deal with it. A schedule
+ * is any object with "name" and "queue". Functions that call methods invalidate the reply of the last call.
+ */
+#pragma once
+
+#include "cli/cron/cron.h"
+
+/*
+ * Returns the command that runs the times from first to last, which are timestamps from a reply. last is NULL for a
+ * single time. schedule also needs "zone". The caller frees the result.
+ */
+char *advice_format_run(const json_t *schedule, const char *first, const char *last);
+/*
+ * Returns a new array of the commands that run the times of these unfinished tries, and no others, with their variables
+ * and arguments and with option. Calls methods.
+ */
+json_t *advice_list_repeats(const json_t *schedule, const json_t *ids, const char *option);
+/* Prints such commands on standard error. */
+void advice_print_commands(const json_t *commands);
+/* Reports the runs with the old definition and the lost days in a reply of schedule.set. Calls methods. */
+void advice_report_change(const json_t *reply, bool dry_run);
+/* Returns whether a reply of schedule.set shows new times or a new zone. */
+bool advice_is_moved(const json_t *reply);
+/* Names the followers that are affected because the schedules with these names have moved. Calls a method. */
+void advice_report_moves(const char *queue, const json_t *names, bool dry_run);
+/* Names the followers of a schedule whose past times run again. Calls a method. */
+void advice_report_repeat(const char *queue, const char *name);
