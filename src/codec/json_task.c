@@ -1414,7 +1414,8 @@ apply_changes(json_t *object, const struct rec_task *task)
 		json_object_del(object, "time_limit");
 	else if (task->set_time_limit)
 		jansson_set(object, "time_limit", json_real((double)task->time_limit_ms / 1000));
-	if (task->set_at) {
+	/* The field must not make a task too large to run. */
+	if (task->set_at && task->len + sizeof ",\"at\":\"2026-12-24T18:00:00.000Z\"" <= PAYLOAD_HARD_MAX) {
 		char at[25];
 
 		time_write(task->at_wall_ms, at);
