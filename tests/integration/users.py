@@ -62,10 +62,11 @@ class Machine(Cluster):
         before = ["unshare", "-m", "sh", "-c", ROOMS, "sh", self.folder] if name == "zkq-worker" else []
         return before + super().program(name)
 
-    def worker(self, name, slots=2, queues="default", extra=()):
+    def worker(self, name, slots=2, queues="default", extra=(), config=None):
+        config = config or self.folder + "/zkq.conf"
         state = "%s/state-%s" % (self.folder, name)
         daemon = Worker(name, self.program("zkq-worker") + [
-            "--config=%s/zkq.conf" % self.folder, "--zk=" + self.ensemble.connect_string, "--name=" + name, "--slots=%d" % slots,
+            "--config=" + config, "--zk=" + self.ensemble.connect_string, "--name=" + name, "--slots=%d" % slots,
             "--queues=" + queues, "--lost-after=%ds" % self.lost_after_s, "--session-timeout=%ds" % self.session_s,
             "--state-dir=" + state, "-v", *extra], self.environment, self.folder)
         daemon.state_dir = state
@@ -316,8 +317,8 @@ class Users(unittest.TestCase):
         os.mkdir(cluster.folder + "/closed", 0o700)
         self.assertIn("user nobody cannot enter the work directory", self.refusal("--user=nobody", "--work-dir=%s/closed" % cluster.folder))
         cluster.zkq("queue", "create", "scratch")
-        worker = cluster.worker("w4", 1, "scratch", ["--config=/dev/null", "--user=anna", "--work-dir=" + work,
-                                                     "--state-dir=%s/lib/zkq/w4" % cluster.folder])
+        worker = cluster.worker("w4", 1, "scratch", ["--user=anna", "--work-dir=" + work,
+                                                     "--state-dir=%s/lib/zkq/w4" % cluster.folder], config="/dev/null")
         self.assertEqual(self.run_task('touch file && echo x >"$ZKQ_MESSAGE_FILE" && pwd', "scratch"), work + "\n")
 
         def mount(options):
