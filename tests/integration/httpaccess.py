@@ -165,7 +165,8 @@ class Access(unittest.TestCase):
                     return " ".join(file.read().split())
 
             old = admin("init")
-            web = Web(cluster, config, "--link-key-file=link-key")
+            # With --allow-actions, the server uses the admin key, which is the one that changes.
+            web = Web(cluster, config, "--link-key-file=link-key", "--allow-actions")
             console = web.sign_in()
             web("GET", "/v1/queues", token=old)
             web("GET", "/v1/queues", **console)
