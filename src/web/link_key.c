@@ -185,6 +185,21 @@ link_key_refresh(void)
 		use_access_keys(&credential);
 }
 
+/* A member of the group zkq can read the admin key but not that of the service, and so derives another link. */
+static void
+warn_about_other_link(const struct credential *credential)
+{
+	for (const char *const *directory = credential->directories; directory && *directory; directory++) {
+		char *path = xasprintf("%s/keys/read", *directory);
+
+		if (access(path, F_OK) == 0 && access(path, R_OK) != 0)
+			log_warning("cannot read %s, so this link opens only a server that you have started; for the "
+				    "link of the service, repeat the command with sudo",
+			    path);
+		free(path);
+	}
+}
+
 const char *
 link_key_load(void)
 {
@@ -204,6 +219,8 @@ link_key_load(void)
 	}
 	if ((!credential.count || settings.link_key_file) && !load_key_file())
 		return NULL;
+	if (settings.print_link && !settings.link_key_file)
+		warn_about_other_link(&credential);
 	use_access_keys(&credential);
 	return key;
 }

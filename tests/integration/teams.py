@@ -1062,6 +1062,17 @@ class Teams(TeamCase):
             task = web.submit({"argv": ["true"]}, **web.sign_in("digest:" + self.secret("admin")))["id"]
             web("GET", "/v1/tasks/" + task, **web.sign_in())
 
+    def test_link_without_the_read_key(self):
+        """An administrator without sudo cannot derive the link of the service, and is told so."""
+        with self.begin() as cluster:
+            command = cluster.program("zkq-web") + ["--print-link"]
+            if os.geteuid() == 0:
+                command = ["setpriv", "--bounding-set=-dac_override,-dac_read_search", *command]
+            for mode in 0o600, 0:
+                os.chmod(self.keys + "read", mode)
+                done = subprocess.run(command, env=cluster.environment, capture_output=True, text=True, check=True)
+                self.assertEqual("repeat the command with sudo" in done.stderr, mode == 0, done.stderr)
+
     def test_forged_tokens_do_not_block_key_changes(self):
         with self.begin_with_short_sessions("render.worker"):
             attacker, tokens = self.connect("render.worker"), self.root + "/queues/render/logkeys/"
