@@ -276,7 +276,9 @@ exchange_pass_error(struct exchange *exchange, const json_t *object)
 	json_auto_t *reply = json_pack("{ss sO sO*}", "schema", "zkq.error/1", "error", error, "items",
 	    json_object_get(object, "items"));
 	if (has_string(error, "code", "ReadOnly"))
-		put_string(error, "hint", "restart zkq-web with --allow-actions, or use an access key as bearer token");
+		put_string(error, "hint",
+		    "use an access key as bearer token, or restart zkq-web with --allow-actions; for the service, "
+		    "set allow-actions in zkq.conf and sign in with an access key");
 	exchange_reply(exchange, reply_status(reply), reply);
 	return true;
 }
