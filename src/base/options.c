@@ -907,6 +907,13 @@ add_use(const struct option_row *row, const char *argument)
 	last.uses[last.use_count++] = (struct option_use){ row, argument };
 }
 
+static int
+report_repeat(const struct options *options, const struct option_row *row)
+{
+	return options_error(options, "option '--%s' may be given only once: --%s=%s%s%s", row->name, row->name,
+	    row->argument, row->env ? "; a default belongs in the variable " : "", row->env ? row->env : "");
+}
+
 int
 options_parse(const struct options *options, int argc, char **argv)
 {
@@ -987,8 +994,7 @@ options_parse(const struct options *options, int argc, char **argv)
 		const char *earlier = last.origins[chosen].from == FROM_OPTION ? last.origins[chosen].text : NULL;
 		const enum option_repeat repeat = options_check_repeat(row, earlier, optarg);
 		if (repeat == REPEAT_CONFLICTS)
-			return options_error(options, "option '--%s' may be given only once: --%s=%s", row->name,
-			    row->name, row->argument);
+			return report_repeat(options, row);
 		if (repeat == REPEAT_IS_EQUAL)
 			continue;
 		if (row->into)
