@@ -57,7 +57,7 @@ AS_IF([test "x$enable_fuzzing" = xyes],
     [ZKQ_CFLAGS="$ZKQ_CFLAGS --coverage -fprofile-update=atomic -DCOVERAGE_BUILD -D_exit=coverage_exit"
      # Otherwise gcc writes the counters before execve(), in a child that shares memory with the runner.
      ZKQ_CFLAGS="$ZKQ_CFLAGS -fno-builtin-execve"],
-    [ZKQ_CFLAGS="$ZKQ_CFLAGS -D_FORTIFY_SOURCE=2 -fstack-protector-strong"])
+    [ZKQ_CFLAGS="$ZKQ_CFLAGS -D_FORTIFY_SOURCE=2 -fstack-protector-strong -fstack-clash-protection"])
 AM_CONDITIONAL([SANITIZERS], [test "x$enable_sanitizers" = xyes])
 AM_CONDITIONAL([COVERAGE], [test "x$enable_coverage" = xyes])
 AM_CONDITIONAL([FUZZING], [test "x$enable_fuzzing" = xyes])
