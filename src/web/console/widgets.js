@@ -66,7 +66,8 @@ export function taskName({ id, name, member, member_name: memberName, job_name: 
 }
 
 /** What distinguishes a task from others of its name: the item of a member, or the date of a run. */
-export function taskDetail(task) {
+export function taskDetail(task, name = task.member_name) {
+	if (name?.endsWith(`[${task.item}]`)) return null; // the item of an array is its index
 	const text = task.item ?? T.runDate(task);
 	return text !== '' && [' ', h('span.second', { title: text }, text)];
 }
