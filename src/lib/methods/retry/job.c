@@ -32,6 +32,7 @@
 #define NAMES_MAX 100       /* stages that an item offers for "from" */
 #define INDEXES_SHOWN 60    /* bytes of a list of changed members */
 #define KEPT_BYTES_MAX 1024 /* a longer list of kept members is recorded as their whole stage */
+#define INVALID_MESSAGE "its stored stages are invalid; submit it again"
 #define SUCCEEDED_MESSAGE "it has succeeded; to repeat a stage and all that depends on it, add --from=STAGE"
 
 /* What the new job does with a member. */
@@ -201,6 +202,47 @@ set_stored(struct rebuild *rebuild, json_t *stages)
 	rebuild->first_stored = first ? (uint32_t)atoi(first) : UINT32_MAX;
 }
 
+/* Returns whether the "numbers" of the rows are valid, ascend throughout, and are few enough for one job. */
+static bool
+has_valid_numbers(const json_t *rows)
+{
+	uint32_t total = 0, lowest = 0;
+
+	EACH_ITEM (row, rows) {
+		const char *numbers = get_string_or(row, "numbers", "");
+		const uint32_t count = numbers_count(numbers);
+
+		total += count;
+		if (count == 0 || total > JOB_SIZE_MAX)
+			return false;
+		EACH_NUMBER (number, numbers) {
+			if (number < lowest)
+				return false;
+			lowest = number + 1;
+		}
+	}
+	return true;
+}
+
+static bool
+is_absent_or_valid(const char *numbers)
+{
+	return !numbers || numbers_count(numbers) > 0;
+}
+
+/* A submitter can forge all of these lists. The loops over them do not yield, and rely on their order. */
+static int
+check_numbers(const struct rebuild *rebuild)
+{
+	const json_t *kept = json_object_get(json_object_get(rebuild->next, "lineage"), "kept");
+
+	if (has_valid_numbers(rebuild->stored) && has_valid_numbers(get_table(rebuild)) && has_valid_numbers(kept) &&
+	    is_absent_or_valid(get_string(get_shared(rebuild), "left_out")) &&
+	    is_absent_or_valid(get_string(get_shared(rebuild), "unstored_after_any")))
+		return ZKQ_OK;
+	return call_fail(rebuild->call, ZKQ_EINVAL, INVALID_MESSAGE);
+}
+
 static int
 read_stages(struct rebuild *rebuild)
 {
@@ -216,11 +258,12 @@ read_stages(struct rebuild *rebuild)
 	if ((loaded = lineage_load_stages(rebuild->call, rebuild->old->id.queue, lineage)))
 		set_stored(rebuild, loaded);
 	EACH_ITEM (stage, rebuild->stored)
-		if (!json_is_object(json_object_get(stage, "task")) ||
-		    !numbers_count(get_string_or(stage, "numbers", "")))
-			return call_fail(rebuild->call, ZKQ_EINVAL, "its stored stages are invalid; submit it again");
-	const int error = count_missing(rebuild, rebuild->stored) ? read_members(rebuild) : ZKQ_OK;
+		if (!json_is_object(json_object_get(stage, "task")))
+			return call_fail(rebuild->call, ZKQ_EINVAL, INVALID_MESSAGE);
+	int error = check_numbers(rebuild);
 
+	if (error == ZKQ_OK && count_missing(rebuild, rebuild->stored))
+		error = read_members(rebuild);
 	json_array_extend(get_stages(rebuild), rebuild->stored);
 	return error;
 }
@@ -279,8 +322,10 @@ correct_job(struct rebuild *rebuild)
 		put_value(lineage_edit(rebuild->next), "digests", lineage_make_table(get_stages(rebuild), &old));
 	int error = correction_apply_to_job(call, rebuild->old, rebuild->next);
 
-	if (error == ZKQ_OK && is_whole)
+	if (error == ZKQ_OK && is_whole) {
 		set_stored(rebuild, json_incref(get_stages(rebuild)));
+		error = check_numbers(rebuild);
+	}
 	if (error == ZKQ_OK)
 		error = lineage_compute_digests(call, queue, rebuild->next, &new);
 	lineage_compare(get_table(rebuild), &old, &new, rebuild->changed);
