@@ -184,6 +184,24 @@ record_local(const json_t *request, json_t *lineage)
 		json_object_set(lineage, "local", local);
 }
 
+/* Removes the earlier corrections. The source of their input and variables stays as long as the replacement has these. */
+static void
+remove_corrections(json_t *lineage, const json_t *replacement)
+{
+	static const char input_fields[] = "stdin stdin_base64 inputs";
+	json_auto_t *old_input = copy_members(json_object(), json_object_get(lineage, "corrections"), input_fields);
+	json_auto_t *new_input = copy_members(json_object(), replacement, input_fields);
+	json_auto_t *local = json_object();
+
+	if (json_object_size(new_input) && json_equal(old_input, new_input))
+		copy_members(local, json_object_get(lineage, "local"), "stdin");
+	if (json_object_get(replacement, "override_env"))
+		copy_members(local, json_object_get(lineage, "local"), "env-file");
+	delete_members(lineage, "corrections local");
+	if (json_object_size(local))
+		json_object_set(lineage, "local", local);
+}
+
 /*
  * Adds the changes of the request to the corrections in the lineage. Sets *layer to what the definition still lacks:
  * all corrections for a new one, and otherwise the changes.
@@ -195,7 +213,7 @@ collect_changes(struct zkq_call *call, const struct retry_task *old, json_t *lin
 	json_t *replacement = json_object_get(json_object_get(call->request, "corrections"), old->name);
 
 	if (replacement)
-		delete_members(lineage, "corrections local");
+		remove_corrections(lineage, replacement);
 	else
 		record_local(call->request, lineage);
 	json_object_update(changes, replacement ? replacement : json_object_get(call->request, "changes"));
