@@ -601,6 +601,9 @@ cmd_retry(int argc, char **argv)
 	/* --quiet does not hide this, because the retry would seem to have the latest edits. */
 	if (state.old_files && (json_array_size(state.created) || (dry_run && code == EXIT_OK)))
 		cli_message("the retry uses the script and files as they were submitted; see --reread");
+	else if (state.dependents)
+		cli_message("the skipped tasks use their commands and files as they were submitted; --reread and other "
+			    "corrections apply only to the tasks that you select");
 	if (!cli_signal)
 		code =
 		    wait_for && json_array_size(state.created) ? wait_for_new_tasks(code) : cli_error_exit_code(code);
