@@ -10,6 +10,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -49,6 +50,7 @@ static struct {
 	bool has_removed_results; /* retention has removed results of the job that a retry continues */
 	bool has_kept_results;    /* a retry keeps the results of members that had another definition */
 	json_t *repeated;         /* in a retry, the set of the numbers of the members that run again */
+	json_t *shown_below;      /* by list of predecessors: the number below which all of them have been shown */
 	enum {
 		DISPLAY_NONE,
 		DISPLAY_LINES, /* when a stage starts or ends */
@@ -75,6 +77,15 @@ struct shown {
 
 /* ---- data from the submission ---- */
 
+static bool
+has_labels(const json_t *job)
+{
+	EACH_ITEM (task, json_object_get(job, "tasks"))
+		if (get_string(task, "label"))
+			return true;
+	return false;
+}
+
 bool
 follow_job_prepare(const json_t *job, const struct follow_options *options)
 {
@@ -82,7 +93,7 @@ follow_job_prepare(const json_t *job, const struct follow_options *options)
 	state.shared = json_object_get(job, "defaults");
 	if (options->output)
 		returned_declare(job);
-	return options->tag || options->keep_order || (options->output && permit_is_needed(job));
+	return options->tag || options->keep_order || (options->output && (permit_is_needed(job) || has_labels(job)));
 }
 
 static const char *
@@ -109,6 +120,7 @@ follow_job_add_member(void *context, json_t *member)
 		state.members = json_object();
 	json_t *known = put_value(state.members, number,
 	    json_pack("{so*}", "expected", state.options->output ? returned_expect(task, state.shared) : NULL));
+	copy_members(known, task, "needs needs_any");
 	if (state.options->stored && get_string(task, "on"))
 		put_bool(known, "is_bound", true);
 	if (label && !item && json_object_get(task, "index"))
@@ -266,6 +278,63 @@ receive_files(const json_t *member, bool is_old)
 		json_object_set_nocheck(state.received, json_string_value(name), json_true());
 }
 
+/* Returns whether a member belongs to this try of the job, and has not been shown. */
+static bool
+is_pending(const char *number)
+{
+	const json_t *known = json_object_get(state.members, number);
+
+	return known && !get_bool(known, "is_shown") && (!state.repeated || get_bool(state.repeated, number));
+}
+
+/*
+ * Replaces number by that of a pending member in its field "needs" or "needs_any", a list such as "1-3,7" of lower
+ * numbers. Returns false if there is none.
+ */
+static bool
+find_predecessor(char number[NUMBER_SIZE], const char *field)
+{
+	const char *list = get_string(json_object_get(state.members, number), field);
+	const long long own = atoll(number);
+	char other[NUMBER_SIZE], *end;
+
+	for (const char *range = list; range; range = *end == ',' ? end + 1 : NULL) {
+		const long long first = strtoll(range, &end, 10);
+		const long long last = *end == '-' ? strtoll(end + 1, &end, 10) : first;
+
+		for (long long i = MAX(first, get_count(state.shown_below, list)); i <= last && i < own; i++) {
+			snprintf(other, sizeof other, "%lld", i);
+			if (is_pending(other)) {
+				strcpy(number, other);
+				return true;
+			}
+			put_int(state.shown_below, list, i + 1);
+		}
+	}
+	return false;
+}
+
+/*
+ * Returns the iterator of state.ended to show next, or NULL. Results that exist at the same time arrive in any order.
+ * If a member has run, its predecessors have ended, so their results are about to arrive, unless one was unreadable.
+ */
+static void *
+find_earliest_result(void)
+{
+	void *entry = json_object_iter(state.ended);
+	char number[NUMBER_SIZE];
+
+	while (entry && get_string(json_object_iter_value(entry), "worker")) {
+		format_number(json_object_iter_value(entry), number);
+		if (!find_predecessor(number, "needs") && !find_predecessor(number, "needs_any"))
+			break;
+		if (!json_object_get(state.ended, number) && (state.waits == 0 || state.incomplete))
+			break;
+		entry = json_object_iter_at(state.ended, number);
+	}
+	return entry;
+}
+
 /* Shows one member, and returns false if none is ready. */
 static bool
 show_next_member(void)
@@ -275,8 +344,8 @@ show_next_member(void)
 	 * result.
 	 */
 	const bool ordered = state.options->keep_order && state.next;
-	void *entry = ordered ? json_object_iter_at(state.ended, json_object_iter_key(state.next))
-			      : json_object_iter(state.ended);
+	void *entry =
+	    ordered ? json_object_iter_at(state.ended, json_object_iter_key(state.next)) : find_earliest_result();
 
 	if (ordered && (entry || state.waits == 0))
 		state.next = json_object_iter_next(state.members, state.next);
@@ -300,6 +369,7 @@ show_next_member(void)
 	if (get_bool(member, "orphans_killed"))
 		job_progress_erase();
 	follow_warn_of_orphans(member);
+	json_object_set(json_object_get(state.members, json_object_iter_key(entry)), "is_shown", json_true());
 	json_object_del(state.ended, json_object_iter_key(entry));
 	return true;
 }
@@ -601,6 +671,7 @@ follow_job(const char *id, const json_t *job, const struct follow_options *optio
 	state.next = json_object_iter(state.members);
 	state.ended = json_object();
 	state.received = json_object();
+	state.shown_below = json_object();
 	follow_begin(id, "job", options, json_object_get(job, "defaults"));
 	if (options->output && options->stored && read_stored_job(job) != 0)
 		state.incomplete++;
@@ -616,6 +687,7 @@ follow_job(const char *id, const json_t *job, const struct follow_options *optio
 	json_decref(state.job);
 	json_decref(state.received);
 	json_decref(state.repeated);
+	json_decref(state.shown_below);
 	memset(&state, 0, sizeof state);
 	return code;
 }
