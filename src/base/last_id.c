@@ -27,7 +27,7 @@
 /* A stopped process that holds the lock delays a submission by at most five seconds. */
 #define LOCK_TRIES 1000
 #define LOCK_PAUSE_US 5000
-#define NOTES_MAX (2 << 20) /* a larger file of notes replaces the previous one */
+#define NOTES_MAX (4 << 20) /* a larger file of notes replaces the previous one */
 
 /*
  * Determines the file's path: $ZKQ_LAST, $XDG_STATE_HOME/zkq/last or ~/.local/state/zkq/last. With make, creates

@@ -18,7 +18,7 @@ bool last_id_read(const char *servers, const char *root, char *id, size_t size);
 
 /*
  * Appends a note to the file beside that of the ids whose name ends with this short word. It keeps at least the last
- * 2 MiB of notes. Neither key nor text may have a newline, and key has no space. Errors are ignored.
+ * 4 MiB of notes. Neither key nor text may have a newline, and key has no space. Errors are ignored.
  */
 void last_id_add_note(const char *file, const char *key, const char *text);
 /* Calls on_note for each note in such a file, the oldest first. */

@@ -52,6 +52,7 @@ libcli_a_SOURCES = \
 	%D%/queue/list.c \
 	%D%/queue/prune.c \
 	%D%/returned/apply.c \
+	%D%/returned/declared.c %D%/returned/declared.h \
 	%D%/returned/delivery.h \
 	%D%/returned/fetch.c %D%/returned/fetch.h \
 	%D%/returned/permit.c %D%/returned/permit.h \

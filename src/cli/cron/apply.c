@@ -539,8 +539,11 @@ cmd_cron_apply(int argc, char **argv)
 				print_step(step);
 			report_effects(step, moved);
 		}
-		if (!dry && permit_is_needed(json_object_get(step, "request")))
+		if (!dry && declared_has_patterns(json_object_get(step, "request"))) {
+			permit_reset();
+			declared_add(permit_get_declared(), json_object_get(step, "request"));
 			cron_save_permit(get_string(step, "name"), NULL);
+		}
 		delete_members(step, "request reply");
 	}
 	advice_report_moves(cron_queue, moved, dry);

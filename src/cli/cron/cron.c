@@ -179,12 +179,10 @@ cron_save_permit(const char *name, const json_t *earlier)
 
 	if (cron_find(name, &schedule) != 0)
 		return;
-	json_auto_t *key = permit_identify_schedule(schedule), *earlier_key = permit_identify_schedule(earlier);
-
 	if (earlier)
-		permit_inherit(PERMIT_SCHEDULE, key, earlier_key);
+		permit_inherit_schedule(schedule, earlier);
 	else
-		permit_save(PERMIT_SCHEDULE, key);
+		permit_save_schedule(schedule);
 }
 
 void

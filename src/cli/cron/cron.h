@@ -57,7 +57,7 @@ const char *cron_clock(const char *time, char text[CRON_TEXT]);
 /* Like cron_clock(), but formats a wall-clock time in this machine's zone. */
 const char *cron_clock_here(int64_t wall_ms, char text[CRON_TEXT]);
 /*
- * Records that a schedule, as it is stored now, is the user's own; see returned/permit.h. Unless earlier is NULL, it
+ * Records the current permit for a schedule as it is stored now; see returned/permit.h. Unless earlier is NULL, it
  * only inherits what was recorded for that item of schedule.list.
  */
 void cron_save_permit(const char *name, const json_t *earlier);

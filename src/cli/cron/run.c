@@ -263,6 +263,33 @@ finish_runs(const char *name, json_t *reply)
 	return wait_for ? wait_for_ids(json_incref(ids)) : EXIT_OK;
 }
 
+/* Gives the "task" or "job" in holder the variables of a run, on which its returned files can depend. */
+static void
+add_variables(const json_t *holder, json_t *variables)
+{
+	json_t *task = json_object_get(holder, "task");
+
+	if (json_is_object(task))
+		json_object_update(ensure_object(task, "env"), variables);
+	EACH_ITEM (stage, json_object_get(json_object_get(holder, "job"), "stages"))
+		add_variables(stage, variables);
+}
+
+/* Loads the permit of a schedule, which may be NULL. With variables, the new runs get their own, for their retries. */
+static void
+prepare_permit(const json_t *schedule, const json_t *request, const json_t *reply)
+{
+	const char *queue = get_string(schedule, "queue");
+
+	if (!permit_load_schedule(schedule) || !json_object_get(request, "env") || dry_run)
+		return;
+	declared_add(permit_get_declared(), request);
+	if (get_string(reply, "id"))
+		permit_save_task(queue, get_string(reply, "id"));
+	EACH_ITEM (run, json_object_get(reply, "runs"))
+		permit_save_task(queue, get_string(run, "id"));
+}
+
 static int
 cmd_cron_run(int argc, char **argv)
 {
@@ -286,12 +313,13 @@ cmd_cron_run(int argc, char **argv)
 	json_auto_t *schedule = NULL;
 	put_bool(request, "dry_run", dry_run);
 	int code = add_options(request, argv + 1);
-	if (code == 0 && (date || follow))
+	if (code == 0 && (date || follow || json_object_get(request, "env")))
 		code = cron_find(argv[0], &schedule);
 	if (code == 0 && date)
 		code = add_date(request, schedule);
 	if (code || (code = submit_runs(request, &reply)))
 		return code;
+	prepare_permit(schedule, request, reply);
 	if (is_range || dry_run)
 		return finish_runs(argv[0], reply);
 	if (get_string(reply, "detail") && !settings.quiet)
@@ -309,10 +337,13 @@ cmd_cron_run(int argc, char **argv)
 	cli_accepted();
 	if (!wait_for && !follow)
 		return EXIT_OK;
+	const json_t *stored = json_object_get(schedule, "schedule");
+
+	add_variables(stored, json_object_get(request, "env"));
 	const struct follow_options watch = { .output = follow,
-		.stored = json_object_get(schedule, "schedule"),
+		.stored = stored,
 		.queue = get_string(schedule, "queue"),
-		.is_foreign = follow && !permit_load_schedule(schedule) };
+		.is_foreign = !declared_covers(permit_get_declared(), stored, false) };
 	return is_job ? follow_job(id, json_object_get(watch.stored, "job"), &watch) : follow_task(id, NULL, &watch);
 }
 

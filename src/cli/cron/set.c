@@ -236,20 +236,21 @@ report_effects(const json_t *reply)
 
 /* A partial change inherits the ownership of a schedule, and never creates it. */
 static void
-save_permits(const struct change *change, const json_t *reply)
+save_permits(const struct change *change)
 {
 	const struct origin earlier = get_origin(change);
 	const bool has_own_paths = is_complete(change) || (has_input && origin_is_own(&earlier));
-	const bool keeps_patterns = contains_string(json_object_get(reply, "kept_fields"), "return");
 	const bool was_own = permit_load_schedule(replace ? NULL : change->existing);
+	json_auto_t *own = definition_list_own(&change->definition);
 
+	declared_add(permit_get_declared(), own);
 	if (has_own_paths)
 		origin_save(&(struct origin){ .kind = PERMIT_SCHEDULE,
 		    .queue = cron_queue ? cron_queue : earlier.queue,
 		    .local = json_object_get(change->request, "local") });
-	if (was_own || (has_own_paths && !keeps_patterns))
+	if (was_own || has_own_paths)
 		cron_save_permit(change->name, NULL);
-	else if (change->existing && !has_input && !options_given("return"))
+	else if (change->existing && !has_input)
 		cron_save_permit(change->name, change->existing);
 }
 
@@ -278,7 +279,7 @@ store(const struct change *change)
 		report_effects(outcome);
 	const bool existed = get_bool(reply, "existed");
 	if (!dry)
-		save_permits(change, reply);
+		save_permits(change);
 	if (!dry && cron_queue && !options_given("queue") && !existed)
 		cli_try("schedule.list", json_pack("{ss si}", "name", name, "history", 0), warn_of_namesake, NULL,
 		    NULL);

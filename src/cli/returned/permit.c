@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * permit.c: the named patterns, and the notes. A note is an object with the patterns by the hash of each directory.
+ * permit.c: the current permit, and the notes. A note is an object with a permit by the hash of each directory.
  */
 #include "config.h"
 
@@ -18,7 +18,8 @@ static const char *const note_files[] = { [PERMIT_TASK] = "notes", [PERMIT_SCHED
 static json_t *notes[PERMIT_SCHEDULE + 1]; /* of each file that has been read */
 
 static json_t *given; /* on the command line */
-static json_t *named; /* these, and those of permit_load() */
+static json_t *named; /* these, and those of the loaded notes */
+static json_t *declared;
 
 void
 permit_name(const json_t *patterns)
@@ -37,41 +38,23 @@ permit_name(const json_t *patterns)
 		add_string(given, pattern);
 		free(pattern);
 	}
-	named = json_incref(given);
+	named = json_copy(given);
 }
 
-/* Adds the patterns of a task, or of a job in any form, to a set. Returns the set. */
-static json_t *
-collect_patterns(const json_t *definition, json_t *set)
+void
+permit_reset(void)
 {
-	static const char *const parts[] = { "task", "job", "options", "defaults", "tasks", "stages", "definition",
-		"directives" };
-
-	EACH_ITEM (pattern, json_object_get(definition, "return"))
-		if (json_is_string(pattern))
-			put_bool(set, json_string_value(pattern), true);
-	EACH_ITEM (element, definition)
-		collect_patterns(element, set);
-	for (size_t i = 0; json_is_object(definition) && i < sizeof parts / sizeof *parts; i++)
-		collect_patterns(json_object_get(definition, parts[i]), set);
-	return set;
+	json_decref(named);
+	named = json_copy(given);
+	json_object_clear(declared);
 }
 
-bool
-permit_is_needed(const json_t *definition)
+json_t *
+permit_get_declared(void)
 {
-	json_auto_t *patterns = collect_patterns(definition, json_object());
-
-	return json_object_size(patterns) > 0;
-}
-
-bool
-permit_is_within(const json_t *definition, const json_t *other)
-{
-	json_auto_t *patterns = collect_patterns(other, json_object());
-	const size_t count = json_object_size(patterns);
-
-	return json_object_size(collect_patterns(definition, patterns)) == count;
+	if (!declared)
+		declared = json_object();
+	return declared;
 }
 
 const json_t *
@@ -82,34 +65,19 @@ permit_get_named(void)
 
 /* ---- notes ---- */
 
-/* Takes ownership of data. */
-static const char *
-hash_text(char *data, char text[PERMIT_HASH_SIZE])
-{
-	char hex[SHA256_TEXT_SIZE];
-
-	sha256_hex(data, strlen(data), hex);
-	memcpy(text, hex, PERMIT_HASH_SIZE - 1);
-	text[PERMIT_HASH_SIZE - 1] = '\0';
-	free(data);
-	return text;
-}
-
-const char *
-permit_hash(const json_t *value, char text[PERMIT_HASH_SIZE])
-{
-	char *data = json_dumps(value, JSON_COMPACT | JSON_SORT_KEYS | JSON_ENCODE_ANY);
-
-	return hash_text(data ? data : xstrdup(""), text);
-}
-
 /* Returns false if the current directory has been removed. */
 static bool
-hash_directory(char text[PERMIT_HASH_SIZE])
+hash_directory(char text[DECLARED_HASH_SIZE])
 {
 	char *directory = getcwd(NULL, 0);
+	char hex[SHA256_TEXT_SIZE];
 
-	return directory && hash_text(directory, text);
+	if (!directory)
+		return false;
+	sha256_hex(directory, strlen(directory), hex);
+	snprintf(text, DECLARED_HASH_SIZE, "%.*s", DECLARED_HASH_SIZE - 1, hex);
+	free(directory);
+	return true;
 }
 
 static void
@@ -122,80 +90,158 @@ on_note(void *all, const char *key, const char *text)
 static json_t *
 read_note(enum permit_kind kind, const json_t *key)
 {
-	char hash[PERMIT_HASH_SIZE];
+	char hash[DECLARED_HASH_SIZE];
 	json_t *note = json_object();
 
 	if (!notes[kind]) {
 		notes[kind] = json_object();
 		last_id_read_notes(note_files[kind], on_note, notes[kind]);
 	}
-	json_object_update_new(note, parse_json(get_string_or(notes[kind], permit_hash(key, hash), "{}"), 0, NULL));
+	json_object_update_new(note, parse_json(get_string_or(notes[kind], declared_hash(key, hash), "{}"), 0, NULL));
 	return note;
 }
 
 static void
 write_note(enum permit_kind kind, const json_t *key, const json_t *note)
 {
-	char hash[PERMIT_HASH_SIZE];
-	char *text = xcheck(json_dumps(note, JSON_COMPACT));
+	char hash[DECLARED_HASH_SIZE];
+	char *text = json_dumps(note, JSON_COMPACT);
 
-	if (!has_string(notes[kind], permit_hash(key, hash), text))
+	if (!text)
+		return; /* a pattern is not UTF-8 */
+	if (!has_string(notes[kind], declared_hash(key, hash), text))
 		last_id_add_note(note_files[kind], hash, text);
 	if (notes[kind])
 		put_string(notes[kind], hash, text);
 	free(text);
 }
 
-void
-permit_save(enum permit_kind kind, const json_t *key)
+static void
+write_permit(enum permit_kind kind, const json_t *key, json_t *permit)
 {
 	/* Only a schedule can come from several directories, so a submission need not read the notes. */
 	json_auto_t *note = kind == PERMIT_SCHEDULE ? read_note(kind, key) : json_object();
-	char directory[PERMIT_HASH_SIZE];
+	char directory[DECLARED_HASH_SIZE];
 
 	if (!hash_directory(directory))
 		return;
-	json_array_extend(put_value(note, directory, json_array()), named);
+	json_object_set(note, directory, permit);
 	write_note(kind, key, note);
 }
 
-bool
-permit_load(enum permit_kind kind, const json_t *key)
+/* Returns a new reference, or NULL if the key was not recorded in this directory. */
+static json_t *
+read_permit(enum permit_kind kind, const json_t *key)
 {
 	json_auto_t *note = read_note(kind, key);
-	char directory[PERMIT_HASH_SIZE];
-	const json_t *saved = hash_directory(directory) ? json_object_get(note, directory) : NULL;
+	char directory[DECLARED_HASH_SIZE];
 
-	json_decref(named);
-	named = json_array();
-	json_array_extend(named, given);
-	EACH_ITEM (pattern, saved)
+	return hash_directory(directory) ? json_incref(json_object_get(note, directory)) : NULL;
+}
+
+static void
+save_current(enum permit_kind kind, const json_t *key)
+{
+	json_auto_t *permit = json_pack("{sO* sO*}", "named", named, "declared", declared);
+
+	write_permit(kind, key, permit);
+}
+
+static bool
+load_current(enum permit_kind kind, const json_t *key)
+{
+	json_auto_t *permit = read_permit(kind, key);
+
+	if (!named)
+		named = json_array();
+	EACH_ITEM (pattern, json_object_get(permit, "named"))
 		if (json_is_string(pattern) && !contains_string(named, json_string_value(pattern)))
 			json_array_append(named, pattern);
-	return saved != NULL;
+	json_object_update_recursive(permit_get_declared(), json_object_get(permit, "declared"));
+	return permit != NULL;
 }
 
 void
-permit_inherit(enum permit_kind kind, const json_t *key, const json_t *earlier)
+permit_mark(enum permit_kind kind, const json_t *key)
 {
-	json_auto_t *note = read_note(kind, earlier);
-
-	if (json_object_size(note))
-		write_note(kind, key, note);
+	write_permit(kind, key, json_true());
 }
 
-json_t *
-permit_identify_schedule(const json_t *item)
+bool
+permit_is_marked(enum permit_kind kind, const json_t *key)
+{
+	json_auto_t *permit = read_permit(kind, key);
+
+	return permit != NULL;
+}
+
+/* ---- tasks and jobs ---- */
+
+void
+permit_mark_items(const char *id)
+{
+	json_auto_t *key = json_string(id);
+
+	permit_mark(PERMIT_TASK, key);
+}
+
+bool
+permit_has_own_items(const char *id)
+{
+	json_auto_t *key = json_string(id);
+
+	return permit_is_marked(PERMIT_TASK, key);
+}
+
+void
+permit_save_task(const char *queue, const char *first_id)
+{
+	json_auto_t *key = json_pack("[s? s?]", queue, first_id);
+
+	save_current(PERMIT_TASK, key);
+}
+
+bool
+permit_load_task(const char *queue, const char *first_id)
+{
+	json_auto_t *key = json_pack("[s? s?]", queue, first_id);
+
+	return load_current(PERMIT_TASK, key);
+}
+
+/* ---- schedules ---- */
+
+/* Returns a new key. A partial change makes the task or job again from "given". */
+static json_t *
+identify_schedule(const json_t *item)
 {
 	json_t *key = copy_members(json_object(), item, "queue name");
 
-	return copy_members(key, json_object_get(item, "schedule"), "task job");
+	return copy_members(key, json_object_get(item, "schedule"), "task job given");
+}
+
+void
+permit_save_schedule(const json_t *item)
+{
+	json_auto_t *key = identify_schedule(item);
+
+	save_current(PERMIT_SCHEDULE, key);
 }
 
 bool
 permit_load_schedule(const json_t *item)
 {
-	json_auto_t *key = permit_identify_schedule(item);
+	json_auto_t *key = identify_schedule(item);
 
-	return permit_load(PERMIT_SCHEDULE, key);
+	return item && load_current(PERMIT_SCHEDULE, key);
+}
+
+void
+permit_inherit_schedule(const json_t *item, const json_t *earlier)
+{
+	json_auto_t *key = identify_schedule(item), *earlier_key = identify_schedule(earlier);
+	json_auto_t *note = read_note(PERMIT_SCHEDULE, earlier_key);
+
+	if (json_object_size(note))
+		write_note(PERMIT_SCHEDULE, key, note);
 }

@@ -6,14 +6,14 @@
  * the named patterns, permit protected files (confine_is_protected()) and writing through a link.
  *
  * A stored definition reads, replaces and deletes local files only if the user has submitted it from the current
- * directory. Notes beside the file of "last" record that, together with the named patterns. The key of a note is the id
- * of a task or job, the result of permit_identify_schedule(), or an origin (submit/origin.h).
+ * directory. Notes beside the file of "last" record that. Other users and a server can change what is stored, so a note
+ * also has the permit: the named patterns, and the declaration (declared.h) of the files that may be replaced.
+ *
+ * The process has one current permit. Errors in writing a note are ignored: a later command then refuses more.
  */
 #pragma once
 
-#include "base/members.h"
-
-#define PERMIT_HASH_SIZE 33 /* 128 bits in hexadecimal, and a NUL */
+#include "cli/returned/declared.h"
 
 /* Each kind has its own file, so that many submissions do not displace the notes about schedules. */
 enum permit_kind {
@@ -23,22 +23,28 @@ enum permit_kind {
 
 /* Sets the named patterns to an array, which may be NULL, of the arguments of --return on the command line. */
 void permit_name(const json_t *patterns);
-/* Returns whether a task, or a job in any form, has patterns of files to return. */
-bool permit_is_needed(const json_t *definition);
-/* Returns whether all such patterns of a definition are also those of another one. */
-bool permit_is_within(const json_t *definition, const json_t *other);
 /* Returns the named patterns as a borrowed array, which may be NULL. */
 const json_t *permit_get_named(void);
+/* Returns the declaration of the current permit, which is borrowed and may be extended. */
+json_t *permit_get_declared(void);
+/* Reduces the current permit to the patterns of permit_name(). */
+void permit_reset(void);
 
-/* Writes a collision-resistant hash of a value to text, and returns text. */
-const char *permit_hash(const json_t *value, char text[PERMIT_HASH_SIZE]);
-/* Records a key and the named patterns for this directory. Errors are ignored: a later command then refuses more. */
-void permit_save(enum permit_kind kind, const json_t *key);
-/* Returns whether the key was recorded in this directory. Its patterns replace those of an earlier call. */
-bool permit_load(enum permit_kind kind, const json_t *key);
-/* Records a key for the directories of an earlier key, which need not include the current one. */
-void permit_inherit(enum permit_kind kind, const json_t *key, const json_t *earlier);
-/* Returns the new key for the task or job of an item of schedule.list, which may be NULL. */
-json_t *permit_identify_schedule(const json_t *item);
-/* Calls permit_load() with that key. */
+/* Records a key for this directory, without a permit. */
+void permit_mark(enum permit_kind kind, const json_t *key);
+bool permit_is_marked(enum permit_kind kind, const json_t *key);
+/* Records that the user has chosen the items of the job with this id. A large job does not store them to compare. */
+void permit_mark_items(const char *id);
+bool permit_has_own_items(const char *id);
+
+/*
+ * These record the current permit for this directory. All tries of a task or job share the note of the first one. item
+ * is from schedule.list.
+ */
+void permit_save_task(const char *queue, const char *first_id);
+void permit_save_schedule(const json_t *item);
+/* These add a recorded permit to the current one, and return whether this directory has one. item may be NULL. */
+bool permit_load_task(const char *queue, const char *first_id);
 bool permit_load_schedule(const json_t *item);
+/* Copies the permits of all directories from an earlier version of a schedule. */
+void permit_inherit_schedule(const json_t *item, const json_t *earlier);

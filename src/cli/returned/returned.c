@@ -22,9 +22,8 @@
 #include "codec/task_fields.h"
 #include "core/util/alloc.h"
 
-#define TEMPLATE_MARKS "${}" /* the text outside these is the same for all members */
-#define PATHS_SHOWN 10       /* in the messages of one kind */
-#define WILDCARDS_MAX 100    /* each costs a listing in the search for remaining files */
+#define PATHS_SHOWN 10    /* in the messages of one kind */
+#define WILDCARDS_MAX 100 /* each costs a listing in the search for remaining files */
 
 static struct {
 	struct manifest_merge chosen;     /* the newest version of each path that a task of this command has */
@@ -32,9 +31,6 @@ static struct {
 	struct manifest_merge superseded; /* from returned_supersede() */
 	json_t *files;                    /* see find_files() */
 	json_t *created;                  /* the set of the paths for delivery.has_created */
-	/* From returned_declare(), or NULL: */
-	json_t *declared;  /* the set of the patterns of the job */
-	json_t *templates; /* those of them that may have replacement strings */
 	/* For returned_finish(): */
 	json_t *known;    /* the set of the paths that were sent or returned */
 	json_t *patterns; /* the set of the patterns of the results */
@@ -232,8 +228,9 @@ report_blocked(const struct delivery *delivery, bool is_done)
 		cli_message("%s: the same holds for %zu more files", TASK_ID(delivery->ended), count - PATHS_SHOWN);
 	if (delivery->is_foreign)
 		return cli_fail(EXIT_NO, "Exists", id, false,
-		    "%s: nothing was written, because a task that you have not submitted from this directory replaces "
-		    "no file; use 'zkq get --directory=DIR %s', or 'zkq get --force %s' to replace yours",
+		    "%s: nothing was written, because a task that you have not submitted from this directory, or "
+		    "whose returned paths were changed elsewhere, replaces no file; "
+		    "use 'zkq get --directory=DIR %s', or 'zkq get --force %s' to replace yours",
 		    TASK_ID(delivery->ended), id, id);
 	if (delivery->is_download)
 		return cli_fail(EXIT_NO, "Exists", id, true,
@@ -325,58 +322,6 @@ deliver(struct delivery *delivery, const char *place, bool is_done, json_t *name
 
 /* ---- zkq run and --follow ---- */
 
-static void
-declare_patterns(json_t *value, bool is_pattern)
-{
-	const char *text = is_pattern ? json_string_value(value) : NULL, *key;
-	json_t *member;
-
-	if (text)
-		add_to_set(&state.declared, text);
-	if (text && strpbrk(text, TEMPLATE_MARKS))
-		add_to_set(&state.templates, text);
-	EACH_ITEM (element, value)
-		declare_patterns(element, is_pattern);
-	json_object_foreach (value, key, member)
-		declare_patterns(member, strcmp(key, "return") == 0);
-}
-
-void
-returned_declare(const json_t *job)
-{
-	if (!state.declared)
-		state.declared = json_object();
-	declare_patterns((json_t *)job, false);
-}
-
-/* Returns whether a pattern begins and ends with the fixed text of a template. */
-static bool
-fits_template(const char *pattern, const char *template)
-{
-	const size_t start_len = strcspn(template, TEMPLATE_MARKS), len = strlen(pattern);
-	const char *end = template;
-
-	while (strpbrk(end, TEMPLATE_MARKS))
-		end = strpbrk(end, TEMPLATE_MARKS) + 1;
-	if (len < start_len + strlen(end))
-		return false;
-	return strncmp(pattern, template, start_len) == 0 && strcmp(pattern + len - strlen(end), end) == 0;
-}
-
-static bool
-is_declared(const char *pattern)
-{
-	const char *template;
-	const json_t *value;
-
-	if (!state.declared || json_object_get(state.declared, pattern))
-		return true;
-	json_object_foreach (state.templates, template, value)
-		if (fits_template(pattern, template))
-			return true;
-	return false;
-}
-
 /* Replaces each variable by its value in the task, or by a wildcard if only the worker knows that. */
 static char *
 expand_pattern(const json_t *task, const char *pattern)
@@ -427,7 +372,7 @@ returned_expect(const json_t *task, const json_t *shared)
 	json_t *expected = copy_members(json_object(), task, "script_returns send_each send_each_base64");
 
 	EACH_ITEM (item, json_object_get(task, "return")) {
-		if (!json_is_string(item) || !is_declared(json_string_value(item)))
+		if (!json_is_string(item))
 			continue;
 		char *pattern = expand_pattern(task, json_string_value(item));
 

@@ -16,7 +16,7 @@
 /* Where the definition of a task comes from. Zeros stand for this process. */
 struct write_back {
 	const char *queue; /* of a stored definition */
-	bool is_foreign;   /* it is stored, and permit_load() has not found it, so its files arrive as with zkq get */
+	bool is_foreign;   /* it is stored, and no permit (permit.h) covers it, so its files arrive as with zkq get */
 	bool is_old;       /* the task has ended before this command began */
 	bool has_no_base;  /* it may have been sent other files than the definition has */
 };
@@ -27,11 +27,6 @@ struct write_back {
  * the task returns nothing, or only to later stages.
  */
 json_t *returned_expect(const json_t *task, const json_t *shared);
-/*
- * Makes returned_expect() ignore the patterns that cannot come from this job, which the command is about to submit.
- * With a URL, the tasks of its members are expanded by the server, which must not choose other files.
- */
-void returned_declare(const json_t *job);
 /* Lets the files of a member that runs again be replaced, as far as they are unchanged. Prints no errors. */
 void returned_supersede(const json_t *ended);
 /* Applies what a successful task has changed. expected is from returned_expect(). */

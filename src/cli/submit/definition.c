@@ -404,6 +404,7 @@ load_options(struct definition *definition, struct layer *options)
 	json_t *variables = json_object_get(contents->fields, "env");
 	json_auto_t *input = copy_members(json_object(), contents->fields, STDIN_FIELDS);
 
+	definition->variables = json_incref(variables);
 	if (layer_text(options, "env-file"))
 		add_file_variables(variables, options->fields);
 	if (json_object_size(input)) {
@@ -486,6 +487,27 @@ definition_omit_stored(const struct definition *definition, json_t *fields)
 	return copy;
 }
 
+/* Returns whether the contents for an option have come from the cluster. */
+static bool
+is_kept_pipe(const struct definition *definition, const char *name)
+{
+	return !options_given(name) &&
+	    job_input_is_stdin(origin_text(json_object_get(definition->origin, "local"), name));
+}
+
+json_t *
+definition_list_own(const struct definition *definition)
+{
+	json_t *own = json_pack("[O* O* O*]", definition->changes, definition->task,
+	    json_object_get(definition->job, "defaults"));
+
+	if (!is_kept_pipe(definition, "each"))
+		json_array_append(own, json_object_get(definition->job, "tasks"));
+	if (!is_kept_pipe(definition, "env-file"))
+		add_value(own, json_pack("{sO*}", "env", definition->variables));
+	return own;
+}
+
 json_t *
 definition_view_job(const struct definition *definition)
 {
@@ -536,7 +558,8 @@ void
 definition_free(struct definition *definition)
 {
 	json_t *const values[] = { definition->task, definition->job, definition->options, definition->changes,
-		definition->merged, definition->origin, definition->file, definition->input.lines };
+		definition->variables, definition->merged, definition->origin, definition->file,
+		definition->input.lines };
 
 	for (size_t i = 0; i < sizeof values / sizeof *values; i++)
 		json_decref(values[i]);

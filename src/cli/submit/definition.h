@@ -29,6 +29,7 @@ struct definition {
 	json_t *task, *job;     /* one of the two, without the options */
 	json_t *options;        /* the stored options and those of the command line */
 	json_t *changes;        /* those of the command line alone, without the contents of files */
+	json_t *variables;      /* of --env-file, or NULL */
 	json_t *merged;         /* the task with the options, or what all tasks of the job have in common */
 	json_t *origin;         /* {"fields", "local"} to make the definition again; NULL if a path is not UTF-8 */
 	char *script;           /* the path of the script of a single task or array, or NULL */
@@ -56,6 +57,8 @@ int definition_build(struct definition *definition, char **operands);
 int definition_from_stack(struct definition *definition, const struct stack *stack, size_t weak_count);
 /* Returns a copy of "options" or "merged" without what comes from stored.fields, for a method that has those. */
 json_t *definition_omit_stored(const struct definition *definition, json_t *fields);
+/* Returns a new value for declared_add(), with what the command line and the local files have contributed. */
+json_t *definition_list_own(const struct definition *definition);
 /* Returns the new job with one object of "defaults", and with the stages as they will run, to inspect its fields. */
 json_t *definition_view_job(const struct definition *definition);
 /* Prints the error reply of a method that was given the definition, with the option or the line that is at fault. */

@@ -91,9 +91,8 @@ follow_job_prepare(const json_t *job, const struct follow_options *options)
 {
 	state.options = options;
 	state.shared = json_object_get(job, "defaults");
-	if (options->output)
-		returned_declare(job);
-	return options->tag || options->keep_order || (options->output && (permit_is_needed(job) || has_labels(job)));
+	return options->tag || options->keep_order ||
+	    (options->output && (declared_has_patterns(job) || has_labels(job)));
 }
 
 static const char *
@@ -120,6 +119,9 @@ follow_job_add_member(void *context, json_t *member)
 		state.members = json_object();
 	json_t *known = put_value(state.members, number,
 	    json_pack("{so*}", "expected", state.options->output ? returned_expect(task, state.shared) : NULL));
+	/* With a URL, the server expands the members, and must not choose other files. */
+	if (!state.options->is_foreign && !declared_covers(permit_get_declared(), member, true))
+		json_object_del(json_object_get(known, "expected"), "return");
 	copy_members(known, task, "needs needs_any");
 	if (state.options->stored && get_string(task, "on"))
 		put_bool(known, "is_bound", true);
@@ -477,7 +479,8 @@ read_stored_job(const json_t *job)
 	state.has_kept_results = json_object_get(json_object_get(job, "lineage"), "kept") != NULL;
 	state.repeated = json_object();
 	int code = expand_stages(json_object_get(job, "stages"), on_repeated_member);
-	if (code || !old_id || !permit_is_needed(job) || (all && (code = expand_stages(all, follow_job_add_member))))
+	if (code || !old_id || !declared_has_patterns(job) ||
+	    (all && (code = expand_stages(all, follow_job_add_member))))
 		return code;
 	code = selector_each("task.get", json_pack("{s[s+] sb}", "ids", old_id, "[*]", "earlier_members", true),
 	    receive_earlier_member, &count);

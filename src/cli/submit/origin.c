@@ -53,13 +53,11 @@ origin_copy_directory(const json_t *holder)
 
 /* ---- ownership ---- */
 
-/* The key has all that chooses local files. */
+/* The key has all that chooses the files to read. */
 static json_t *
 make_key(const struct origin *origin)
 {
-	json_t *key = json_pack("{ss* sO*}", "queue", origin->queue, "local", origin->local);
-
-	return copy_members(key, origin->fields, "return");
+	return json_pack("{ss* sO*}", "queue", origin->queue, "local", origin->local);
 }
 
 bool
@@ -67,7 +65,7 @@ origin_is_own(const struct origin *origin)
 {
 	json_auto_t *key = make_key(origin);
 
-	return permit_load(origin->kind, key);
+	return permit_is_marked(origin->kind, key);
 }
 
 void
@@ -76,7 +74,7 @@ origin_save(const struct origin *origin)
 	json_auto_t *key = make_key(origin);
 
 	if (get_string(origin->local, ORIGIN_TOKEN))
-		permit_save(origin->kind, key);
+		permit_mark(origin->kind, key);
 }
 
 void
@@ -93,18 +91,18 @@ origin_set_token(json_t *local, const json_t *earlier)
 void
 origin_bind_items(json_t *local, const json_t *items)
 {
-	char hash[PERMIT_HASH_SIZE];
+	char hash[DECLARED_HASH_SIZE];
 
 	if (job_input_is_stdin(origin_text(local, "each")))
-		put_string(local, ITEMS_HASH, permit_hash(items, hash));
+		put_string(local, ITEMS_HASH, declared_hash(items, hash));
 }
 
 bool
 origin_accepts_items(const json_t *local, const json_t *items)
 {
-	char hash[PERMIT_HASH_SIZE];
+	char hash[DECLARED_HASH_SIZE];
 
-	return !get_string(local, ITEMS_HASH) || has_string(local, ITEMS_HASH, permit_hash(items, hash));
+	return !get_string(local, ITEMS_HASH) || has_string(local, ITEMS_HASH, declared_hash(items, hash));
 }
 
 /* ---- storing ---- */

@@ -281,7 +281,7 @@ build_definition(const struct origin *origin, bool dry_run)
 }
 
 int
-reread_add_definition(json_t *request, const json_t *old)
+reread_add_definition(json_t *request, const json_t *old, json_t *own)
 {
 	const struct definition *definition = &latest.definition;
 	struct origin origin = reread_get_origin(old);
@@ -297,6 +297,7 @@ reread_add_definition(json_t *request, const json_t *old)
 
 	if (code)
 		return code;
+	json_object_set_new(own, origin.name, definition_list_own(definition));
 	override_stdin(definition);
 	reread_record(definition);
 	if (definition->job)
@@ -326,7 +327,7 @@ copy_directory(const json_t *tasks)
 }
 
 int
-reread_add_changes(json_t *request, const json_t *tasks)
+reread_add_changes(json_t *request, const json_t *tasks, json_t *own)
 {
 	const char *queue = get_string(json_array_get(tasks, 0), "queue");
 	json_auto_t *fields = options_given("stdout") || options_given("stderr") ? copy_directory(tasks) : NULL;
@@ -338,6 +339,8 @@ reread_add_changes(json_t *request, const json_t *tasks)
 
 	if (code == 0)
 		put_value(request, "changes", definition_omit_stored(&definition, definition.merged));
+	EACH_ITEM (old, tasks)
+		json_object_set_new(own, get_string(old, "id"), definition_list_own(&definition));
 	EACH_LOCAL_OPTION (option)
 		if (option->reads == READS_FIELD && options_given(option->name))
 			copy_members(ensure_object(request, "local"), json_object_get(definition.origin, "local"),

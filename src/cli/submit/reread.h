@@ -22,10 +22,11 @@ bool reread_has_input(const json_t *old);
 bool reread_is_possible(const json_t *old);
 /*
  * Builds the definition from the old origin, if there is one, and the options of the running command. Adds it to
- * "definitions" and "corrections" in a request of task.retry.
+ * "definitions" and "corrections" in a request of task.retry. The object own receives the result of
+ * definition_list_own() under the old id.
  */
-int reread_add_definition(json_t *request, const json_t *old);
-/* Sets "changes" and "local" in such a request, for an array of old tasks that get no new definition. */
-int reread_add_changes(json_t *request, const json_t *tasks);
+int reread_add_definition(json_t *request, const json_t *old, json_t *own);
+/* Likewise sets "changes" and "local", for an array of old tasks that get no new definition. */
+int reread_add_changes(json_t *request, const json_t *tasks, json_t *own);
 /* Refuses to read a definition again unless the command line repeats the files of such earlier changes. */
 int reread_check_changes(const json_t *old);

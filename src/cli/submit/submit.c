@@ -198,6 +198,17 @@ warn_if_job_failed(const char *id)
 	submit_warn_if_failed(item);
 }
 
+static void
+save_permit(const struct definition *definition, const char *id)
+{
+	if (json_object_size(permit_get_declared())) {
+		permit_save_task(task_options_queue(), id);
+		if (definition->job)
+			permit_mark_items(id);
+	}
+	reread_save(task_options_queue(), definition->job ? definition->job : definition->merged);
+}
+
 /*
  * Prints the id, and any warnings that the user should see before the wait begins, and follows the task or job. view is
  * the job as definition_view_job() returns it, or NULL for a single task. Returns the exit code.
@@ -213,10 +224,8 @@ continue_accepted(const struct definition *definition, json_t *borrowed_reply, c
 
 	if (!view)
 		submit_warn_if_failed(item);
-	if (!existed && permit_is_needed(view ? view : task))
-		permit_save(PERMIT_TASK, json_object_get(item, "id"));
 	if (!existed)
-		reread_save(task_options_queue(), view ? definition->job : task);
+		save_permit(definition, id);
 	if (settings.json)
 		cli_print_json(reply);
 	else
@@ -339,7 +348,9 @@ submit_command(char **operands, enum submit_then then, bool pass_stdin)
 {
 	struct definition definition = { .dry_run = then == SUBMIT_DRY, .pass_stdin = pass_stdin };
 	int code = definition_build(&definition, operands);
+	json_auto_t *own = definition_list_own(&definition);
 
+	declared_add(permit_get_declared(), own);
 	if (code == 0 && !definition.job)
 		code = check_single_task();
 	if (code == 0 && then != SUBMIT_DRY)

@@ -93,6 +93,7 @@ static struct {
 	json_t *preview;     /* for --follow: the items of a dry run, by the old id */
 	json_t *old;         /* the items of a dry run without corrections, by id */
 	json_t *definitions; /* those that were read again, by the old id; may be NULL */
+	json_t *own;         /* what the user has contributed to each correction, by the old id */
 } state;
 
 /* ---- corrections ---- */
@@ -212,7 +213,7 @@ add_correction(json_t *request, const json_t *old, size_t count)
 		return EXIT_OK;
 	}
 	if (local || options_given("file"))
-		return reread_add_definition(request, old);
+		return reread_add_definition(request, old, state.own);
 	return check_without_origin(old, count);
 }
 
@@ -234,12 +235,12 @@ add_corrections(json_t *request)
 		if (!json_object_get(json_object_get(request, "definitions"), get_string_or(old, "id", "")))
 			json_array_append(others, old);
 		json_object_set(state.old, get_string(old, "id"), old);
-		state.returns |= permit_is_needed(old);
+		state.returns |= declared_has_patterns(old);
 	}
 	state.definitions = json_incref(json_object_get(request, "definitions"));
 	if (code != EXIT_OK || !task_options_used() || (state.definitions && json_array_size(others) == 0))
 		return code;
-	return reread_add_changes(request, others);
+	return reread_add_changes(request, others, state.own);
 }
 
 /* Lets the user choose what becomes of the members that an item lists as changed. */
@@ -420,24 +421,55 @@ report_retry(const json_t *item)
 	return state.by_options ? EXIT_OK : EXIT_NO;
 }
 
+static const char *
+get_first_id(const json_t *item)
+{
+	return get_string_or(json_object_get(item, "lineage"), "first_try", get_string(item, "id"));
+}
+
+static bool
+load_schedule_permit(const json_t *item)
+{
+	json_t *reply;
+
+	if (!get_string(item, "schedule") || !declared_has_patterns(item))
+		return false;
+	json_t *request = json_pack("{ss si}", "name", get_string(item, "schedule"), "history", 0);
+
+	cli_try("schedule.list", copy_members(request, item, "queue"), NULL, NULL, &reply);
+	return permit_load_schedule(get_element(reply, "items", 0));
+}
+
+/* Sets the current permit for an item of a dry run and its correction. Returns whether the task is the user's own. */
+static bool
+load_permit(const json_t *item)
+{
+	permit_reset();
+	const bool has_own_schedule = load_schedule_permit(item);
+	const bool has_own_task = permit_load_task(get_string(item, "queue"), get_first_id(item));
+
+	declared_add(permit_get_declared(), json_object_get(state.own, get_string_or(item, "id", "")));
+	return has_own_schedule || has_own_task;
+}
+
 /* A retry inherits the ownership of what it continues, and never creates it. */
 static void
-inherit_permits(const json_t *old_id, const json_t *new_id)
+inherit_permits(const char *old_id, const char *new_id)
 {
-	const json_t *old = json_object_get(state.old, json_string_value(old_id));
-	const json_t *definition = json_object_get(state.definitions, json_string_value(old_id));
+	const json_t *old = json_object_get(state.old, old_id);
+	const json_t *definition = json_object_get(state.definitions, old_id);
 	const struct origin origin = reread_get_origin(old);
+
+	if (permit_has_own_items(old_id))
+		permit_mark_items(new_id);
+	if (!json_object_get(state.own, old_id))
+		return;
 	const bool has_own_origin = origin_is_own(&origin);
-	/* Another client may have made the old task, with patterns that the origin does not have. */
-	const bool has_own_patterns =
-	    options_given("return") || (definition && !permit_is_needed(get_corrections(old)));
 
 	if (has_own_origin && definition)
 		reread_save(origin.queue, definition);
-	if ((has_own_origin && has_own_patterns) || permit_load(PERMIT_TASK, old_id))
-		permit_save(PERMIT_TASK, new_id);
-	else if (!definition && !options_given("return"))
-		permit_inherit(PERMIT_TASK, new_id, old_id);
+	if ((load_permit(old) || has_own_origin) && json_object_size(permit_get_declared()))
+		permit_save_task(origin.queue, get_first_id(old));
 }
 
 /* Saves the last new id. If the new ids may not have reached the reader, repeats them on standard error. */
@@ -450,7 +482,7 @@ keep_new_ids(void)
 	EACH_ITEM (pair, state.created) {
 		const char *old_id = get_string(pair, "id"), *new_id = get_string(pair, "retried_as");
 
-		inherit_permits(json_object_get(pair, "id"), json_object_get(pair, "retried_as"));
+		inherit_permits(old_id, new_id);
 		if (unread)
 			cli_message("%s: retried as %s", old_id, new_id);
 		if (pair_index == count - 1)
@@ -480,27 +512,6 @@ print_summary(void)
 		cli_message("%d not retried", state.refused);
 }
 
-/* Returns whether a new task may replace local files, and loads its named patterns. item is from state.preview. */
-static bool
-load_permit(const json_t *new_id, const json_t *item)
-{
-	json_t *reply;
-
-	if (permit_load(PERMIT_TASK, new_id))
-		return true;
-	/* This option replaces all patterns of the selected tasks. */
-	if (options_given("return") && json_object_get(state.old, get_string_or(item, "id", "")))
-		return true;
-	if (!get_string(item, "schedule") || !permit_is_needed(item))
-		return false;
-	json_t *request = json_pack("{ss si}", "name", get_string(item, "schedule"), "history", 0);
-
-	cli_try("schedule.list", copy_members(request, item, "queue"), NULL, NULL, &reply);
-	const json_t *schedule = get_element(reply, "items", 0);
-
-	return permit_is_within(item, json_object_get(schedule, "schedule")) && permit_load_schedule(schedule);
-}
-
 /* Follows the new tasks one after the other, so that their output does not mix. Returns the exit code of zkq wait. */
 static int
 follow_new_tasks(void)
@@ -510,11 +521,13 @@ follow_new_tasks(void)
 	EACH_ITEM (created, state.created) {
 		const char *id = get_string(created, "retried_as"), *old_id = get_string(created, "id");
 		const json_t *item = json_object_get(state.preview, old_id), *job = json_object_get(item, "job");
+
+		load_permit(item);
 		const struct follow_options watch = { .output = true,
 			.stored = item,
 			.queue = get_string(item, "queue"),
 			.retry_of = old_id,
-			.is_foreign = !load_permit(json_object_get(created, "retried_as"), item) };
+			.is_foreign = !declared_covers(permit_get_declared(), item, permit_has_own_items(id)) };
 		const int code = job ? follow_job(id, job, &watch) : follow_task(id, NULL, &watch);
 
 		if (follow_has_stopped())
@@ -585,6 +598,7 @@ cmd_retry(int argc, char **argv)
 	state.created = json_array();
 	state.preview = json_object();
 	state.old = json_object();
+	state.own = json_object();
 	int code = request_run(&command, argv, request);
 	keep_new_ids();
 	name_followers();
@@ -610,6 +624,7 @@ cmd_retry(int argc, char **argv)
 	json_decref(state.created);
 	json_decref(state.preview);
 	json_decref(state.old);
+	json_decref(state.own);
 	json_decref(state.definitions);
 	return code;
 }

@@ -45,6 +45,13 @@ lineage_edit(json_t *holder)
 }
 
 void
+lineage_keep_first_try(json_t *holder, const char *old_id)
+{
+	if (!get_string(json_object_get(holder, "lineage"), "first_try"))
+		put_string(lineage_edit(holder), "first_try", old_id);
+}
+
+void
 lineage_keep_options(json_t *lineage, json_t *options)
 {
 	if (json_object_size(options) == 0)

@@ -27,6 +27,8 @@ struct digests {
 const char *lineage_name_stage(const json_t *stage);
 /* Returns the borrowed "lineage" of a task or job, after replacing it by a copy that may be modified. */
 json_t *lineage_edit(json_t *holder);
+/* Sets "first_try" in the lineage of a retry, unless it has one. By this id, a client finds the files it asked for. */
+void lineage_keep_first_try(json_t *holder, const char *old_id);
 /* Records the options of a job, which may be NULL, except its files and the conditions for its start. */
 void lineage_keep_options(json_t *lineage, json_t *options);
 

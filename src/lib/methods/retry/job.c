@@ -840,6 +840,7 @@ build_job(struct rebuild *rebuild)
 		if (error == ZKQ_OK)
 			error = add_remainder(rebuild, stage, remaining);
 	count_try(rebuild);
+	lineage_keep_first_try(job, rebuild->old->name);
 	put_value(job, "definition", json_incref(rebuild->stored));
 	json_object_del(get_shared(rebuild), "left_out");
 	put_string(get_shared(rebuild), "left_out", rebuild->left_out.text);

@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "core/util/alloc.h"
+#include "lib/methods/job/lineage.h"
 #include "lib/methods/retry/correction.h"
 #include "lib/methods/retry/job.h"
 #include "lib/methods/retry/order.h"
@@ -156,6 +157,8 @@ prepare_task(struct retry_set *set, struct retry_task *task, json_t *definition,
 
 	if (error == ZKQ_OK && is_corrected)
 		error = correction_apply_to_task(call, task, definition);
+	if (json_object_get(definition, "return"))
+		lineage_keep_first_try(definition, task->name);
 	if (error == ZKQ_OK)
 		error = submit_prepare(call, definition, TASK_STORED, prepared);
 	/* In a dry run, the sources that would be retried first still have their failed results. */

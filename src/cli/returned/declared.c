@@ -1,0 +1,240 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * declared.c: the members of a declaration are sets. "return" has the patterns, and "script" those that select no
+ * hidden files. "env" has the set of the values of each variable, and "items" the hashes.
+ */
+#include "config.h"
+
+#include "cli/returned/declared.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/sha256.h"
+#include "base/words.h"
+#include "codec/task_fields.h"
+#include "core/util/alloc.h"
+
+const char *
+declared_hash(const json_t *value, char text[DECLARED_HASH_SIZE])
+{
+	char *data = json_dumps(value, JSON_COMPACT | JSON_SORT_KEYS | JSON_ENCODE_ANY);
+	char hex[SHA256_TEXT_SIZE];
+
+	sha256_hex(data ? data : "", data ? strlen(data) : 0, hex);
+	memcpy(text, hex, DECLARED_HASH_SIZE - 1);
+	text[DECLARED_HASH_SIZE - 1] = '\0';
+	free(data);
+	return text;
+}
+
+/* Gives names an empty set for each new variable that a text refers to. A running iteration of names reaches these. */
+static void
+add_references(json_t *names, const char *text)
+{
+	while ((text = strstr(text, TASK_REFERENCE))) {
+		text += strlen(TASK_REFERENCE);
+		char *name = xstrndup(text, strcspn(text, "}"));
+
+		ensure_object(names, name);
+		free(name);
+	}
+}
+
+/* ---- declaring ---- */
+
+/* Appends the objects of a definition that can have fields of a task to an array, and returns that. */
+static json_t *
+list_layers(const json_t *definition, json_t *layers)
+{
+	static const char *const parts[] = { "task", "job", "options", "defaults", "tasks", "stages", "definition",
+		"directives" };
+
+	EACH_ITEM (element, definition)
+		list_layers(element, layers);
+	if (!json_is_object(definition))
+		return layers;
+	json_array_append(layers, (json_t *)definition);
+	for (size_t i = 0; i < sizeof parts / sizeof *parts; i++)
+		list_layers(json_object_get(definition, parts[i]), layers);
+	return layers;
+}
+
+bool
+declared_has_patterns(const json_t *definition)
+{
+	json_auto_t *layers = list_layers(definition, json_array());
+
+	EACH_ITEM (layer, layers)
+		if (get_element(layer, "return", 0))
+			return true;
+	return false;
+}
+
+static bool
+is_from_script(const json_t *task, size_t pattern_index)
+{
+	return (long long)pattern_index < get_count(task, "script_returns");
+}
+
+/* Adds a pattern or value, which may be NULL, to one of the sets. */
+static void
+add_text(json_t *declared, json_t *set, const char *text)
+{
+	if (!text)
+		return;
+	json_object_set_new_nocheck(set, text, json_true());
+	if (strstr(text, TASK_REFERENCE))
+		add_references(ensure_object(declared, "env"), text);
+}
+
+void
+declared_add(json_t *declared, const json_t *definition)
+{
+	json_auto_t *layers = list_layers(definition, json_array()), *items = json_object();
+	char hash[DECLARED_HASH_SIZE];
+	const char *name;
+	json_t *values;
+
+	EACH_ITEM (layer, layers) {
+		EACH_ITEM (pattern, json_object_get(layer, "return")) {
+			json_t *set =
+			    ensure_object(declared, is_from_script(layer, pattern_index) ? "script" : "return");
+
+			add_text(declared, set, json_string_value(pattern));
+		}
+		if (json_object_get(layer, "items"))
+			put_bool(items, declared_hash(json_object_get(layer, "items"), hash), true);
+	}
+	if (json_object_size(items))
+		json_object_set(declared, "items", items);
+	json_object_foreach (json_object_get(declared, "env"), name, values)
+		EACH_ITEM (layer, layers) {
+			add_text(declared, values, get_string(json_object_get(layer, "inherited_env"), name));
+			add_text(declared, values, get_string(json_object_get(layer, "env"), name));
+			add_text(declared, values, get_string(json_object_get(layer, "override_env"), name));
+		}
+}
+
+/* ---- comparing ---- */
+
+/* What a replacement string may stand for. */
+enum items {
+	ITEMS_FOREIGN, /* nothing, because the user has not chosen the items */
+	ITEMS_OWN,     /* itself */
+	ITEMS_ANY,     /* any text */
+};
+
+/* Returns the first brace that may begin a replacement string, or NULL. */
+static const char *
+find_replacement(const char *text)
+{
+	for (; *text; text++) {
+		if (strncmp(text, TASK_REFERENCE, strlen(TASK_REFERENCE)) == 0)
+			text++;
+		else if (*text == '{' && strchr(text, '}'))
+			return text;
+	}
+	return NULL;
+}
+
+/* Returns whether a text begins and ends with what surrounds the replacement strings of a template. */
+static bool
+fits_template(const char *text, const char *template)
+{
+	const char *first = find_replacement(template);
+
+	if (!first)
+		return false;
+	const char *end = strrchr(first, '}') + 1;
+	const size_t start_len = (size_t)(first - template), len = strlen(text);
+
+	if (len < start_len + strlen(end))
+		return false;
+	return strncmp(text, template, start_len) == 0 && strcmp(text + len - strlen(end), end) == 0;
+}
+
+static bool
+has_text(json_t *set, const char *text, enum items items)
+{
+	const char *template;
+	const json_t *value;
+
+	if (json_object_get(set, text))
+		return items != ITEMS_FOREIGN || !find_replacement(text);
+	if (items != ITEMS_ANY)
+		return false;
+	json_object_foreach (set, template, value)
+		if (fits_template(text, template))
+			return true;
+	return false;
+}
+
+/* names has the variables in the patterns of the task, and receives those in their values. */
+static bool
+covers_variables(const json_t *declared, const json_t *task, json_t *names, enum items items)
+{
+	const char *name;
+	const json_t *unused;
+
+	json_object_foreach (names, name, unused) {
+		json_t *values = json_object_get(json_object_get(declared, "env"), name);
+		const char *value = get_string(json_object_get(task, "env"), name);
+
+		if (value) {
+			if (!has_text(values, value, items))
+				return false;
+			add_references(names, value);
+		} else if (json_object_size(values) && !has_prefix(name, "ZKQ_")) {
+			return false; /* without the user's value, the reference would match every name */
+		}
+	}
+	return true;
+}
+
+static bool
+covers_task(const json_t *declared, const json_t *task, enum items items)
+{
+	json_auto_t *names = json_object();
+
+	EACH_ITEM (pattern, json_object_get(task, "return")) {
+		const char *text = json_string_value(pattern);
+		json_t *of_script = is_from_script(task, pattern_index) ? json_object_get(declared, "script") : NULL;
+
+		if (!text)
+			return false;
+		if (!has_text(of_script, text, items) && !has_text(json_object_get(declared, "return"), text, items))
+			return false;
+		add_references(names, text);
+	}
+	return covers_variables(declared, task, names, items);
+}
+
+static bool
+has_own_items(const json_t *declared, const json_t *stage)
+{
+	const json_t *items = json_object_get(stage, "items");
+	char hash[DECLARED_HASH_SIZE];
+
+	return !items || get_bool(json_object_get(declared, "items"), declared_hash(items, hash));
+}
+
+bool
+declared_covers(const json_t *declared, const json_t *holder, bool any_items)
+{
+	const json_t *job = json_object_get(holder, "job"), *stages = json_object_get(job, "stages");
+	/* The stages of a retry have only a part of the items of its definition. */
+	const json_t *whole = json_object_get(job, "definition") ? json_object_get(job, "definition") : stages;
+	const enum items items = any_items ? ITEMS_ANY : ITEMS_OWN;
+
+	EACH_ITEM (stage, stages)
+		if (!covers_task(declared, json_object_get(stage, "task"), items))
+			return false;
+	EACH_ITEM (stage, whole) {
+		const bool is_own = any_items || has_own_items(declared, stage);
+
+		if (!covers_task(declared, json_object_get(stage, "task"), is_own ? items : ITEMS_FOREIGN))
+			return false;
+	}
+	return covers_task(declared, json_object_get(holder, "task"), items);
+}

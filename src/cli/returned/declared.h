@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * declared.h: compares the files that a definition from the cluster returns with those that the user has asked for.
+ *
+ * A declaration is a JSON object with all that chooses returned files: the patterns, the values of the variables in
+ * them, and the hashes of the lists of items. An empty object declares nothing.
+ */
+#pragma once
+
+#include "base/members.h"
+
+#define DECLARED_HASH_SIZE 33 /* 128 bits in hexadecimal, and a NUL */
+
+/* Writes a collision-resistant hash of a value to text, and returns text. */
+const char *declared_hash(const json_t *value, char text[DECLARED_HASH_SIZE]);
+/*
+ * Adds a task, a job in any form, options, or an array of these. They must come from the user's command line or files.
+ * Their lists of items, if they have any, replace the earlier ones.
+ */
+void declared_add(json_t *declared, const json_t *definition);
+/* Returns whether such a definition has patterns of files to return. */
+bool declared_has_patterns(const json_t *definition);
+/*
+ * Returns whether the stored "task" or "job" in holder returns only declared files. With any_items, a replacement
+ * string such as {} may have any value, and may already be expanded.
+ */
+bool declared_covers(const json_t *declared, const json_t *holder, bool any_items);
