@@ -66,6 +66,9 @@ class Comparison:
         self.variables, self.inherited = {}, {}     # of --env and --here
         self.has_stage_input = case["command"] == "pipeline with input"
         self.has_moved = False                      # a command in the other directory has named files
+        self.has_origin = case["command"] != "plain" or bool(case["options"].keys() - {"env"})
+        self.recorded = {}                          # the paths at the last time that all files were read
+        self.added = set()                          # the options whose files a retry has added since then
         if case["command"] != "plain":
             self.paths["script"] = "job.sh", "plain"
 
@@ -99,6 +102,18 @@ class Comparison:
             self.has_stage_input = False
         if rereads:
             self.contents.update({key: self.label(name) for key, (name, spelling) in self.paths.items() if spelling != "pipe"})
+        if rereads and self.has_origin:
+            self.added -= options.keys()
+            self.recorded.update({key: value for key, value in self.paths.items() if key not in self.added})
+        else:
+            self.added |= options.keys() & FILES.keys()
+
+    def must_reread(self, options, place):
+        """Only --stdin and --env-file may leave the other files as they were, and only if those cannot be read."""
+        if options.keys() - {"env", "stdin", "env-file"}:
+            return True
+        is_outside = any(spelling == "outside" for key, (_, spelling) in self.recorded.items() if key not in options)
+        return self.has_origin and place == "own" and not self.has_moved and not is_outside
 
     def expected(self):
         contents, variables = self.contents, dict(self.inherited)
@@ -161,8 +176,8 @@ class Comparison:
             self.trial.refused("a path is outside, or was given elsewhere; continued with --trust-file")
             return self.correct(options, rereads, place, ["--trust-file"])
         proposed = shlex.split(done.stderr.partition(" add: ")[2])
-        again = {key: value for key, value in stored.items() if key in FILES and self.as_word(key, *value) in proposed}
-        if not again:
+        again = {key: value for key, value in stored.items() if key in self.added and self.as_word(key, *value) in proposed}
+        if not again or len(again) != len(proposed):
             raise Wrong("ordinary work was refused: " + taskfields.summarize(done.stderr))
         self.trial.refused("a file was added to a stored definition; named it again")
         options.update(again)
@@ -196,7 +211,8 @@ class Comparison:
         if self.schedule:
             rereads = rereads or bool(options.keys() & FILES.keys())
         elif options.keys() - {"env"}:
-            rereads = rereads or not says_old   # all other files are new, or else all are old and zkq says so
+            # Where zkq has the choice, all other files are new, or else all are old and it says so.
+            rereads = rereads or self.must_reread(options, place) or not says_old
         self.apply(options, rereads)
         self.check(done.stdout.strip())
         if self.paths and not (rereads or says_old or self.schedule):
