@@ -231,6 +231,71 @@ class Confinement(unittest.TestCase):
         own.zkq("cron", "set", "owned", "--exclude=y", code=66)
         self.assertEqual((own.read("data"), other.read("data")), ("own+", "other+"))
 
+    def test_retry_by_another_client_keeps_the_owner(self):
+        for options in ["--return=data"], ["--each=-", "--return={}"], ["--each=-", "--colsep=,", "--return={1}"]:
+            own, other = self.new_projects()
+            failed = own.zkq("submit", "-w", *options, "--shell=test $OK; printf task >data; : {}", text="data", code=1).stdout.strip()
+            for _ in range(2):
+                failed = other.zkq("retry", "-w", failed, env={"ZKQ_LAST": "/dev/null"}, code=1).stdout.strip()
+            own.zkq("retry", "-f", "-eOK=1", failed)
+            self.assertEqual(own.read("data"), "task")
+
+    def test_foreign_variables_choose_no_file(self):
+        own, other = self.new_projects()
+        own.write("p.yaml", "{env: {NAME: out, OUT: $NAME}, return: $OUT, shell: 'test $OK; printf $OK >$OUT'}")
+        own.zkq("cron", "set", "variable", "--at=@yearly", "p.yaml")
+        for start, option in (["cron", "run", "variable"], "-eOUT=data"), (["retry", "last"], "-eNAME=data"):
+            for client, code, contents in (other, 125, "own"), (own, 0, "task"):
+                own.write("data", "own")
+                own.zkq("run", "p.yaml", code=1)
+                client.zkq(*start, "-w", option, code=1)
+                own.zkq("retry", "-w", "--reread", "last", code=1)
+                own.zkq("retry", "-f", "-eOK=task", "last", code=code)
+                self.assertEqual(own.read("data"), contents)
+        own.zkq("cron", "run", "-f", "-eOUT=data", "-eOK=run", "variable")
+        other.zkq("cron", "set", "variable", "-eOUT=data")
+        own.zkq("cron", "run", "-f", "-eOK=foreign", "variable", code=125)
+        self.assertEqual(own.read("data"), "run")
+
+    def test_foreign_items_choose_no_file(self):
+        own, other = self.new_projects()
+        for client, code, contents in (other, 125, "own"), (own, 0, "task"):
+            own.zkq("run", "--each=-", "--return={}", "--shell=test $OK; printf task >{}", text="out", code=1)
+            client.zkq("retry", "-w", "--each=-", "last", text="data", code=1)
+            own.zkq("retry", "-f", "--reread", "-eOK=1", "last", code=code)
+            self.assertEqual(own.read("data"), contents)
+
+    def test_partial_change_adopts_no_pattern(self):
+        own, _ = self.new_projects()
+        own.zkq("cron", "set", "forged", "--at=@yearly", "--return=out", "--shell=echo task | tee out data")
+        path = self.cluster.root + "/queues/default/schedules/forged"
+        record = json.loads(self.cluster.client.get(path)[0])
+        record["given"]["options"]["return"] = ["data"]
+        self.cluster.client.set(path, json.dumps(record).encode())
+        own.zkq("cron", "set", "forged", "--mem=50M")
+        own.zkq("cron", "run", "-f", "forged", code=125)
+        self.assertEqual(own.read("data"), "own")
+
+    def test_pipe_from_elsewhere_is_never_kept_silently(self):
+        own, other = self.new_projects()
+        for option, contents in ("--stdin", "standard input"), ("--env-file", "variables"):
+            own.zkq("run", "--send=data", "--stdin=data", "false", code=1)
+            other.zkq("retry", "-w", option + "=/dev/stdin", "last", text="A=1", code=1)
+            for _ in range(2):
+                self.assertIn("earlier " + contents, own.zkq("retry", "-w", "--reread", "last", code=1).stderr)
+            own.write("new", "A=2")
+            own.zkq("retry", "-w", option + "=new", "last", code=1)
+            self.assertNotIn("earlier", own.zkq("retry", "-w", "--reread", "last", code=1).stderr)
+
+    def test_second_env_file_needs_the_other_files(self):
+        client = self.new_client()
+        client.write("../job.sh", "#!/bin/sh\nexit $A")
+        client.write("vars", "A=1")
+        client.zkq("run", "--env-file=vars", "../job.sh", code=1)
+        client.write("vars", "A=0")
+        self.assertIn("--trust-file", client.zkq("retry", "--env-file=vars", "last", code=66).stderr)
+        client.zkq("retry", "-w", "--env-file=vars", "--trust-file", "last")
+
     def test_bombs_in_schedules(self):
         deep = archive(*(("%d/" % i + "d/" * 1500, tarfile.DIRTYPE, "") for i in range(100)))
         for number, (files, code) in enumerate(((base64.b64encode(sparse_archive(100 << 30, 0)).decode(), 74), (deep, 74),

@@ -66,6 +66,24 @@ class Corrections(unittest.TestCase):
         self.assertEqual(self.logged(), ["extract-prod", "transform-prod", "old-prod", "new-prod"])
         self.cluster.audit()
 
+    def test_dependents_keep_their_files_unless_selected(self):
+        for count, output in (1, "new\nold\n"), (2, "new\nnew\n"):
+            self.client.write("job.sh", "#!/bin/sh\necho old; exit $1")
+            ids = [self.client.submit("./job.sh", "1"), self.client.submit("--after=last", "./job.sh", "0")]
+            self.cluster.result(ids[1])
+            self.client.write("job.sh", "#!/bin/sh\necho new")
+            done = self.client.zkq("retry", "-qf", "--reread", *ids[:count])
+            self.assertEqual((done.stdout, "as they were submitted" in done.stderr), (output, "old" in output))
+
+    def test_forged_member_numbers(self):
+        job = self.client.zkq("submit", "-w", "--array=1-5", "test", "{}", "=", "5", code=1).stdout.strip()
+        for field in "kept", "digests":
+            for lists in [",".join(["0-9999999"] * 1000)], ["0-999999"] * 1000, ["0-9999999"], ["5,5"], ["5", "5"]:
+                result = self.cluster.result(job)
+                result["task"]["lineage"] = {field: [{"numbers": numbers} for numbers in lists]}
+                self.cluster.client.set(self.cluster.result_path(job), json.dumps(result).encode())
+                self.assertIn("stages are invalid", self.client.zkq("retry", "--unsigned", job, code=1).stderr)
+
     def test_summary_proposes_the_correction(self):
         client, zkq = self.client, self.client.zkq
         client.write("p.yaml", "env: {A: $ZKQ_QUEUE}\nstages: [{command: [test, $A, =, '$${zkq:A}']}]")

@@ -18,6 +18,18 @@ PIPELINE = """stages:
 
 
 class Following(unittest.TestCase):
+    def test_members_are_shown_after_their_predecessors(self):
+        cluster = self.enterContext(Cluster())
+        cluster.dispatcher("d1")
+        cluster.worker("w1", 4)
+        cluster.ready(1)
+        client = Client(cluster, "user")
+        stages = ["s%d: {shell: 'echo %d; : {}', array: '1,3', %s: s%d}" % (i, i, "after-any" if i % 2 else "after", i - 1)
+                  for i in range(5, 0, -1)]
+        client.write("p.yaml", "stages: {%s, s0: {shell: echo 0}}" % ", ".join(stages))
+        for _ in range(2):  # the second command finds all results at once
+            self.assertEqual(client.zkq("run", "--idempotency-key=once", "p.yaml").stdout.split(), list("01122334455"))
+
     def test_same_as_run(self):
         with Cluster() as cluster:
             cluster.dispatcher("d1")

@@ -278,6 +278,21 @@ class ForgedReplies(Case):
                 pass
         return "http://127.0.0.1:%d" % self.enterContext(listen(Relay))
 
+    def test_server_chooses_no_stored_pattern(self):
+        self.serve()
+        project, changes = self.cluster.folder + "/project", {'"out"': '"bin"', '"out/': '"bin/'}
+        place = {"cwd": project, "ZKQ_URL": self.relay(changes)}
+        os.makedirs(project + "/bin")
+        write(project + "/bin/a", "mine")
+        for options in [], ["--array=1"]:
+            command = *options, "--return=out", "--shell=test $OK; mkdir out; echo 1 >out/a"
+            task = self.expect(self.zkq("submit", "--wait", *command, **place), 1).strip()
+            self.expect(self.zkq("cron", "set", "stored", "--at=@yearly", "--tz=UTC", *command, **place), 0)
+            for start in ["retry", task], ["cron", "run", "stored"]:
+                status, _, errors = self.zkq(*start, "-f", "-eOK=1", **place)
+                self.assertEqual((status, read(project + "/bin/a")), (125, "mine"), errors)
+                self.assertIn("changed elsewhere", errors)
+
     def test_server_chooses_no_path_or_mode(self):
         self.serve()
         home, changes = self.cluster.folder + "/home", {}
