@@ -324,6 +324,17 @@ class ForgedReplies(Case):
 
 
 class Limits(Case):
+    def test_variables_count_for_each_stage(self):
+        self.serve()
+        write(self.cluster.folder + "/lines", "".join("echo %d\n" % i for i in range(400)))
+        job = self.expect(self.zkq("submit", "--hold", "--commands=lines"), 0).strip()
+        self.expect(self.zkq("cancel", job), 0)
+        self.zkq("wait", job)
+        self.expect(self.zkq("cron", "set", "wide", "--at=@yearly", "--tz=UTC", "--commands=lines"), 0)
+        for start in ["retry", job], ["cron", "run", "wide"]:
+            errors = self.zkq(*start, "--dry-run", *("-eA%d=x" % i for i in range(5000)))[2]
+            self.assertIn("the request expands to more than", errors)
+
     def test_advice_about_the_server_is_not_a_command(self):
         """zkq adds --url to the commands that a message proposes."""
         self.serve(workers=0)

@@ -150,6 +150,13 @@ compile_job(struct zkq_call *call, json_t *job, struct job_plan *plan)
 }
 
 int
+job_count_layer(struct zkq_call *call, const json_t *job, const json_t *layer)
+{
+	call->json_bytes += (uint64_t)json_array_size(json_object_get(job, "stages")) * estimate_memory(layer);
+	return call_check_memory(call);
+}
+
+int
 job_normalize(struct zkq_call *call, json_t *job, enum task_source source)
 {
 	int error = json_object_get(job, "stages") ? ZKQ_OK : graph_number(call, job);

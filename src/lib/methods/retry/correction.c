@@ -456,6 +456,8 @@ apply_to_stages(struct zkq_call *call, json_t *job, json_t *layer)
 		put_bool(layer, "job_files", true);
 		put_value(layer, "files_base64", json_null()); /* removes the stages' own files */
 	}
+	if (error == ZKQ_OK)
+		error = job_count_layer(call, job, layer);
 	EACH_ITEM (stage, json_object_get(job, "stages"))
 		if (error == ZKQ_OK)
 			error = apply_layer(call, put_value(stage, "task", json_copy(json_object_get(stage, "task"))),

@@ -429,8 +429,8 @@ submit_job(struct runs *runs, const char *key, json_t *times, json_t *item)
 {
 	struct zkq_call *call = runs->call;
 	json_auto_t *job = parse_json(runs->schedule.record.job_text, 0, NULL);
+	const uint64_t bytes_before = call->json_bytes;
 	struct job_plan plan;
-	int error = ZKQ_OK;
 
 	if (get_element(call->request, "args", 0) && get_element(job, "stages", 1))
 		return call_fail(call, ZKQ_EINVAL, "%s runs several stages; pass a variable instead of arguments",
@@ -438,11 +438,14 @@ submit_job(struct runs *runs, const char *key, json_t *times, json_t *item)
 	prepare_try(call, &runs->turn, times, job);
 	json_object_update_missing(times, json_object_get(job, "shared"));
 	json_object_set(job, "shared", times);
+	int error = job_count_layer(call, job, json_object_get(call->request, "env"));
+
 	EACH_ITEM (stage, json_object_get(job, "stages"))
 		if (error == ZKQ_OK)
 			error = merge_run_options(call, json_object_get(stage, "task"));
 	if (error == ZKQ_OK)
 		error = job_prepare(call, runs->queue, job, TASK_STORED, &plan, NULL);
+	call->json_bytes = bytes_before; /* a backfill holds only one job at a time */
 	if (error == ZKQ_OK && key) {
 		plan.entry.key = key;
 		plan.entry.idempotency_hash = text_hash(key, strlen(key));
