@@ -296,6 +296,16 @@ class Confinement(unittest.TestCase):
         self.assertIn("--trust-file", client.zkq("retry", "--env-file=vars", "last", code=66).stderr)
         client.zkq("retry", "-w", "--env-file=vars", "--trust-file", "last")
 
+    def test_same_name_in_another_directory(self):
+        own, other = self.new_projects()
+        own.zkq("run", "--stdin=data", "false", code=1)
+        other.zkq("retry", "-w", "--stdin=data", "last", code=1)
+        own.zkq("cron", "set", "moved", "--at=@yearly", "--stdin=data", "false")
+        other.zkq("cron", "set", "moved", "--stdin=data")
+        for command in ["retry", "--reread", "last"], ["cron", "set", "moved", "--shell=cat"]:
+            self.assertIn("--stdin=data", own.zkq(*command, code=66).stderr)
+            other.zkq(*command, "--stdin=data")
+
     def test_bombs_in_schedules(self):
         deep = archive(*(("%d/" % i + "d/" * 1500, tarfile.DIRTYPE, "") for i in range(100)))
         for number, (files, code) in enumerate(((base64.b64encode(sparse_archive(100 << 30, 0)).decode(), 74), (deep, 74),

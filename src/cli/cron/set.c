@@ -183,7 +183,7 @@ add_origin(const struct change *change)
 
 	if (!local)
 		return;
-	origin_set_token(local, is_complete(change) && !origin_is_own(&earlier) ? NULL : earlier.local);
+	origin_set_token(local, is_complete(change) && !origin_is_own(&earlier) ? NULL : &earlier);
 	json_object_set(change->request, "local", local);
 }
 

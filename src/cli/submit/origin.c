@@ -78,12 +78,13 @@ origin_save(const struct origin *origin)
 }
 
 void
-origin_set_token(json_t *local, const json_t *earlier)
+origin_set_token(json_t *local, const struct origin *earlier)
 {
+	const bool has_token = earlier && get_string(earlier->local, ORIGIN_TOKEN);
 	char bytes[TOKEN_BYTES];
 
-	if (get_string(earlier, ORIGIN_TOKEN))
-		copy_members(local, earlier, ORIGIN_TOKEN);
+	if (has_token && (!local_option_find_given(READS_PATH) || origin_is_own(earlier)))
+		copy_members(local, earlier->local, ORIGIN_TOKEN);
 	else if (getrandom(bytes, sizeof bytes, 0) == sizeof bytes)
 		put_value(local, ORIGIN_TOKEN, encode_base64(bytes, sizeof bytes));
 }
@@ -211,7 +212,7 @@ refuse_foreign(const struct origin *origin, const json_t *paths)
 	const char *verb = origin->kind == PERMIT_SCHEDULE ? "set" : "submitted";
 	const int code = cli_fail(EXIT_NO_INPUT, "NoInput", NULL, true,
 	    "%s: you have not %s it from this directory, so its stored paths are not read: %s; run this command "
-	    "where it was %s, or add --trust-file to send these files from here to the queue %s",
+	    "where it was %s, give these options again, or add --trust-file to send these files from here to the queue %s",
 	    origin->name, verb, list, verb, origin->queue);
 
 	free(list);

@@ -36,8 +36,11 @@ bool origin_has_paths(const json_t *local);
 bool origin_is_own(const struct origin *origin);
 /* Records that an origin is the user's own. */
 void origin_save(const struct origin *origin);
-/* Gives local options the token of earlier ones, or a new token if earlier is NULL or has none. */
-void origin_set_token(json_t *local, const json_t *earlier);
+/*
+ * Gives local options the token of an earlier origin, which may be NULL, or a new one. A path that is given in another
+ * directory requires a new token, because the owner's file of that name is a different one.
+ */
+void origin_set_token(json_t *local, const struct origin *earlier);
 /* Extends the ownership of local options to items that name files, if these have come from a pipe. */
 void origin_bind_items(json_t *local, const json_t *items);
 /* Returns false if the local options are bound to other items. items may be NULL. */

@@ -73,7 +73,7 @@ reread_record(const struct definition *definition)
 	if (!definition->job && !definition->stored.local && !origin_has_paths(local) &&
 	    !json_object_get(fields, "inherited_env"))
 		return;
-	origin_set_token(local, definition->stored.local);
+	origin_set_token(local, &definition->stored);
 	if (definition->has_piped_stdin)
 		add_string(ensure_array(local, "stdin"), ORIGIN_PIPE);
 	/* A single task has its input anyway, but a job loses it when it succeeds. */
