@@ -75,6 +75,15 @@ class Corrections(unittest.TestCase):
             done = self.client.zkq("retry", "-qf", "--reread", *ids[:count])
             self.assertEqual((done.stdout, "as they were submitted" in done.stderr), (output, "old" in output))
 
+    def test_reread_never_ignores_an_edit_silently(self):
+        zkq = self.client.zkq
+        self.client.write("vars", "A=1")
+        zkq("run", "--env-file=vars", "false", os.fsdecode(b"caf\xe9"), code=1)
+        self.assertIn("not UTF-8", zkq("retry", "--reread", "last", code=1).stderr)
+        zkq("cron", "set", "s", "--at=@yearly", "--env-file=vars", "false")
+        zkq("cron", "run", "-w", "s", code=1)
+        self.assertIn("stored with the schedule s", zkq("retry", "--reread", "last").stderr)
+
     def test_forged_member_numbers(self):
         job = self.client.zkq("submit", "-w", "--array=1-5", "test", "{}", "=", "5", code=1).stdout.strip()
         for field in "kept", "digests":

@@ -68,6 +68,10 @@ reread_record(const struct definition *definition)
 	json_auto_t *origin = json_deep_copy(definition->origin);
 	json_t *local = json_object_get(origin, "local"), *fields = json_object_get(origin, "fields");
 
+	/* Nothing else would show that the variables, input or items have come from a file. */
+	if (!origin && local_option_find_given(READS_FIELD | READS_ITEMS))
+		put_value(definition->job ? definition->job : definition->merged, "lineage",
+		    json_pack("{sb}", "origin", false));
 	if (!origin)
 		return;
 	if (!definition->job && !definition->stored.local && !origin_has_paths(local) &&

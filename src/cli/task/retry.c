@@ -145,6 +145,9 @@ check_without_origin(const json_t *old, size_t count)
 	const json_t *job = json_object_get(old, "job");
 	const json_t *task = json_object_get(job ? get_element(job, "stages", 0) : old, "task");
 
+	if (json_is_false(json_object_get(json_object_get(old, "lineage"), "origin")))
+		return refuse_correction(old,
+		    "its files were not recorded, because its command line is not UTF-8; submit it again");
 	if (options_given("each") || (!find_file_option() && sends_files(old)) || has_string(old, "state", "done"))
 		return refuse_correction(old,
 		    "it was not submitted by this command, so its files are unknown; give all of them with --send, or "
@@ -209,6 +212,9 @@ add_correction(json_t *request, const json_t *old, size_t count)
 	if (code != EXIT_OK)
 		return code;
 	if (schedule) {
+		cli_message_once("the retry uses the command and files that are stored with the schedule %s; after "
+				 "editing a file, first repeat 'zkq cron set' or 'zkq cron apply'",
+		    schedule);
 		put_bool(request, "reread", true);
 		return EXIT_OK;
 	}
