@@ -293,6 +293,20 @@ class ForgedReplies(Case):
                 self.assertEqual((status, read(project + "/bin/a")), (125, "mine"), errors)
                 self.assertIn("changed elsewhere", errors)
 
+    def test_server_chooses_no_item(self):
+        self.serve()
+        folder, changes = self.cluster.folder, {}
+        url = self.relay(changes)
+        write(folder + "/list", "result\n")
+        command = "--each=list", "--return={}", "--shell=test $OK; printf task >{}"
+        for name, status, contents in ("victim", 125, "mine"), ("result", 0, "task"):
+            changes.update({'["result"]': '["%s"]' % name, '"path":"result"': '"path":"%s"' % name})
+            job = self.expect(self.zkq("submit", "--wait", *command), 1).strip()
+            for start in ["run", *command], ["retry", "-f", job]:
+                write(folder + "/" + name, "mine")
+                self.expect(self.zkq(*start, "-eOK=1", ZKQ_URL=url), status)
+                self.assertEqual(read(folder + "/" + name), contents)
+
     def test_server_chooses_no_path_or_mode(self):
         self.serve()
         home, changes = self.cluster.folder + "/home", {}

@@ -219,22 +219,63 @@ has_own_items(const json_t *declared, const json_t *stage)
 	return !items || get_bool(json_object_get(declared, "items"), declared_hash(items, hash));
 }
 
+/* Adds the hash of each item of the stages to a set. Returns the size of the set. */
+static size_t
+collect_items(const json_t *stages, json_t *set)
+{
+	char hash[DECLARED_HASH_SIZE];
+
+	EACH_ITEM (stage, stages)
+		EACH_ITEM (item, json_object_get(stage, "items"))
+			put_bool(set, declared_hash(item, hash), true);
+	return json_object_size(set);
+}
+
+/* Returns whether each item of the stages is in a declared list of the whole definition. */
+static bool
+covers_items(const json_t *declared, const json_t *whole, const json_t *stages)
+{
+	json_auto_t *set = json_object();
+
+	EACH_ITEM (stage, whole)
+		if (!has_own_items(declared, stage))
+			return false;
+	if (stages == whole)
+		return true;
+	const size_t count = collect_items(whole, set);
+
+	return collect_items(stages, set) == count;
+}
+
+bool
+declared_has_templates(const json_t *declared)
+{
+	const char *text;
+	const json_t *member;
+
+	json_object_foreach ((json_t *)declared, text, member)
+		if (find_replacement(text) || declared_has_templates(member))
+			return true;
+	return false;
+}
+
 bool
 declared_covers(const json_t *declared, const json_t *holder, bool any_items)
 {
 	const json_t *job = json_object_get(holder, "job"), *stages = json_object_get(job, "stages");
 	/* The stages of a retry have only a part of the items of its definition. */
 	const json_t *whole = json_object_get(job, "definition") ? json_object_get(job, "definition") : stages;
-	const enum items items = any_items ? ITEMS_ANY : ITEMS_OWN;
+	enum items items = ITEMS_FOREIGN;
 
+	if (any_items)
+		items = ITEMS_ANY;
+	else if (!job || (declared_has_templates(declared) && covers_items(declared, whole, stages)))
+		items = ITEMS_OWN;
 	EACH_ITEM (stage, stages)
 		if (!covers_task(declared, json_object_get(stage, "task"), items))
 			return false;
-	EACH_ITEM (stage, whole) {
-		const bool is_own = any_items || has_own_items(declared, stage);
-
-		if (!covers_task(declared, json_object_get(stage, "task"), is_own ? items : ITEMS_FOREIGN))
+	EACH_ITEM (stage, whole)
+		if (!covers_task(declared, json_object_get(stage, "task"), items))
 			return false;
-	}
 	return covers_task(declared, json_object_get(holder, "task"), items);
 }

@@ -20,6 +20,8 @@ const char *declared_hash(const json_t *value, char text[DECLARED_HASH_SIZE]);
 void declared_add(json_t *declared, const json_t *definition);
 /* Returns whether such a definition has patterns of files to return. */
 bool declared_has_patterns(const json_t *definition);
+/* Returns whether the declared files can depend on a replacement string. */
+bool declared_has_templates(const json_t *declared);
 /*
  * Returns whether the stored "task" or "job" in holder returns only declared files. With any_items, a replacement
  * string such as {} may have any value, and may already be expanded.

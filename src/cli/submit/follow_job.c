@@ -50,6 +50,7 @@ static struct {
 	bool has_removed_results; /* retention has removed results of the job that a retry continues */
 	bool has_kept_results;    /* a retry keeps the results of members that had another definition */
 	json_t *repeated;         /* in a retry, the set of the numbers of the members that run again */
+	json_t *declared;         /* from follow_job_declare(), or NULL */
 	json_t *shown_below;      /* by list of predecessors: the number below which all of them have been shown */
 	enum {
 		DISPLAY_NONE,
@@ -119,8 +120,7 @@ follow_job_add_member(void *context, json_t *member)
 		state.members = json_object();
 	json_t *known = put_value(state.members, number,
 	    json_pack("{so*}", "expected", state.options->output ? returned_expect(task, state.shared) : NULL));
-	/* With a URL, the server expands the members, and must not choose other files. */
-	if (!state.options->is_foreign && !declared_covers(permit_get_declared(), member, true))
+	if (state.declared && !declared_covers(state.declared, member, false))
 		json_object_del(json_object_get(known, "expected"), "return");
 	copy_members(known, task, "needs needs_any");
 	if (state.options->stored && get_string(task, "on"))
@@ -467,6 +467,28 @@ expand_stages(const json_t *stages, zkq_json_item_fn *on_member)
 	return 0;
 }
 
+static void
+on_declared_member(void *context, json_t *member)
+{
+	declared_add(state.declared, member);
+}
+
+int
+follow_job_declare(const json_t *job, const char *queue, json_t **reply)
+{
+	state.declared = json_deep_copy(permit_get_declared());
+	if (!declared_has_templates(state.declared))
+		return ZKQ_OK;
+	json_t *request = json_pack("{ss sO sb}", "queue", queue, "job", job, "dry_run", true);
+	const int error = cli_try("job.submit", request, NULL, NULL, reply);
+
+	if (error != ZKQ_OK || !declared_covers(state.declared, *reply, false))
+		return error;
+	/* This method runs in the client. */
+	request = copy_members(json_object(), json_object_get(*reply, "job"), "stages");
+	return cli_try("job.expand", request, on_declared_member, NULL, reply);
+}
+
 /* Does for a job with "stages" what the items of job.submit do for a new one. Returns 0 or the exit code. */
 static int
 read_stored_job(const json_t *job)
@@ -691,6 +713,7 @@ follow_job(const char *id, const json_t *job, const struct follow_options *optio
 	json_decref(state.received);
 	json_decref(state.repeated);
 	json_decref(state.shown_below);
+	json_decref(state.declared);
 	memset(&state, 0, sizeof state);
 	return code;
 }

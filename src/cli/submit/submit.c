@@ -320,6 +320,8 @@ submit_job(const struct definition *definition, enum submit_then then)
 	if (watch.output && get_string(json_object_get(job, "defaults"), "restart"))
 		return cli_usage("the output of a member is shown when it ends, but a service never ends; use zkq "
 				 "submit, and then zkq logs -f");
+	if (watch.output && settings.url && follow_job_declare(definition->job, task_options_queue(), &reply) != ZKQ_OK)
+		return definition_report(definition, reply);
 	json_t *request = json_pack("{ss sO sb sb}", "queue", task_options_queue(), "job", definition->job, "hold",
 	    hold, "members", follow_job_prepare(job, &watch));
 	if (then == SUBMIT_RUN)

@@ -527,13 +527,14 @@ follow_new_tasks(void)
 	EACH_ITEM (created, state.created) {
 		const char *id = get_string(created, "retried_as"), *old_id = get_string(created, "id");
 		const json_t *item = json_object_get(state.preview, old_id), *job = json_object_get(item, "job");
+		const bool trusts_items = !settings.url && permit_has_own_items(id);
 
 		load_permit(item);
 		const struct follow_options watch = { .output = true,
 			.stored = item,
 			.queue = get_string(item, "queue"),
 			.retry_of = old_id,
-			.is_foreign = !declared_covers(permit_get_declared(), item, permit_has_own_items(id)) };
+			.is_foreign = !declared_covers(permit_get_declared(), item, trusts_items) };
 		const int code = job ? follow_job(id, job, &watch) : follow_task(id, NULL, &watch);
 
 		if (follow_has_stopped())
