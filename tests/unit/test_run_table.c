@@ -82,7 +82,7 @@ START_TEST(keeps_the_outcomes_of_400_times)
 	for (int i = 0; i < 450; i++) {
 		const struct rec_run *row = run_table_find(&table, times[i]);
 
-		ck_assert_int_eq(run_table_has_forgotten(&table, times[i]), i < 50);
+		ck_assert_int_eq(run_table_has_forgotten(&table, times[i]), i < 50 && i % 7 != 0);
 		ck_assert(i < 50 || (row->state == (i % 7 ? STATE_DONE : STATE_TIMEOUT) && !row->id == (i < 400)));
 	}
 	ck_assert_int_lt(strstr(encoded, "\"last\"") - encoded, 2048);
@@ -151,6 +151,40 @@ START_TEST(weekly_follower_sees_every_day)
 }
 END_TEST
 
+/* A day has more times than the table. The number of failures at its beginning is 0, 1 or more than are kept. */
+START_TEST(follower_waits_for_old_failures)
+{
+	const int failures = (const int[]){ 0, 1, 450 }[_i];
+	const int64_t step_ms = 100000, at_ms = FIRST_MS + DAY_MS;
+	const struct followed followed = { .table = &table, .calendar = &calendar };
+
+	set_times("@every 100s");
+	for (int i = 1; i <= DAY_MS / step_ms; i++)
+		run(FIRST_MS + i * step_ms, RUN_REGULAR, i <= failures ? STATE_FAILED : STATE_DONE);
+	ck_assert_int_le(table.run_count, 800);
+	ck_assert_int_eq(run_table_count_gaps(&table), 0);
+	ck_assert_int_eq(find_obstacle(&followed, "@daily", at_ms) != 0, failures > 0);
+	ck_assert_int_eq(find_obstacle(&followed, "@every 1h", at_ms), 0);
+	run(FIRST_MS + step_ms, RUN_DATED, STATE_DONE);
+	ck_assert_int_eq(find_obstacle(&followed, "@daily", at_ms) != 0, failures > 1);
+	run_table_hide_old_rows(&table);
+	ck_assert_int_eq(table.run_count, 401);
+}
+END_TEST
+
+/* The followed schedule has moved from the evening to the morning at noon, and a user makes up for that day. */
+START_TEST(follower_needs_a_time_that_has_no_row_yet)
+{
+	const int64_t moved_ms = FIRST_MS + DAY_MS, at_ms = moved_ms + DAY_MS / 24;
+	const struct followed followed = { &table, &calendar, &moved_ms, 1 };
+
+	run(FIRST_MS + DAY_MS * 3 / 4, RUN_REGULAR, STATE_DONE);
+	set_times("@every 24h");
+	table.at_ms = moved_ms + DAY_MS / 2;
+	ck_assert_int_eq(find_obstacle(&followed, "0 1 * * *", at_ms), moved_ms);
+}
+END_TEST
+
 /* The followed schedule ran at 00:00 UTC, and has other times now. */
 START_TEST(follower_needs_the_time_that_was_scheduled_then)
 {
@@ -196,6 +230,8 @@ main(void)
 	tcase_add_test(tcase, keeps_the_failure_of_a_date_until_it_ends);
 	tcase_add_test(tcase, a_backfill_does_not_displace_the_latest_failure);
 	tcase_add_test(tcase, weekly_follower_sees_every_day);
+	tcase_add_loop_test(tcase, follower_waits_for_old_failures, 0, 3);
+	tcase_add_test(tcase, follower_needs_a_time_that_has_no_row_yet);
 	tcase_add_test(tcase, follower_needs_the_time_that_was_scheduled_then);
 	tcase_add_loop_test(tcase, latest_time_agrees_with_the_next, 0, 4);
 	suite_add_tcase(suite, tcase);

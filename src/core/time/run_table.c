@@ -10,6 +10,7 @@
 #include "core/model/plan.h"
 
 #define LIVE_MAX (2 * BACKFILL_WIDTH_MAX) /* bounds the cursor if overlapping runs never end */
+#define OLD_INCOMPLETE_KEPT 400           /* incomplete times that are remembered beyond RUN_TIMES_KEPT */
 
 /* Returns a copy of an array with space for room elements. */
 static void *
@@ -130,6 +131,21 @@ is_failed_or_missed(const struct rec_run *run)
 	return is_miss(run->reason) || task_state_is_failure(run->state);
 }
 
+/* Returns whether the row holds up a follower even if it is not that of the latest time. */
+static bool
+is_incomplete(const struct rec_cursor *table, const struct rec_run *run)
+{
+	if (run->origin == RUN_MANUAL)
+		return false;
+	return is_failed_or_missed(run) || run->reason == NO_TASK_WAITING || run_table_find_live(table, run->at_ms);
+}
+
+static bool
+has_details(const struct rec_run *run)
+{
+	return run->id || run->why;
+}
+
 static bool
 is_gap(const struct rec_cursor *table, const struct rec_run *run)
 {
@@ -143,10 +159,15 @@ is_gap(const struct rec_cursor *table, const struct rec_run *run)
 int
 run_table_count_gaps(const struct rec_cursor *table)
 {
-	int count = 0;
+	int count = 0, times = 0;
 
-	for (int i = 0; i < table->run_count; i++)
-		count += is_gap(table, &table->runs[i]);
+	for (int i = table->run_count - 1; i >= 0; i--) {
+		const struct rec_run *run = &table->runs[i];
+
+		if (times < RUN_TIMES_KEPT || has_details(run))
+			count += is_gap(table, run);
+		times += run->origin != RUN_MANUAL;
+	}
 	return count;
 }
 
@@ -275,12 +296,6 @@ run_table_dismiss(struct rec_cursor *table, struct rec_run *run)
 
 /* ---- limits ---- */
 
-static bool
-has_details(const struct rec_run *run)
-{
-	return run->id || run->why;
-}
-
 static int64_t
 written_ms(const struct rec_run *run)
 {
@@ -313,26 +328,44 @@ find_excess_details(struct rec_cursor *table)
 	return count > RUNS_KEPT ? oldest : NULL;
 }
 
+/* Drops the old rows without details, except the latest incomplete_kept incomplete ones. */
+static void
+drop_old_rows(struct rec_cursor *table, int incomplete_kept)
+{
+	int times = 0, old_incomplete = 0, first_kept = table->run_count;
+
+	for (int i = table->run_count - 1; i >= 0; i--) {
+		const struct rec_run *run = &table->runs[i];
+		const bool is_scheduled = run->origin != RUN_MANUAL;
+		bool keep = has_details(run) || (is_scheduled && times < RUN_TIMES_KEPT);
+
+		/* Dropping such a row would end the wait of a follower. */
+		if (!keep && is_incomplete(table, run) && old_incomplete < incomplete_kept) {
+			keep = true;
+			old_incomplete++;
+		}
+		if (keep)
+			table->runs[--first_kept] = *run;
+		else if (is_scheduled)
+			table->forgotten_ms = MAX(table->forgotten_ms, run->at_ms);
+		times += is_scheduled;
+	}
+	table->run_count -= first_kept;
+	memmove(table->runs, &table->runs[first_kept], (size_t)table->run_count * sizeof *table->runs);
+}
+
 void
 run_table_trim(struct rec_cursor *table)
 {
-	int times_left = 0, kept = 0;
-
 	for (struct rec_run *run; (run = find_excess_details(table));)
 		run->id = run->why = NULL;
-	for (int i = 0; i < table->run_count; i++)
-		times_left += table->runs[i].origin != RUN_MANUAL;
-	for (int i = 0; i < table->run_count; i++) {
-		const struct rec_run *run = &table->runs[i];
-		const bool is_scheduled = run->origin != RUN_MANUAL;
+	drop_old_rows(table, OLD_INCOMPLETE_KEPT);
+}
 
-		if (has_details(run) || (is_scheduled && times_left <= RUN_TIMES_KEPT))
-			table->runs[kept++] = *run;
-		else if (is_scheduled)
-			table->forgotten_ms = MAX(table->forgotten_ms, run->at_ms);
-		times_left -= is_scheduled;
-	}
-	table->run_count = kept;
+void
+run_table_hide_old_rows(struct rec_cursor *table)
+{
+	drop_old_rows(table, 0);
 }
 
 /* ---- following ---- */
@@ -340,7 +373,18 @@ run_table_trim(struct rec_cursor *table)
 int64_t
 followed_needed_ms(const struct followed *followed, int64_t at_ms)
 {
-	return followed->table ? run_table_latest_time(followed->table, followed->calendar, at_ms) : 0;
+	if (!followed->table)
+		return 0;
+	int64_t needed_ms = run_table_latest_time(followed->table, followed->calendar, at_ms);
+
+	/* A try for a time that a change of the times has left out gets its row only when it is admitted. */
+	for (int i = 0; i < followed->waiting_count; i++) {
+		const int64_t waiting_ms = followed->waiting_ms[i];
+
+		if (waiting_ms > needed_ms && waiting_ms <= at_ms && !run_table_find(followed->table, waiting_ms))
+			needed_ms = waiting_ms;
+	}
+	return needed_ms;
 }
 
 bool
@@ -374,15 +418,9 @@ find_incomplete_time(const struct followed *followed, int64_t after_ms, int64_t 
 	for (int i = 0; i < followed->waiting_count; i++)
 		if (followed->waiting_ms[i] > after_ms)
 			first_ms = MIN(first_ms, followed->waiting_ms[i]);
-	for (int i = count_before(table, after_ms + 1); i < table->run_count && table->runs[i].at_ms < first_ms; i++) {
-		const struct rec_run *run = &table->runs[i];
-
-		if (run->origin == RUN_MANUAL)
-			continue;
-		if (is_failed_or_missed(run) || run->reason == NO_TASK_WAITING ||
-		    run_table_find_live(table, run->at_ms))
-			return run->at_ms;
-	}
+	for (int i = count_before(table, after_ms + 1); i < table->run_count && table->runs[i].at_ms < first_ms; i++)
+		if (is_incomplete(table, &table->runs[i]))
+			return table->runs[i].at_ms;
 	return first_ms;
 }
 

@@ -28,7 +28,7 @@ bool run_table_has_forgotten(const struct rec_cursor *table, int64_t at_ms);
 bool run_table_excludes(const struct rec_cursor *table, int64_t at_ms);
 /* Returns the latest scheduled time that is not after at_ms, or 0. The rows show the times before a change. */
 int64_t run_table_latest_time(const struct rec_cursor *table, const struct calendar *calendar, int64_t at_ms);
-/* Returns the number of scheduled times that are known not to have succeeded, and that neither wait nor run. */
+/* Returns the number of listed times that are known not to have succeeded, and that neither wait nor run. */
 int run_table_count_gaps(const struct rec_cursor *table);
 
 /* Records that a time gets no task, unless it has had one. why is borrowed, and may be NULL. */
@@ -47,6 +47,8 @@ void run_table_end_try(struct arena *arena, struct rec_cursor *table, const char
 void run_table_dismiss(struct rec_cursor *table, struct rec_run *run);
 /* Drops the ids and rows that exceed the limits. Call it before the table is stored. */
 void run_table_trim(struct rec_cursor *table);
+/* Drops the old rows that are kept only for followers, and that would fill a listing. Do not store the result. */
+void run_table_hide_old_rows(struct rec_cursor *table);
 
 /* The table and calendar of a followed schedule. Both are NULL if that schedule is missing or invalid. */
 struct followed {

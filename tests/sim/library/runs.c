@@ -144,7 +144,7 @@ compare_tables(struct library *library, const struct known_schedule *schedule, c
 		const struct rec_run *row = find_row(table, run->at_ms);
 
 		/* A jump of the clock fills the table with missed times. A new try adds a forgotten row again. */
-		if (run->at_ms <= table->forgotten_ms && (!row || (row->id && row->state == STATE_WAITING)))
+		if (run->at_ms <= table->forgotten_ms && (!row || (!row->reason && row->state == STATE_WAITING)))
 			continue;
 		if (!row ? run->try->is_manual : !row->id && !row->reason && row->state == run->try->end)
 			continue;

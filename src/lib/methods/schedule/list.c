@@ -327,6 +327,7 @@ describe_table(struct reading *reading, json_t *item, struct schedule_znodes *sc
 			add_string(try->turn.backfill ? ensure_array(item, "backfill") : unfinished,
 			    task_id_format(&reading->arena, &try->id));
 	}
+	run_table_hide_old_rows(table);
 	put_int(item, "gaps", run_table_count_gaps(table));
 	table_add_unfinished(&reading->arena, table, &schedule->waiting, schedule->node.schedule);
 	if (reading->query.gaps)
