@@ -313,7 +313,7 @@ class Runs(unittest.TestCase):
         zkq("wait", "total@2025-11-01")
         os.remove(self.client.path("2025-11-02T00:00:00Z"))
         self.assertIn("several runs on that day", zkq("retry", "hours@2025-11-02", code=65).stderr)
-        zkq("retry", "hours@2025-11-02 00:00")
+        self.assertIn("total follows hours", zkq("retry", "hours@2025-11-02 00:00").stderr)
         zkq("wait", repaired)
         self.cluster.audit()
 
@@ -326,7 +326,9 @@ class Runs(unittest.TestCase):
             os.remove(self.client.path("bad-" + day))
         self.assertIn("--date %sT02:00" % today, self.zkq("cron", "run", "-w", "-e", "A=1", "load").stderr)
         self.assertIn("2 gaps", self.zkq("cron", "list").stdout)
+        self.zkq("cron", "set", "mart", *daily(1), "--follows=load", "true")
         said = self.zkq("cron", "run", "-w", "load").stderr
+        self.assertIn("mart follows load", said)
         self.assertRegex(said, "retry of the failed run for ... %s 02:00" % today)
         self.assertEqual(self.schedule("load")["gaps"], 1)
         self.paste(said, "--wait")
@@ -374,6 +376,42 @@ class Runs(unittest.TestCase):
             self.cluster.result(run)
         self.assertCountEqual(self.logged(), [["2025-11-03", "old"], *(["2025-11-0%d" % day, "new"] for day in (1, 2, 4, 5, 7)),
                                               *(["2025-11-0%d" % day, "new", "it's", "x"] for day in (8, 9))])
+
+    def test_advice_keeps_the_options_of_every_try(self):
+        def define(command):
+            self.client.write("p.yaml", json.dumps({"stages": {"a": {"shell": command}}}))
+            return zkq("cron", "set", "mart", *daily(1), "--follows=load", "p.yaml").stderr
+
+        zkq = self.zkq
+        self.set_load(*daily(2))
+        define("sleep 300")
+        regions = "east", "west", "north"
+        for region in regions:
+            zkq("cron", "run", "--date=2025-11-01", "--ignore-follows", "-e", "R=" + region, "mart")
+        zkq("cron", "run", "--date=2025-11-02..2025-11-02", "--ignore-follows", "mart")
+        self.assertIn("other variables", zkq("cron", "run", "--date=2025-11-01", "--replace", "mart", code=65).stderr)
+        later = zkq("cron", "cancel", "mart").stderr
+        zkq("wait", *self.paste(define("echo $ZKQ_DATE $R >>" + self.client.path("log")) + later))
+        self.assertCountEqual(self.logged(), [["2025-11-02"], *(["2025-11-01", region] for region in regions)])
+        self.assertNotIn("ambiguous", zkq("retry", "mart@2025-11-02", code=1).stderr)
+
+        withdrawn = zkq("cron", "run", "--date=2025-11-03..2025-11-03", "mart").stdout.strip()
+        zkq("cron", "cancel", "mart")
+        self.cluster.result(withdrawn)
+        self.assertIn("the run for 2025-11-02", zkq("show", "mart").stderr)
+        zkq("cron", "run", "--date=2025-11-04", "mart")
+        self.assertRegex(zkq("cron", "remove", "mart").stderr, "2025-11-04 .* is dropped")
+
+    def test_replacement_never_has_another_date(self):
+        zkq = self.zkq
+        zkq("cron", "set", "load", "--tz=UTC", "--at=0 2 1-3 11 *", "sleep", "300")
+        zkq("cron", "pause", "load")
+        old = zkq("cron", "run", "--date=2025-11-02..2025-11-03", "load").stdout.split()
+        said = zkq("cron", "set", "load", "--tz=America/New_York", "true").stderr
+        self.assertNotIn("--replace", said)
+        self.assertIn("no command is proposed for 2025-11-03 (%s)" % old[1], said)
+        self.assertIn("time zone has changed", zkq("cron", "run", "--replace", NOVEMBER, "load", code=65).stderr)
+        self.assertCountEqual([run["id"] for run in self.schedule("load")["last"] if run.get("live")], old)
 
     def test_name_means_the_latest_time(self):
         zkq = self.zkq

@@ -139,10 +139,10 @@ is_later(const struct lookup *lookup, const json_t *task, const json_t *latest)
 		return get_time(task, "submitted") >= get_time(latest, "submitted");
 	if (!lookup->by_run_time || !task_has_ended(latest))
 		return false;
-	if (get_time(task, "scheduled_time") != get_time(latest, "scheduled_time"))
-		return get_time(task, "scheduled_time") > get_time(latest, "scheduled_time");
-	/* As in the table of runs, a try that never had its turn leaves the outcome of its time as it was. */
-	return was_withdrawn(latest) && !was_withdrawn(task);
+	/* A try that never had its turn counts only if there is no other. */
+	if (was_withdrawn(task) != was_withdrawn(latest))
+		return was_withdrawn(latest);
+	return get_time(task, "scheduled_time") > get_time(latest, "scheduled_time");
 }
 
 static void
@@ -188,7 +188,8 @@ prefer_latest_time(struct lookup *lookup)
 {
 	json_t *conditions = copy_members(json_pack("{ss}", "scope", "all"), lookup->task, "queue schedule");
 
-	put_time(conditions, "since", get_time(lookup->task, "scheduled_time") - CLOCK_SKEW_MS);
+	if (!was_withdrawn(lookup->task))
+		put_time(conditions, "since", get_time(lookup->task, "scheduled_time") - CLOCK_SKEW_MS);
 	lookup->by_run_time = true;
 	json_t *latest = search(lookup, conditions).latest;
 
@@ -337,6 +338,8 @@ check_other_tasks(struct lookup *lookup)
 	/* The earlier runs of a schedule, and the failures before a success, are not what the user means. */
 	if (ids_latest_states && has_any(lookup->task, "state", ids_latest_states) &&
 	    (get_string(lookup->task, "schedule") || has_string(lookup->task, "state", "done")))
+		lookup->superseding = lookup->task;
+	if (ids_latest_states && (lookup->date[0] || lookup->scheduled_ms) && has_string(lookup->task, "state", "done"))
 		lookup->superseding = lookup->task;
 	struct matches usable = search(lookup, json_pack("{so}", "states", split_list(lookup->states)));
 

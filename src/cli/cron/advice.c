@@ -61,14 +61,18 @@ advice_format_run(const json_t *schedule, const char *first, const char *last)
 	return join_command(words);
 }
 
-/* Records the words that give a new run the variables and arguments of this one, by its id. */
+/* Records a try by its id, with the words that give a new run its options and arguments in "extra". */
 static void
-on_try(void *extras, json_t *task)
+on_try(void *tries, json_t *task)
 {
 	const json_t *lineage = json_object_get(json_object_get(task, "task"), "lineage");
-	json_t *words = ensure_array(extras, get_string_or(task, "id", "")), *value;
+	json_t *try = copy_members(json_object(), task, "id date scheduled_time");
+	json_t *words = ensure_array(try, "extra"), *value;
 	const char *name;
 
+	put_value(tries, get_string_or(task, "id", ""), try);
+	if (get_bool(lineage, "ignore_follows"))
+		add_string(words, "--ignore-follows");
 	json_object_foreach (json_object_get(json_object_get(lineage, "corrections"), "env"), name, value) {
 		if (!json_is_string(value))
 			continue;
@@ -83,8 +87,8 @@ on_try(void *extras, json_t *task)
 
 /* Consecutive times of a schedule that one command can run. */
 struct range {
-	const char *first, *last; /* NULL = the range is empty */
-	json_t *extra;            /* from on_try() */
+	const char *first, *last; /* first is NULL if the range is empty, and last for a run outside a backfill */
+	json_t *extra;            /* a reference to the words from on_try() */
 	long long max_running;
 };
 
@@ -103,8 +107,10 @@ flush_range(json_t *commands, const json_t *schedule, struct range *range, const
 	json_array_extend(words, range->extra);
 	char *command = join_command(words);
 
-	add_string(commands, command);
+	if (!contains_string(commands, command))
+		add_string(commands, command);
 	free(command);
+	json_decref(range->extra);
 	*range = (struct range){ 0 };
 }
 
@@ -121,40 +127,100 @@ add_manual_run(json_t *commands, const json_t *schedule, const char *id, json_t 
 	free(command);
 }
 
+/* Adds the commands for the manual tries, and removes those from tries. */
+static void
+add_manual_runs(json_t *commands, const json_t *schedule, json_t *tries)
+{
+	const json_t *rows = json_object_get(schedule, "last");
+
+	for (size_t i = json_array_size(rows); i-- > 0;) {
+		const json_t *row = json_array_get(rows, i);
+		const char *id = get_string(row, "id");
+		const json_t *try = id ? json_object_get(tries, id) : NULL;
+
+		if (!try || !has_string(row, "trigger", "manual"))
+			continue;
+		add_manual_run(commands, schedule, id, json_object_get(try, "extra"));
+		json_object_del(tries, id);
+	}
+}
+
+/* Moves the tries that a command for the time of a row would repeat into a new array. */
+static json_t *
+take_tries(json_t *tries, const json_t *row)
+{
+	json_t *taken = json_array(), *try;
+	const int64_t at_ms = get_time(row, "at");
+	const char *id;
+
+	json_object_foreach (tries, id, try)
+		if (has_prefix(get_string(row, "at"), get_string_or(try, "date", "")) &&
+		    get_time(try, "scheduled_time") == at_ms)
+			json_array_append(taken, try);
+	EACH_ITEM (item, taken)
+		json_object_del(tries, get_string(item, "id"));
+	return taken;
+}
+
+/* Adds the commands for the tries of scheduled times, and removes those from tries. */
+static void
+add_scheduled_runs(json_t *commands, const json_t *schedule, json_t *tries, const char *option)
+{
+	const json_t *rows = json_object_get(schedule, "last");
+	struct range range = { 0 };
+
+	for (size_t i = json_array_size(rows); i-- > 0;) {
+		const json_t *row = json_array_get(rows, i);
+		const char *at = get_string(row, "at");
+
+		if (has_string(row, "trigger", "manual"))
+			continue;
+		json_auto_t *taken = take_tries(tries, row);
+
+		if (json_array_size(taken) == 0)
+			flush_range(commands, schedule, &range, option);
+		EACH_ITEM (try, taken) {
+			json_t *extra = json_object_get(try, "extra");
+			/* A backfill would leave out a time that has another unfinished try. */
+			const bool is_alone =
+			    json_array_size(taken) == 1 && has_string(row, "id", get_string(try, "id"));
+
+			if (!is_alone || !json_equal(extra, range.extra))
+				flush_range(commands, schedule, &range, option);
+			if (!range.first)
+				range = (struct range){ .first = at, .extra = json_incref(extra) };
+			if (is_alone) {
+				range.last = at;
+				range.max_running = MAX(range.max_running, get_count(row, "max_running"));
+			}
+			if (!is_alone || get_bool(row, "before_gap"))
+				flush_range(commands, schedule, &range, option);
+		}
+	}
+	flush_range(commands, schedule, &range, option);
+}
+
 json_t *
 advice_list_repeats(const json_t *schedule, const json_t *ids, const char *option)
 {
-	json_t *request = copy_members(json_object(), schedule, "name queue"), *commands = json_array(), *reply;
-	json_auto_t *extras = json_object();
-	struct range range = { 0 };
+	json_t *request = copy_members(json_object(), schedule, "name queue"), *commands = json_array(), *reply, *try;
+	json_auto_t *tries = json_object();
+	const char *id;
 
 	put_int(request, "history", CRON_ALL_ROWS);
 	cli_try("schedule.list", request, NULL, NULL, &reply);
 	json_auto_t *listed = json_incref(get_element(reply, "items", 0));
-	const json_t *rows = json_object_get(listed, "last");
 
-	cli_try("task.get", json_pack("{sO}", "ids", ids), on_try, extras, NULL);
-	for (size_t i = json_array_size(rows); i-- > 0;) {
-		const json_t *row = json_array_get(rows, i);
-		json_t *extra = get_string(row, "id") ? json_object_get(extras, get_string(row, "id")) : NULL;
-
-		if (has_string(row, "trigger", "manual")) {
-			if (extra)
-				add_manual_run(commands, listed, get_string(row, "id"), extra);
-			continue;
-		}
-		if (!json_equal(extra, range.extra))
-			flush_range(commands, listed, &range, option);
-		if (!extra)
-			continue;
-		if (!range.first)
-			range = (struct range){ .first = get_string(row, "at"), .extra = extra };
-		range.last = get_string(row, "at");
-		range.max_running = MAX(range.max_running, get_count(row, "max_running"));
-		if (get_bool(row, "before_gap"))
-			flush_range(commands, listed, &range, option);
-	}
-	flush_range(commands, listed, &range, option);
+	cli_try("task.get", json_pack("{sO}", "ids", ids), on_try, tries, NULL);
+	add_manual_runs(commands, listed, tries);
+	add_scheduled_runs(commands, listed, tries, option);
+	if (settings.quiet || settings.json || !get_time(listed, "zone_changed"))
+		return commands;
+	json_object_foreach (tries, id, try)
+		if (get_string(try, "date"))
+			cli_message(
+			    "%s: no command is proposed for %s (%s): its time has another date in the new time zone",
+			    get_string(schedule, "name"), get_string(try, "date"), id);
 	return commands;
 }
 

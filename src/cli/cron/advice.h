@@ -14,7 +14,7 @@
 char *advice_format_run(const json_t *schedule, const char *first, const char *last);
 /*
  * Returns a new array of the commands that run the times of these unfinished tries, and no others, with their variables
- * and arguments and with option. Calls methods.
+ * and arguments and with option. Prints a message instead for a try whose date would change. Calls methods.
  */
 json_t *advice_list_repeats(const json_t *schedule, const json_t *ids, const char *option);
 /* Prints such commands on standard error. */

@@ -59,11 +59,36 @@ cmd_cron_resume(int argc, char **argv)
 	    "been no pause");
 }
 
+/* Names the times of a removed schedule, an item of schedule.list or NULL, that were waiting for another schedule. */
+static void
+report_dropped_times(const json_t *schedule)
+{
+	char time[CRON_TEXT];
+
+	EACH_ITEM (row, json_object_get(schedule, "last"))
+		if (has_string(row, "reason_code", "Waiting") || get_bool(row, "waits_for_followed"))
+			cli_message("%s: the waiting run for %s is dropped", get_string(schedule, "name"),
+			    cron_clock(get_string(row, "at"), time));
+}
+
 static int
 cmd_cron_remove(int argc, char **argv)
 {
-	return change_schedule("schedule.remove", argv[0], "removed; existing tasks continue",
+	json_t *request = cron_request(argv[0]), *reply;
+
+	put_int(request, "history", CRON_ALL_ROWS);
+	const int error = cli_try("schedule.list", request, NULL, NULL, &reply);
+
+	/* A second timeout would only double the wait. */
+	if (error == ZKQ_EUNREACHABLE)
+		return cli_report(reply);
+	json_auto_t *schedule = json_incref(get_element(reply, "items", 0));
+	const int code = change_schedule("schedule.remove", argv[0], "removed; existing tasks continue",
 	    "removed; existing tasks continue" NO_LEADER);
+
+	if (code == EXIT_OK && !settings.json)
+		report_dropped_times(schedule);
+	return code;
 }
 
 const struct command command_cron_pause = {

@@ -214,7 +214,8 @@ submit_runs(json_t *request, json_t **reply)
 
 	if (!settings.quiet && !settings.json)
 		print_failures(*reply);
-	if (date && (get_string(*reply, "scheduled_time") || get_element(*reply, "runs", 0)))
+	if ((date || get_bool(*reply, "is_retry")) &&
+	    (get_string(*reply, "scheduled_time") || get_element(*reply, "runs", 0)))
 		advice_report_repeat(get_string(*reply, "queue"), name);
 	return cancel_replaced(name, json_object_get(*reply, "replaced"));
 }

@@ -380,12 +380,12 @@ print_retry(const json_t *item)
 		    get_string(item, "changed_schedule"));
 }
 
-/* Followers may have used the results of a successful run. */
+/* Followers may have used the results of the earlier try, or have run or been missed without them. */
 static void
 name_followers(void)
 {
 	EACH_ITEM (item, state.created)
-		if (get_string(item, "schedule") && has_string(item, "state", "done"))
+		if (get_string(item, "schedule"))
 			advice_report_repeat(get_string(item, "queue"), get_string(item, "schedule"));
 }
 
@@ -407,8 +407,7 @@ report_retry(const json_t *item)
 	if (!error && !get_bool(item, "existed")) {
 		if (!dry_run) {
 			cli_accepted();
-			add_value(state.created,
-			    copy_members(json_object(), item, "id retried_as queue schedule state"));
+			add_value(state.created, copy_members(json_object(), item, "id retried_as queue schedule"));
 		}
 		state.dependents += dependent;
 		print_retry(item);

@@ -7,6 +7,7 @@
 
 #include "lib/methods/schedule/run.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -18,6 +19,7 @@
 #include "lib/methods/schedule/record.h"
 #include "lib/methods/schedule/table.h"
 #include "lib/reader/budget.h"
+#include "lib/reader/get.h"
 
 #define DAY_SECONDS 86400
 
@@ -408,6 +410,125 @@ choose_range(struct runs *runs)
 	return check_room(runs);
 }
 
+/* ---- replacing ---- */
+
+/* Returns a new object with the variables that env sets. env may be NULL. */
+static json_t *
+copy_set_variables(json_t *env)
+{
+	json_t *copy = json_object(), *value;
+	const char *name;
+
+	json_object_foreach (env, name, value)
+		if (json_is_string(value))
+			json_object_set(copy, name, value);
+	return copy;
+}
+
+/* Returns whether a try has the variables and arguments of the request. */
+static bool
+has_same_options(const json_t *request, const json_t *task)
+{
+	const json_t *lineage = json_object_get(json_object_get(task, "task"), "lineage");
+	const json_t *old_args = json_object_get(lineage, "args"), *new_args = json_object_get(request, "args");
+	json_auto_t *old_env = copy_set_variables(json_object_get(json_object_get(lineage, "corrections"), "env"));
+	json_auto_t *new_env = copy_set_variables(json_object_get(request, "env"));
+
+	if ((json_array_size(old_args) || json_array_size(new_args)) && !json_equal(old_args, new_args))
+		return false;
+	return json_equal(old_env, new_env);
+}
+
+/* The unfinished tries of the times that are to be replaced. */
+struct old_tries {
+	const json_t *request;
+	struct old_try {
+		const char *id;
+		int64_t at_ms;
+		char date[sizeof "2026-12-24"]; /* "" = the task no longer exists */
+		bool has_same_options;
+	} * list;
+	int count;
+};
+
+static void
+on_old_try(void *context, int index, json_t *task)
+{
+	const struct old_tries *tries = context;
+	struct old_try *try = &tries->list[index];
+
+	snprintf(try->date, sizeof try->date, "%s", get_string_or(task, "date", ""));
+	try->has_same_options = has_same_options(tries->request, task);
+}
+
+static int
+read_old_tries(struct runs *runs, struct old_tries *tries)
+{
+	struct arena *arena = &runs->call->arena;
+	const size_t room = (size_t)(runs->schedule.table.live_count + runs->waiting.count + 1);
+	const char **ids = arena_alloc(arena, room * sizeof *ids);
+
+	*tries = (struct old_tries){ .request = runs->call->request };
+	tries->list = arena_alloc(arena, room * sizeof *tries->list);
+	for (int i = 0; i < runs->count; i++) {
+		json_auto_t *unfinished = json_array();
+
+		if (replaces_tries(runs, runs->times[i]))
+			list_unfinished(&runs->schedule.table, &runs->waiting, runs->name, runs->times[i], unfinished);
+		EACH_ITEM (id, unfinished) {
+			const int index = tries->count++;
+
+			ids[index] = arena_string(arena, json_string_value(id));
+			tries->list[index] = (struct old_try){ .id = ids[index], .at_ms = runs->times[i] };
+		}
+	}
+	return tries->count ? get_tasks(runs->call, ids, tries->count, on_old_try, tries) : ZKQ_OK;
+}
+
+/* A new try replaces only those whose work it does. Fails if the time has only others. */
+static int
+choose_replaced_at(struct runs *runs, const struct old_tries *tries, int64_t at_ms)
+{
+	struct zkq_call *call = runs->call;
+	const char *date = schedule_date(&call->arena, &runs->schedule.calendar.zone, at_ms);
+	const struct old_try *other = NULL;
+	bool found = false;
+
+	for (const struct old_try *try = tries->list; try < tries->list + tries->count; try++) {
+		if (try->at_ms != at_ms || !try->date[0])
+			continue;
+		if (try->has_same_options && strcmp(try->date, date) == 0) {
+			add_string(ensure_array(call->reply, "replaced"), try->id);
+			found = true;
+		} else {
+			other = try;
+		}
+	}
+	if (found || !other)
+		return ZKQ_OK;
+	if (strcmp(other->date, date) != 0)
+		return call_fail(call, ZKQ_EINVAL,
+		    "%s: the run for %s would be replaced by one for %s, because the time zone has changed; "
+		    "let it end, or cancel it first: zkq cancel %s",
+		    runs->name, other->date, date, other->id);
+	return call_fail(call, ZKQ_EINVAL,
+	    "%s: the unfinished run for %s has other variables or arguments; "
+	    "give the same ones, or cancel it first: zkq cancel %s",
+	    runs->name, date, other->id);
+}
+
+/* Lists the tries that the caller is to cancel in the reply. */
+static int
+choose_replaced(struct runs *runs)
+{
+	struct old_tries tries;
+	int error = read_old_tries(runs, &tries);
+
+	for (int i = 0; i < runs->count && error == ZKQ_OK; i++)
+		error = choose_replaced_at(runs, &tries, runs->times[i]);
+	return error;
+}
+
 /* ---- submitting ---- */
 
 /* Adds what belongs to this try to a task, or to the entry of a job. */
@@ -422,6 +543,8 @@ prepare_try(struct zkq_call *call, const struct turn *turn, json_t *times, json_
 		put_value(lineage_edit(task), "corrections", copy_members(json_object(), call->request, "env"));
 	if (get_element(call->request, "args", 0))
 		copy_members(lineage_edit(task), call->request, "args");
+	if (get_bool(call->request, "ignore_follows"))
+		put_bool(lineage_edit(task), "ignore_follows", true);
 }
 
 static int
@@ -481,6 +604,19 @@ submit_task(struct runs *runs, const char *key, json_t *times, json_t *item)
 	return error == ZKQ_OK ? error : submit_fail(call, json_array_get(items, 0), error);
 }
 
+/* Like describe_wait(), but also warns if the regular run of this time is still to come. */
+static const char *
+describe_new_wait(struct runs *runs, int64_t at_ms)
+{
+	struct arena *arena = &runs->call->arena;
+	const struct rec_run *run = run_table_find(&runs->schedule.table, at_ms);
+	const char *wait = describe_wait(arena, &runs->schedule, &runs->followed, at_ms);
+
+	if (wait && run && run->reason == NO_TASK_WAITING)
+		return arena_printf(arena, "%s; so does its regular run, so this time may run twice", wait);
+	return wait;
+}
+
 static int
 submit_try(struct runs *runs, int index, json_t *item)
 {
@@ -495,10 +631,7 @@ submit_try(struct runs *runs, int index, json_t *item)
 	runs->turn.at_ms = at_ms;
 	runs->turn.wait = choose_wait(runs, at_ms);
 	if (runs->turn.wait == TURN_WAIT)
-		put_string(item, "detail", describe_wait(arena, &runs->schedule, &runs->followed, at_ms));
-	if (replaces_tries(runs, at_ms))
-		list_unfinished(&runs->schedule.table, &runs->waiting, runs->name, at_ms,
-		    ensure_array(runs->call->reply, "replaced"));
+		put_string(item, "detail", describe_new_wait(runs, at_ms));
 	put_zoned_time(item, "scheduled_time", at_ms / 1000 * 1000, zone);
 	return runs->schedule.record.job ? submit_job(runs, key, times, item) : submit_task(runs, key, times, item);
 }
@@ -549,6 +682,8 @@ submit_runs(struct zkq_call *call, const char *queue, const char *name)
 	runs->now_ms = ensemble_clock_now(call->handle);
 	if (error == ZKQ_OK)
 		error = is_range ? choose_range(runs) : choose_single_time(runs);
+	if (error == ZKQ_OK)
+		error = choose_replaced(runs);
 	if (error == ZKQ_OK)
 		error = is_range ? submit_range(runs) : submit_try(runs, 0, call->reply);
 	free(runs->waiting.list);
