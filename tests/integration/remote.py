@@ -354,7 +354,7 @@ class Limits(Case):
         self.serve(workers=0)
         write(self.cluster.folder + "/commands", "".join("echo %d\n" % number for number in range(5000)))
         variables = ["--env=V%d=1" % number for number in range(1000)]
-        outcome = self.zkq("submit", "--url", self.web.url, "--dry-run", "--commands=commands", *variables)
+        outcome = self.zkq("submit", "--url", self.web.url, "--timeout=2m", "--dry-run", "--commands=commands", *variables)
         self.expect(outcome, 65, "if it goes through zkq-web, raise the server's --max-body")
 
 
