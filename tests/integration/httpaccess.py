@@ -416,9 +416,9 @@ class Outages(unittest.TestCase):
         with serve(own_server=True, workers=0) as (cluster, web):
             server = cluster.ensemble.servers[0]
             request = {"tasks": [dict(HELD, idempotency_key="once")], "timeout_seconds": 1}
-            web.submit(HELD)
             events = Events(web, ("queue.list", {}))
             events.until(lambda: events.replies)
+            web.submit(dict(HELD, idempotency_key="first"))    # the next one then needs no read before its write
             cluster.ensemble.pause_server(server)
             unknown = web("POST", "/v1/task.submit", request, 504)
             self.assertEqual((unknown.code, unknown["error"]["retry_safe"]), ("OutcomeUnknown", True))

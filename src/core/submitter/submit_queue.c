@@ -18,6 +18,9 @@
 /* The budget is read again after this time, or when this client alone has used this fraction of it. */
 #define BUDGET_VALID_MS 500
 #define BUDGET_CREDIT_SHARE 512
+/* While keys have more room than this fraction of the budget, a client that submits them reads it less often. */
+#define AMPLE_KEY_ROOM_SHARE 10
+#define AMPLE_BUDGET_VALID_MS 60000
 /* How long cached queue state remains valid, even if a segment is closed meanwhile. */
 #define CACHE_VALID_MS 5000
 /*
@@ -177,6 +180,18 @@ static bool
 needs_budget(const struct submit_queue *queue)
 {
 	return queue->first && submission_budget_bytes(queue->first) > 0;
+}
+
+static bool
+is_budget_stale(const struct submit_queue *queue, int64_t now_ms)
+{
+	const char *key = queue->first->key;
+
+	if (queue->budget_credit <= 0)
+		return true;
+	if (key && budget_room(&queue->budget, budget_key_account(key)) > queue->budget.limit / AMPLE_KEY_ROOM_SHARE)
+		return now_ms >= queue->read_ms + AMPLE_BUDGET_VALID_MS;
+	return now_ms >= queue->read_ms + BUDGET_VALID_MS;
 }
 
 static void
@@ -483,7 +498,7 @@ submit_queue_has_room(struct submitter *s, struct submit_queue *queue, const str
 	     full = queue->full || exceeds_waiting_max(queue, live_estimate(queue));
 
 	assert(queue->state == TAIL_KNOWN && queue->first);
-	if (needs_budget(queue) && (queue->budget_credit <= 0 || event->now_ms >= queue->read_ms + BUDGET_VALID_MS)) {
+	if (needs_budget(queue) && is_budget_stale(queue, event->now_ms)) {
 		read_tail(s, queue, plan);
 	} else if (queue->first->job.kind == JOB_BEGIN &&
 	    budget_job_bytes(queue->first->job.plan) > budget_job_limit(&queue->budget)) {
