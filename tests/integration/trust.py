@@ -171,7 +171,7 @@ class Trust(unittest.TestCase):
             with open(os.open(key_file, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="ascii") as file:
                 file.write("digest:%s\n" % KEY)
             self.zkq(cluster, "admin", "key", "--new", "--auth-file=" + key_file)
-            self.zkq(cluster, "cron", "set", "closed", "--at=@monthly", "--", "true")
+            self.zkq(cluster, "cron", "set", "closed", "--replace", "--at=@monthly", "--", "true")
             for name, code in ("unchanged", 0), ("closed", 0), ("changed", 65), ("disguised", 65):
                 self.zkq(cluster, "cron", "run", name, code=code)
             self.zkq(cluster, "queue", "pause", "loose", code=77)
