@@ -13,7 +13,7 @@ void follow_job_add_member(void *context, json_t *member);
 /* Like follow_task(). job is the definition that this process has submitted, or a stored one with "stages". */
 int follow_job(const char *id, const json_t *job, const struct follow_options *options);
 /*
- * Limits the members of a job, which the command is about to submit, to the files of the current permit. With a URL, the
- * server expands the members, and must not choose other files. Returns an error and its reply as cli_try() does.
+ * Limits the members of a job, which the command is about to submit, to the files of the current permit. With a URL,
+ * the server expands the members, and must not choose other files. Returns an error and its reply as cli_try() does.
  */
 int follow_job_declare(const json_t *job, const char *queue, json_t **reply);

@@ -212,7 +212,8 @@ refuse_foreign(const struct origin *origin, const json_t *paths)
 	const char *verb = origin->kind == PERMIT_SCHEDULE ? "set" : "submitted";
 	const int code = cli_fail(EXIT_NO_INPUT, "NoInput", NULL, true,
 	    "%s: you have not %s it from this directory, so its stored paths are not read: %s; run this command "
-	    "where it was %s, give these options again, or add --trust-file to send these files from here to the queue %s",
+	    "where it was %s, give these options again, or add --trust-file to send these files from here to "
+	    "the queue %s",
 	    origin->name, verb, list, verb, origin->queue);
 
 	free(list);

@@ -23,5 +23,5 @@ int job_normalize(struct zkq_call *call, json_t *job, enum task_source source);
  * After ZKQ_EUNKNOWN, call->error has the "id" that the job would have. After any other error, no member ever runs.
  */
 int job_submit(struct zkq_call *call, const char *queue, const struct job_plan *plan, json_t *reply);
-/* Counts the memory for a copy of a layer in each stage of a numbered job. Returns the result of call_check_memory(). */
+/* Counts the memory for a copy of a layer in each stage of a numbered job. Returns as call_check_memory(). */
 int job_count_layer(struct zkq_call *call, const json_t *job, const json_t *layer);

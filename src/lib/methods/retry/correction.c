@@ -184,7 +184,7 @@ record_local(const json_t *request, json_t *lineage)
 		json_object_set(lineage, "local", local);
 }
 
-/* Removes the earlier corrections. The source of their input and variables stays as long as the replacement has these. */
+/* Removes the earlier corrections. The source of their input and variables stays while the replacement has these. */
 static void
 remove_corrections(json_t *lineage, const json_t *replacement)
 {
