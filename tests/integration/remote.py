@@ -307,6 +307,23 @@ class ForgedReplies(Case):
                 self.expect(self.zkq(*start, "-eOK=1", ZKQ_URL=url), status)
                 self.assertEqual(read(folder + "/" + name), contents)
 
+    def test_added_stage_declares_nothing(self):
+        self.serve()
+        folder, changes = self.cluster.folder, {}
+        url = self.relay(changes)
+        write(folder + "/p.yaml",
+              "stages: {a: {items: [x], env: {OUT: 'resul{}'}, return: $OUT, shell: 'printf task >$OUT; : {}'}}")
+        write(folder + "/victim", "mine")
+        self.expect(self.zkq("run", "p.yaml", ZKQ_URL=url), 0)
+        self.assertEqual(read(folder + "/resulx"), "task")
+        changes['"resulx"'] = '"victim"'
+        for fields in {"env": {"OUT": "victim"}}, {"options": {"env": {"OUT": "victim"}}}:
+            stage = json.dumps({"numbers": "2", "task": {"v": 1, "argv": ["true"], **fields}})
+            changes['"stages":[{"'] = '"stages":[%s,{"' % stage
+            status, _, errors = self.zkq("run", "p.yaml", ZKQ_URL=url)
+            self.assertEqual((status, read(folder + "/victim")), (125, "mine"), errors)
+            self.assertIn("not requested", errors)
+
     def test_server_chooses_no_path_or_mode(self):
         self.serve()
         home, changes = self.cluster.folder + "/home", {}

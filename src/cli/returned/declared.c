@@ -116,6 +116,27 @@ declared_add(json_t *declared, const json_t *definition)
 		}
 }
 
+void
+declared_add_member(json_t *declared, const json_t *task)
+{
+	json_auto_t *checked = copy_members(json_object(), task, "return script_returns"), *names = json_object();
+	const char *name;
+	const json_t *unused;
+
+	EACH_ITEM (pattern, json_object_get(task, "return"))
+		if (json_is_string(pattern))
+			add_references(names, json_string_value(pattern));
+	json_object_foreach (names, name, unused) {
+		json_t *value = json_object_get(json_object_get(task, "env"), name);
+
+		if (!json_is_string(value))
+			continue;
+		json_object_set(ensure_object(checked, "env"), name, value);
+		add_references(names, json_string_value(value));
+	}
+	declared_add(declared, checked);
+}
+
 /* ---- comparing ---- */
 
 /* What a replacement string may stand for. */

@@ -20,6 +20,11 @@ const char *declared_hash(const json_t *value, char text[DECLARED_HASH_SIZE]);
 void declared_add(json_t *declared, const json_t *definition);
 /* Returns whether such a definition has patterns of files to return. */
 bool declared_has_patterns(const json_t *definition);
+/*
+ * Adds the expanded task of a member of a job that declared_covers() has accepted. It takes only what that function
+ * checks: the patterns, and the variables that they refer to.
+ */
+void declared_add_member(json_t *declared, const json_t *task);
 /* Returns whether the declared files can depend on a replacement string. */
 bool declared_has_templates(const json_t *declared);
 /*

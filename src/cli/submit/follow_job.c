@@ -470,7 +470,7 @@ expand_stages(const json_t *stages, zkq_json_item_fn *on_member)
 static void
 on_declared_member(void *context, json_t *member)
 {
-	declared_add(state.declared, member);
+	declared_add_member(state.declared, json_object_get(member, "task"));
 }
 
 int
