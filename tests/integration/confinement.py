@@ -265,6 +265,16 @@ class Confinement(unittest.TestCase):
             own.zkq("retry", "-f", "--reread", "-eOK=1", "last", code=code)
             self.assertEqual(own.read("data"), contents)
 
+    def test_new_task_continues_no_other(self):
+        own, other = self.new_projects()
+        first = own.submit("--return=data", "true")
+        line = json.dumps({"shell": "test $OK; echo task >data", "return": ["data"], "lineage": {"first_try": first}})
+        for text in line, line.replace("first_try", r"first\u005ftry"):
+            forged = other.zkq("submit", "--stream=-", text=text).stdout.strip()
+            self.cluster.result(forged)
+            own.zkq("retry", "-f", "-eOK=1", forged, code=125)
+            self.assertEqual(own.read("data"), "own")
+
     def test_partial_change_adopts_no_pattern(self):
         own, _ = self.new_projects()
         own.zkq("cron", "set", "forged", "--at=@yearly", "--return=out", "--shell=echo task | tee out data")

@@ -454,6 +454,7 @@ run_submit(struct zkq_call *call, const json_t *request)
 
 	if (why)
 		return submit_reject(call, why);
+	json_object_del(lineage_edit(job), "first_try"); /* only a retry continues another job */
 	if (get_bool(request, "hold"))
 		put_bool(job, "hold", true);
 	error = job_expand_workers(call, queue, job, NULL);

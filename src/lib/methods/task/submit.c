@@ -181,6 +181,34 @@ apply_layers(struct zkq_call *call, json_t *tasks)
 	return error;
 }
 
+/* Spares most texts the parsing. Escape sequences could hide the characters of the name. */
+static bool
+may_have_first_try(const char *text)
+{
+	return strstr(text, "first_try") || strstr(text, "\\u005") || strstr(text, "\\u006") || strstr(text, "\\u007");
+}
+
+/* A new task continues no other, so it must not claim the files that a client has permitted that one to replace. */
+static void
+drop_first_try(struct zkq_call *call, json_t *tasks, size_t index)
+{
+	json_t *task = json_array_get(tasks, index);
+	const char *text = json_string_value(task);
+
+	if (text && !may_have_first_try(text))
+		return;
+	json_auto_t *copy = text
+	    ? call_parse_json(call, text, json_string_length(task), JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES)
+	    : json_copy(task);
+
+	if (!json_object_get(json_object_get(copy, "lineage"), "first_try"))
+		return;
+	json_t *lineage = put_value(copy, "lineage", json_copy(json_object_get(copy, "lineage")));
+
+	json_object_del(lineage, "first_try");
+	json_array_set(tasks, index, copy);
+}
+
 static int
 prepare_all(struct zkq_call *call, struct submit_task *prepared)
 {
@@ -193,6 +221,7 @@ prepare_all(struct zkq_call *call, struct submit_task *prepared)
 		error = attach_spill(call, get_string_or(call->request, "queue", "default"), tasks,
 		    get_bool(call->request, "dry_run"));
 	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(tasks); i++) {
+		drop_first_try(call, tasks, i);
 		error = dependencies_expand(call, tasks, i, found);
 		if (error == ZKQ_OK)
 			error = submit_prepare(call, json_array_get(tasks, i), TASK_NEW, &prepared[i]);
