@@ -275,6 +275,28 @@ class Confinement(unittest.TestCase):
             own.zkq("retry", "-f", "-eOK=1", forged, code=125)
             self.assertEqual(own.read("data"), "own")
 
+    def test_later_pattern_uses_an_earlier_variable(self):
+        own, _ = self.new_projects()
+        own.write("p.yaml", "{shell: 'false'}")
+        own.zkq("cron", "set", "later", "--at=@yearly", "-eOUT=data", "p.yaml")
+        own.zkq("run", "-eOUT=data", "p.yaml", code=1)
+        own.write("p.yaml", "{return: $OUT, shell: 'printf task >$OUT'}")
+        own.zkq("cron", "set", "later", "p.yaml")
+        for command in ["retry", "-f", "--reread", "last"], ["cron", "run", "-f", "later"]:
+            own.write("data", "own")
+            own.zkq(*command)
+            self.assertEqual(own.read("data"), "task")
+
+    def test_earlier_items_of_a_schedule_remain_own(self):
+        own, _ = self.new_projects()
+        own.write("list", "data\n")
+        own.zkq("cron", "set", "grow", "--at=@yearly", "--each=list", "--return={}", "--shell=test $OK; printf new >{}")
+        own.zkq("cron", "run", "-w", "grow", code=1)
+        own.write("list", "data\nmore\n")
+        own.zkq("cron", "set", "grow", "--each=list")
+        own.zkq("retry", "-f", "-eOK=1", "last")
+        self.assertEqual(own.read("data"), "new")
+
     def test_partial_change_adopts_no_pattern(self):
         own, _ = self.new_projects()
         own.zkq("cron", "set", "forged", "--at=@yearly", "--return=out", "--shell=echo task | tee out data")

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * declared.c: the members of a declaration are sets. "return" has the patterns, and "script" those that select no
- * hidden files. "env" has the set of the values of each variable, and "items" the hashes.
+ * hidden files. "env" has the set of the values of each variable, and "items" the hashes. "given" has the
+ * hashes of the values of each variable from the command line, which a later pattern may refer to.
  */
 #include "config.h"
 
@@ -14,6 +15,8 @@
 #include "base/words.h"
 #include "codec/task_fields.h"
 #include "core/util/alloc.h"
+
+#define EARLIER_HASHES_MAX 32 /* in one set, so that the note of a schedule does not grow with every change */
 
 const char *
 declared_hash(const json_t *value, char text[DECLARED_HASH_SIZE])
@@ -88,6 +91,32 @@ add_text(json_t *declared, json_t *set, const char *text)
 		add_references(ensure_object(declared, "env"), text);
 }
 
+/* Removes the oldest hashes of a set to make room for new ones, and returns the set. */
+static json_t *
+trim_hashes(json_t *set)
+{
+	while (json_object_size(set) > EARLIER_HASHES_MAX)
+		json_object_del(set, json_object_iter_key(json_object_iter(set)));
+	return set;
+}
+
+/* The values may be long or confidential, so only their hashes are kept. */
+static void
+add_given_variables(json_t *declared, json_t *variables)
+{
+	char hash[DECLARED_HASH_SIZE];
+	const char *name;
+	const json_t *value;
+
+	json_object_foreach (variables, name, value) {
+		if (!json_is_string(value))
+			continue;
+		json_t *set = ensure_object(ensure_object(declared, "given"), name);
+
+		put_bool(trim_hashes(set), declared_hash(value, hash), true);
+	}
+}
+
 void
 declared_add(json_t *declared, const json_t *definition)
 {
@@ -103,11 +132,12 @@ declared_add(json_t *declared, const json_t *definition)
 
 			add_text(declared, set, json_string_value(pattern));
 		}
+		add_given_variables(declared, json_object_get(layer, "given_env"));
 		if (json_object_get(layer, "items"))
 			put_bool(items, declared_hash(json_object_get(layer, "items"), hash), true);
 	}
 	if (json_object_size(items))
-		json_object_set(declared, "items", items);
+		json_object_update(trim_hashes(ensure_object(declared, "items")), items);
 	json_object_foreach (json_object_get(declared, "env"), name, values)
 		EACH_ITEM (layer, layers) {
 			add_text(declared, values, get_string(json_object_get(layer, "inherited_env"), name));
@@ -191,6 +221,17 @@ has_text(json_t *set, const char *text, enum items items)
 	return false;
 }
 
+static bool
+has_hash(const json_t *set, const char *text, enum items items)
+{
+	json_auto_t *value = json_string(text);
+	char hash[DECLARED_HASH_SIZE];
+
+	if (!value || (items == ITEMS_FOREIGN && find_replacement(text)))
+		return false;
+	return get_bool(set, declared_hash(value, hash));
+}
+
 /* names has the variables in the patterns of the task, and receives those in their values. */
 static bool
 covers_variables(const json_t *declared, const json_t *task, json_t *names, enum items items)
@@ -200,13 +241,14 @@ covers_variables(const json_t *declared, const json_t *task, json_t *names, enum
 
 	json_object_foreach (names, name, unused) {
 		json_t *values = json_object_get(json_object_get(declared, "env"), name);
+		const json_t *hashes = json_object_get(json_object_get(declared, "given"), name);
 		const char *value = get_string(json_object_get(task, "env"), name);
 
 		if (value) {
-			if (!has_text(values, value, items))
+			if (!has_text(values, value, items) && !has_hash(hashes, value, items))
 				return false;
 			add_references(names, value);
-		} else if (json_object_size(values) && !has_prefix(name, "ZKQ_")) {
+		} else if ((json_object_size(values) || hashes) && !has_prefix(name, "ZKQ_")) {
 			return false; /* without the user's value, the reference would match every name */
 		}
 	}

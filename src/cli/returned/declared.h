@@ -15,7 +15,8 @@
 const char *declared_hash(const json_t *value, char text[DECLARED_HASH_SIZE]);
 /*
  * Adds a task, a job in any form, options, or an array of these. They must come from the user's command line or files.
- * Their lists of items, if they have any, replace the earlier ones.
+ * The variables in a member "given_env" also count for patterns that are added later. Of their earlier values, and of
+ * the earlier lists of items, only the most recent remain.
  */
 void declared_add(json_t *declared, const json_t *definition);
 /* Returns whether such a definition has patterns of files to return. */

@@ -501,6 +501,7 @@ definition_list_own(const struct definition *definition)
 	json_t *own = json_pack("[O* O* O*]", definition->changes, definition->task,
 	    json_object_get(definition->job, "defaults"));
 
+	add_value(own, json_pack("{sO*}", "given_env", json_object_get(definition->changes, "env")));
 	if (!is_kept_pipe(definition, "each"))
 		json_array_append(own, json_object_get(definition->job, "tasks"));
 	if (!is_kept_pipe(definition, "env-file"))
