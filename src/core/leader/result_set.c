@@ -219,6 +219,21 @@ on_sampled(struct tree *tree, struct read *read, const struct zk_reply *reply)
 		finish_measurement(tree, set, true);
 }
 
+/* Takes the size that was sampled when the segment was deleted, if all results are alike. Returns whether they are. */
+static bool
+reuse_stamp_size(struct result_set *set)
+{
+	if (set->stat.version != 1 || set->count == 0 || set->count != set->stamp.count || set->label_count > 0)
+		return false;
+	for (struct group_size *group = set->groups; group < set->groups + RESULT_GROUPS; group++) {
+		if (group->count == set->count) {
+			group->mean_bytes = MIN(set->stamp.bytes / set->count, REQUEST_BYTES_MAX);
+			return true;
+		}
+	}
+	return false;
+}
+
 /* Reads the sizes of results at even distances within each group. */
 static void
 start_samples(struct tree *tree, struct result_set *set, const struct listed_result *results)
@@ -292,7 +307,8 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	set->listed_pzxid = reply->stat.pzxid;
 	set->label_count = reply_count_children(reply, NODE_LABEL);
 	count_results(set, results);
-	start_samples(tree, set, results);
+	if (!reuse_stamp_size(set))
+		start_samples(tree, set, results);
 	if (set->samples_left == 0)
 		finish_measurement(tree, set, true);
 }

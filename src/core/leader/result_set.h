@@ -13,7 +13,7 @@
 
 #include "core/leader/sweep.h"
 
-#define RESULT_SAMPLES 8 /* results of each group whose size is read; only the sum over many segments matters */
+#define RESULT_SAMPLES 4 /* results of each group whose size is read; only the sum over many segments matters */
 
 enum set_state {
 	SET_OPEN,     /* the segment accepts tasks; its results are counted, but never removed */
