@@ -66,6 +66,7 @@ enum entry_flag {
 	ENTRY_MEMBER = 4,     /* only the members of a job that select it get it; see manifest_select() */
 	ENTRY_NO_TIME = 8,    /* it gets the time at which it is unpacked */
 	ENTRY_UNCHANGED = 16, /* only in results: the task has left it as it found it */
+	ENTRY_COMPLETE = 32,  /* only for a deletion: the result has all else that the task has created or changed */
 };
 
 /* A part of the contents of a file. */
@@ -88,7 +89,7 @@ struct manifest_entry {
 	 */
 	char checksum[MANIFEST_SHA256_SIZE];
 	char *link;    /* the target of a link, or NULL */
-	char *history; /* only in results: hexadecimal digits that identify the tasks that have changed it, or NULL */
+	char *history; /* only in results: see manifest_merge.h; NULL if no task has changed it */
 
 	/* Where the contents of a file are. With none of these, only its checksum is known. */
 	char *data;   /* in memory */

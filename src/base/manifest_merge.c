@@ -13,6 +13,8 @@
 #include "base/words.h"
 #include "core/util/alloc.h"
 
+#define NO_BASE "0000000000000000"
+
 struct merged_entry {
 	struct manifest_entry entry;
 	int source;
@@ -64,6 +66,67 @@ static const char *
 history_of(const struct manifest_entry *entry)
 {
 	return entry->history ? entry->history : "";
+}
+
+static void
+make_mark(const char *text, char mark[HISTORY_MARK_LEN + 1])
+{
+	char hex[SHA256_TEXT_SIZE];
+
+	sha256_hex(text, strlen(text), hex);
+	memcpy(mark, hex, HISTORY_MARK_LEN);
+	mark[HISTORY_MARK_LEN] = '\0';
+}
+
+void
+history_mark_task(const char *id, char mark[HISTORY_MARK_LEN + 1])
+{
+	make_mark(id, mark);
+}
+
+/* The mode is left out, because zkq changes that of scripts and of shared files. */
+static void
+mark_version(const struct manifest_entry *version, char mark[HISTORY_MARK_LEN + 1])
+{
+	char *text = xasprintf("%c%s", version->type, version->link ? version->link : version->checksum);
+
+	make_mark(text, mark);
+	free(text);
+}
+
+char *
+history_extend(const struct manifest_entry *given, const char *mark)
+{
+	char base[HISTORY_MARK_LEN + 1] = NO_BASE;
+
+	if (given && given->history)
+		return xasprintf("%s%s", given->history, mark);
+	if (given && !(given->flags & ENTRY_EXTERNAL))
+		mark_version(given, base);
+	return xasprintf("%s%s", base, mark);
+}
+
+bool
+history_has_base(const struct manifest_entry *entry)
+{
+	return strlen(history_of(entry)) > HISTORY_MARK_LEN && !has_prefix(entry->history, NO_BASE);
+}
+
+bool
+history_is_based_on(const struct manifest_entry *entry, const struct manifest_entry *version)
+{
+	char mark[HISTORY_MARK_LEN + 1];
+
+	mark_version(version, mark);
+	return has_prefix(history_of(entry), mark);
+}
+
+const char *
+history_get_last_mark(const struct manifest_entry *entry)
+{
+	const size_t len = strlen(history_of(entry));
+
+	return len < HISTORY_MARK_LEN ? "" : entry->history + len - HISTORY_MARK_LEN;
 }
 
 /* If two entries have the same history, the one that a task has touched wins, because it may have a new time. */

@@ -2,8 +2,9 @@
 /*
  * manifest_merge.h: combines the trees that several tasks have returned, which are called sources.
  *
- * The history of an entry has a mark for each task that has changed its path. An entry supersedes another if its
- * history continues the other's, as when its task has received that version, or the other task has left the path alone.
+ * An entry has a history if a task has changed its path. The history begins with a mark for its base, the version that
+ * the user has sent, and has a further mark for each of those tasks. An entry supersedes another if its history
+ * continues the other's, as when its task has received that version, or the other task has left the path alone.
  * Two entries conflict if they differ and neither supersedes the other.
  *
  * The functions may be called from any thread. Those with a report behave as in manifest.h.
@@ -27,6 +28,17 @@ enum entry_order {
 	ORDER_NEWER, /* or equal */
 	ORDER_CONFLICT,
 };
+
+/* Writes the mark of the task with this id. */
+void history_mark_task(const char *id, char mark[HISTORY_MARK_LEN + 1]);
+/* Returns the new history of a path that the task with this mark has changed. given is its old version, or NULL. */
+char *history_extend(const struct manifest_entry *given, const char *mark);
+/* Returns whether an entry is a change of a file in the sender's directory, as opposed to a new file. */
+bool history_has_base(const struct manifest_entry *entry);
+/* Returns whether the base of such an entry has the type, and the contents or target, of a version. */
+bool history_is_based_on(const struct manifest_entry *entry, const struct manifest_entry *version);
+/* Returns the borrowed mark of the last task that has changed an entry, or "". */
+const char *history_get_last_mark(const struct manifest_entry *entry);
 
 /* Returns how an entry relates to another one with its path. */
 enum entry_order manifest_merge_order(const struct manifest_entry *entry, const struct manifest_entry *other);

@@ -299,6 +299,12 @@ attempt_outcome_add_files(struct attempt *attempt, const struct transfer_report 
 	if (transfer->warning[0] && attempt->outcome.state == STATE_DONE)
 		attempt->outcome.reason =
 		    arena_printf(&attempt->arena, "warning: %s", copy_masked(attempt, transfer->warning));
+	if (transfer->damaged[0] && attempt->outcome.state == STATE_DONE) {
+		attempt_outcome_set(attempt, STATE_FAILED, END_RETURN_FAILED);
+		attempt->outcome.reason = arena_printf(&attempt->arena,
+		    "this task or another has changed the shared file %s; use --send for files that tasks change",
+		    copy_masked(attempt, transfer->damaged));
+	}
 	if (!attempt->spec.returns || !report->message[0])
 		return;
 	/* A command that failed is not expected to have written all its files, so ignore a pattern without a match. */

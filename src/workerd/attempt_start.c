@@ -81,6 +81,8 @@ set_confinement(struct attempt *attempt, const struct user *user)
 static bool
 compares_files(const struct task_spec *spec)
 {
+	if (spec->share)
+		return true;
 	return spec->returns && !spec->cwd && (task_has_files(spec) || spec->receive);
 }
 
@@ -231,9 +233,11 @@ attempt_start_packing(struct attempt *attempt, transfer_callback *on_done)
 
 	const struct scratch_directory *directory = attempt->directory;
 	const bool restores = attempt_start_may_pass_on(attempt);
+	const bool checks_shared = attempt->spec.share && attempt->outcome.state == STATE_DONE;
 
 	assert(!attempt->transfer);
-	if (process->error->error || interrupted || !(attempt->spec.returns || reads_output || restores))
+	if (process->error->error || interrupted ||
+	    !(attempt->spec.returns || reads_output || restores || checks_shared))
 		return;
 	const int stager_fd = attempt->spec.returns ? connect_stager(attempt) : 0;
 	attempt->transfer = transfer_start(attempt->host->base,

@@ -6,6 +6,7 @@
 
 #include "workerd/changes.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
@@ -17,7 +18,6 @@
 
 #include "base/manifest_merge.h"
 #include "base/return_pattern.h"
-#include "codec/input.h"
 #include "core/util/alloc.h"
 #include "core/util/array.h"
 #include "workerd/kept.h"
@@ -61,21 +61,40 @@ changes_describe(struct manifest *placed)
 		entry->mtime = file.st_mtim;
 		if (entry->type != ENTRY_LINK)
 			entry->mode = file.st_mode & ACCESSPERMS;
+		entry->inode = entry->type == ENTRY_FILE && file.st_nlink > 1 ? file.st_ino : 0;
 	}
 }
 
+/* The file has the text of the manifest, a NUL, and the inode of each entry. */
 bool
 changes_save_given(struct manifest *placed, int fd, struct manifest_report *report)
 {
-	size_t len;
+	size_t text_len;
 
 	changes_describe(placed);
-	char *text = manifest_format(placed, &len);
+	char *data = manifest_format(placed, &text_len);
+	const size_t size = text_len + 1 + placed->count * sizeof(ino_t);
+
+	data = xrealloc(data, size);
+	for (size_t i = 0; i < placed->count; i++)
+		memcpy(data + text_len + 1 + i * sizeof(ino_t), &placed->entries[i].inode, sizeof(ino_t));
 	errno = ENOSPC; /* the cause of a short write */
-	if (pwrite(fd, text, len, 0) != (ssize_t)len || ftruncate(fd, (off_t)len) != 0)
+	if (pwrite(fd, data, size, 0) != (ssize_t)size || ftruncate(fd, (off_t)size) != 0)
 		manifest_fail(report, MANIFEST_FAILED, "cannot write the list of its files: %s", strerror(errno));
-	free(text);
+	free(data);
 	return report->status == MANIFEST_OK;
+}
+
+static bool
+parse_given(struct manifest *given, const char *data, size_t size, struct manifest_report *report)
+{
+	const size_t text_len = strnlen(data, size);
+
+	if (!manifest_parse(given, data, text_len, report) || size != text_len + 1 + given->count * sizeof(ino_t))
+		return false;
+	for (size_t i = 0; i < given->count; i++)
+		memcpy(&given->entries[i].inode, data + text_len + 1 + i * sizeof(ino_t), sizeof(ino_t));
+	return true;
 }
 
 bool
@@ -85,13 +104,50 @@ changes_load_given(struct manifest *given, int fd, struct manifest_report *repor
 
 	if (size <= 0)
 		return true;
-	char *text = xmalloc((size_t)size);
-	if (pread(fd, text, (size_t)size, 0) == size)
-		manifest_parse(given, text, (size_t)size, report);
-	else
+	char *data = xmalloc((size_t)size);
+
+	if (pread(fd, data, (size_t)size, 0) != size || !parse_given(given, data, (size_t)size, report))
 		manifest_fail(report, MANIFEST_FAILED, "cannot read the list of the files that it was given");
-	free(text);
+	free(data);
 	return report->status == MANIFEST_OK;
+}
+
+static bool
+is_same_time(struct timespec one, struct timespec other)
+{
+	return one.tv_sec == other.tv_sec && one.tv_nsec == other.tv_nsec;
+}
+
+/* A task may replace or remove its own link to a shared file, which harms no other task. */
+static bool
+is_damaged(const struct manifest_entry *given, int directory_fd)
+{
+	struct manifest_entry present;
+	struct stat file;
+
+	if (!given->inode || fstatat(directory_fd, given->path, &file, AT_SYMLINK_NOFOLLOW) != 0)
+		return false;
+	if (file.st_ino != given->inode)
+		return false;
+	if ((uint64_t)file.st_size != given->size)
+		return true;
+	if (is_same_time(file.st_mtim, given->mtime))
+		return false;
+	if (!manifest_read_local(directory_fd, given->path, &present))
+		return true;
+	const bool differs = strcmp(present.checksum, given->checksum) != 0;
+
+	manifest_free_entry(&present);
+	return differs;
+}
+
+const char *
+changes_find_damaged(const struct manifest *given, int directory_fd)
+{
+	EACH_ENTRY (entry, given)
+		if (is_damaged(entry, directory_fd))
+			return entry->path;
+	return NULL;
 }
 
 /* ---- what it has left ---- */
@@ -132,15 +188,6 @@ add_matches(struct scan_paths *paths, const char *pattern)
 		add_path(paths, pattern);
 }
 
-static bool
-covers_any(const char *pattern, const struct manifest *manifest, unsigned except_flags)
-{
-	EACH_ENTRY (entry, manifest)
-		if (!(entry->flags & except_flags) && return_pattern_covers(pattern, entry->path))
-			return true;
-	return false;
-}
-
 static void
 scan_matches(struct changes *changes, char *const *patterns, struct manifest_report *report)
 {
@@ -156,9 +203,9 @@ scan_matches(struct changes *changes, char *const *patterns, struct manifest_rep
 }
 
 static bool
-any_pattern(bool (*matches)(const char *, const char *), char *const *patterns, const char *path)
+is_covered(char *const *patterns, const char *path)
 {
-	while (*patterns && !matches(*patterns, path))
+	while (*patterns && !return_pattern_covers(*patterns, path))
 		patterns++;
 	return *patterns != NULL;
 }
@@ -186,7 +233,7 @@ add_deletions(struct manifest *tree, const struct manifest *given, char *const *
 
 	EACH_ENTRY (old, given)
 		if (!manifest_find(&(struct manifest){ .entries = tree->entries, .count = scanned }, old->path) &&
-		    any_pattern(return_pattern_covers, patterns, old->path) && is_gone(old->path))
+		    is_covered(patterns, old->path) && is_gone(old->path))
 			manifest_add(tree, &(struct manifest_entry){ .path = old->path, .type = ENTRY_DELETED });
 	manifest_sort(tree, report);
 }
@@ -196,8 +243,7 @@ static void
 compare_entry(struct manifest_entry *entry, const struct manifest_entry *old, const char *mark, contents_fn *on_data,
     struct manifest_report *report)
 {
-	const bool has_old_time =
-	    old && entry->mtime.tv_sec == old->mtime.tv_sec && entry->mtime.tv_nsec == old->mtime.tv_nsec;
+	const bool has_old_time = old && is_same_time(entry->mtime, old->mtime);
 
 	if (old && old->type == ENTRY_FILE && entry->type == ENTRY_FILE && entry->size == old->size) {
 		struct stat file;
@@ -210,38 +256,51 @@ compare_entry(struct manifest_entry *entry, const struct manifest_entry *old, co
 			manifest_read_contents(entry, NULL, on_data, NULL, report);
 	}
 	if (!old || !manifest_same(entry, old)) {
-		entry->history = xasprintf("%s%s", old && old->history ? old->history : "", mark);
+		entry->history = history_extend(old, mark);
 		return;
 	}
 	entry->history = xstrdup(old->history);
+	entry->flags |= old->flags & ENTRY_EXTERNAL;
 	/* The time of a directory changes with its entries, even with temporary ones. */
 	if (entry->type == ENTRY_DIRECTORY || entry->type == ENTRY_DELETED || has_old_time)
-		entry->flags |= ENTRY_UNCHANGED | (old->flags & ENTRY_EXTERNAL);
+		entry->flags |= ENTRY_UNCHANGED;
 }
 
-/* A file that is not from the sender's directory is not part of "." either. */
+/*
+ * An untouched file that was sent from another directory is not part of the sender's ".". Such a script, which the user
+ * has not asked to send, does not match a wildcard either.
+ */
 static bool
-is_returned(const struct manifest_entry *entry, char *const *patterns)
+is_returned(const struct manifest_entry *entry, const struct manifest *given, char *const *patterns)
 {
-	if (!(entry->flags & ENTRY_UNCHANGED))
+	if (!(entry->flags & ENTRY_UNCHANGED) || !(entry->flags & ENTRY_EXTERNAL))
 		return true;
-	for (; *patterns; patterns++)
-		if (return_pattern_names(*patterns, entry->path) &&
-		    !(entry->flags & ENTRY_EXTERNAL && return_pattern_names(*patterns, "")))
+	const struct manifest_entry *old = manifest_find(given, entry->path);
+
+	assert(old);
+	if (old->flags & ENTRY_RECEIVED)
+		return true;
+	for (; *patterns; patterns++) {
+		if (return_pattern_names(*patterns, ""))
+			continue;
+		if (return_pattern_names(*patterns, entry->path))
 			return true;
+		if (!(old->flags & ENTRY_PROGRAM) && return_pattern_covers(*patterns, entry->path))
+			return true;
+	}
 	return false;
 }
 
-/* Removes the untouched entries that only a wildcard matches, except for the directories of the others. */
+/* Removes the entries that are not returned, except for the directories of the others. */
 static void
-drop_untouched(struct manifest *tree, char *const *patterns)
+drop_external(struct manifest *tree, const struct manifest *given, char *const *patterns)
 {
 	struct manifest_entry *const end = tree->entries + tree->count, *kept = end;
 
 	for (size_t i = tree->count; i-- > 0;) {
 		struct manifest_entry *entry = &tree->entries[i];
 
-		if (is_returned(entry, patterns) || (kept < end && path_is_within(kept->path, entry->path)))
+		if (is_returned(entry, given, patterns) || (kept < end && path_is_within(kept->path, entry->path)))
 			*--kept = *entry;
 		else
 			manifest_free_entry(entry);
@@ -250,18 +309,78 @@ drop_untouched(struct manifest *tree, char *const *patterns)
 	memmove(tree->entries, kept, tree->count * sizeof *kept);
 }
 
-/* "." also matches an empty directory. */
+/* "." also matches an empty directory. A deletion is no match, because the file may have got another name. */
 static void
 check_pattern(struct changes *changes, const char *pattern)
 {
-	const bool has_entries = covers_any(pattern, &changes->tree, 0);
+	bool has_file = false, has_change = false;
 
-	if (has_entries || return_pattern_names(pattern, ""))
+	EACH_ENTRY (entry, &changes->tree) {
+		if (!return_pattern_covers(pattern, entry->path))
+			continue;
+		has_file |= entry->type != ENTRY_DELETED;
+		has_change |= !(entry->flags & ENTRY_UNCHANGED);
+		if (has_file && has_change)
+			break;
+	}
+	if (has_file || return_pattern_names(pattern, "")) {
 		changes->has_match = true;
-	else if (!changes->unmatched)
+	} else if (!changes->unmatched) {
 		changes->unmatched = pattern;
-	if (has_entries && !changes->untouched && !covers_any(pattern, &changes->tree, ENTRY_UNCHANGED))
+		changes->is_unmatched_deleted = has_change;
+	}
+	if (has_file && !has_change && !changes->untouched)
 		changes->untouched = pattern;
+}
+
+/* ---- deletions ---- */
+
+/* To replace a file by a link or a directory is to delete it, too. */
+static bool
+removes_file(const struct manifest_entry *entry, const struct manifest *given)
+{
+	const struct manifest_entry *old = manifest_find(given, entry->path);
+
+	return old && old->type != ENTRY_DELETED && old->type != entry->type;
+}
+
+/* Returns whether the tree has all files that the task has created or changed. May set changes->omitted. */
+static bool
+is_complete(struct changes *changes, const struct manifest *given, const char *mark)
+{
+	struct scan_options options = { 0 };
+	struct manifest_report report = { 0 };
+	struct manifest all = { 0 };
+
+	manifest_scan(&all, &(struct scan_path){ .path = "." }, 1, &options, &report);
+	EACH_ENTRY (entry, &all) {
+		if (entry->type == ENTRY_DIRECTORY || manifest_find(&changes->tree, entry->path))
+			continue;
+		const struct manifest_entry *old = manifest_find(given, entry->path);
+
+		compare_entry(entry, old, mark, changes->on_data, &report);
+		if (!manifest_same(entry, old)) {
+			snprintf(changes->omitted, sizeof changes->omitted, "%s", entry->path);
+			break;
+		}
+	}
+	manifest_free(&all);
+	return report.status == MANIFEST_OK && !changes->omitted[0];
+}
+
+/* The contents of a deleted file may live on in any other, so the client must know whether it gets all of those. */
+static void
+mark_deletions(struct changes *changes, const struct manifest *given, const char *mark)
+{
+	bool has_deletion = false;
+
+	EACH_ENTRY (entry, &changes->tree)
+		has_deletion |= removes_file(entry, given);
+	if (!has_deletion || !is_complete(changes, given, mark))
+		return;
+	EACH_ENTRY (entry, &changes->tree)
+		if (removes_file(entry, given))
+			entry->flags |= ENTRY_COMPLETE;
 }
 
 bool
@@ -269,17 +388,17 @@ changes_find(struct changes *changes, const struct manifest *given, const char *
     struct manifest_report *report)
 {
 	struct manifest *tree = &changes->tree;
-	char mark[SHA256_HEX_SIZE];
+	char mark[HISTORY_MARK_LEN + 1];
 
-	sha256_hex(id, strlen(id), mark);
-	mark[HISTORY_MARK_LEN] = '\0';
+	history_mark_task(id, mark);
 	scan_matches(changes, patterns, report);
 	add_deletions(tree, given, patterns, report);
 	EACH_ENTRY (entry, tree)
 		compare_entry(entry, manifest_find(given, entry->path), mark, changes->on_data, report);
 	for (char *const *pattern = patterns; *pattern; pattern++)
 		check_pattern(changes, *pattern);
+	mark_deletions(changes, given, mark);
 	if (tree->count > 0)
-		drop_untouched(tree, patterns);
+		drop_external(tree, given, patterns);
 	return report->status == MANIFEST_OK;
 }

@@ -132,8 +132,15 @@ static void
 describe_omissions(const struct changes *changes, struct transfer_report *report)
 {
 	if (changes->unmatched && !report->files.left_out)
-		snprintf(report->files.message, sizeof report->files.message, "no file matches '%.300s'",
-		    changes->unmatched);
+		snprintf(report->files.message, sizeof report->files.message, "no file matches '%.300s'%s",
+		    changes->unmatched,
+		    changes->is_unmatched_deleted
+			? ", which the task has deleted or renamed; return its directory or its new name"
+			: "");
+	if (changes->omitted[0])
+		snprintf(report->warning, sizeof report->warning,
+		    "the task has deleted files, and has created or changed %.100s, which is not returned",
+		    changes->omitted);
 	if (changes->scan.special_count)
 		snprintf(report->warning, sizeof report->warning,
 		    "%.100s is a socket, a pipe or a device, and was not returned", changes->scan.special);

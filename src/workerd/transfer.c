@@ -221,16 +221,38 @@ unpack_inline(int directory_fd, struct manifest *placed, struct manifest_report 
 	place_tree(&selected, directory_fd, placed, report);
 }
 
-/* Writes a tree that another task has returned, and appends its entries to received. */
+/* A version that no task has changed may be older than the sent one, as after a correction. */
+static bool
+yields_to_sent(const struct manifest_entry *entry, const struct manifest *sent)
+{
+	if (entry->history)
+		return false;
+	const struct manifest_entry *own = manifest_find(sent, entry->path);
+
+	/* An equal version may bring a new time. */
+	return own && !manifest_same(own, entry);
+}
+
+/* Writes a tree that another task has returned, and appends the entries that it has used to received. */
 static void
-unpack_received(const struct transfer_object *object, int directory_fd, struct manifest *received,
-    struct manifest_report *report)
+unpack_received(const struct transfer_object *object, int directory_fd, const struct manifest *sent,
+    struct manifest *received, struct manifest_report *report)
 {
 	struct manifest manifest = { 0 };
 
-	if (receive_tree(object, &manifest, report) && manifest_unpack(&manifest, directory_fd, &feed_source, report))
-		EACH_ENTRY (entry, &manifest)
-			manifest_add(received, entry)->flags = 0;
+	receive_tree(object, &manifest, report);
+	EACH_ENTRY (entry, &manifest) {
+		if (report->status != MANIFEST_OK)
+			break;
+		if (!yields_to_sent(entry, sent)) {
+			manifest_unpack(&(struct manifest){ .entries = entry, .count = 1 }, directory_fd, &feed_source,
+			    report);
+			manifest_add(received, entry)->flags = ENTRY_RECEIVED | (entry->flags & ENTRY_EXTERNAL);
+		} else if (entry->type == ENTRY_FILE) {
+			/* The stream has its contents nevertheless. */
+			manifest_read_contents(entry, &feed_source, NULL, NULL, report);
+		}
+	}
 	manifest_free(&manifest);
 }
 
@@ -258,7 +280,7 @@ unpack(struct transfer_report *result)
 		unpack_object(&object, directory_fd, &placed, report);
 	unpack_inline(directory_fd, &placed, report);
 	for (; more && !report->status; more = !report->status && next_object(&object))
-		unpack_received(&object, directory_fd, &received, report);
+		unpack_received(&object, directory_fd, &placed, &received, report);
 	if (received.count > 0 && manifest_sort(&received, report))
 		manifest_overlay(&placed, &received);
 	manifest_finish_directories(&placed, directory_fd);
@@ -318,10 +340,30 @@ prepend_file_end(struct transfer_report *report, const char *path)
 }
 
 static void
+check_shared_files(struct transfer_report *report)
+{
+	const int directory_fd = open(current.strings[STRING_SCRATCH], O_PATH | O_DIRECTORY);
+	struct manifest given = { 0 };
+
+	if (directory_fd < 0)
+		return;
+	if (changes_load_given(&given, current.fds[TRANSFER_GIVEN], &(struct manifest_report){ 0 })) {
+		const char *path = changes_find_damaged(&given, directory_fd);
+
+		snprintf(report->damaged, sizeof report->damaged, "%s", path ? path : "");
+	}
+	manifest_free(&given);
+	close(directory_fd);
+}
+
+static void
 collect(struct transfer_report *report)
 {
 	char **strings = current.strings;
+	const bool is_in_scratch = strcmp(strings[STRING_DIRECTORY], strings[STRING_SCRATCH]) == 0;
 
+	if (current.share[0])
+		check_shared_files(report);
 	prepend_file_end(report, strings[STRING_STDERR]);
 	if (strcmp(strings[STRING_STDOUT], strings[STRING_STDERR]) != 0)
 		prepend_file_end(report, strings[STRING_STDOUT]);
@@ -329,7 +371,7 @@ collect(struct transfer_report *report)
 		pack_files(&(struct pack_conf){ .id = strings[STRING_ID],
 			       .patterns = strings + STRING_LIST,
 			       .share = current.share,
-			       .given_fd = current.fds[TRANSFER_GIVEN],
+			       .given_fd = is_in_scratch ? current.fds[TRANSFER_GIVEN] : -1,
 			       .stager_fd = current.fds[TRANSFER_FEED],
 			       .file_fd = current.fds[TRANSFER_FILE],
 			       .on_data = note_progress },
@@ -565,6 +607,7 @@ read_reply(struct transfer *transfer, unsigned state)
 		return false;
 	report->files.message[sizeof report->files.message - 1] = '\0';
 	report->warning[sizeof report->warning - 1] = report->sha256[sizeof report->sha256 - 1] = '\0';
+	report->damaged[sizeof report->damaged - 1] = '\0';
 	report->out_of_memory = false;
 	return report->tail_len <= sizeof report->tail && report->files.status <= MANIFEST_FAILED &&
 	    report->bytes <= INT64_MAX && (!report->bytes || sha256_ok(report->sha256));
@@ -741,7 +784,7 @@ static int
 choose_timeout(const struct transfer_conf *conf)
 {
 	if (conf->kind == TRANSFER_COLLECT)
-		return conf->patterns || conf->fds[TRANSFER_RECORD] > 0 ? PACK_POLLS : TAIL_POLLS;
+		return conf->patterns || conf->share || conf->fds[TRANSFER_RECORD] > 0 ? PACK_POLLS : TAIL_POLLS;
 	return conf->kind == TRANSFER_UNPACK ? UNPACK_POLLS : REMOVE_POLLS;
 }
 

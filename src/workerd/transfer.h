@@ -46,6 +46,7 @@ struct transfer_report {
 	char sha256[SHA256_HEX_SIZE]; /* with bytes: files_sha256 */
 	uint8_t in_store;             /* not 0 if the store has taken all returned files */
 	char warning[256];            /* about the returned files, or "" */
+	char damaged[256];            /* a shared file that has changed while the task ran, or "" */
 	char tail[TAIL_OTHER_BYTES];  /* the end of the concatenated output files, not masked */
 	size_t tail_len;
 	uint64_t unpacked_bytes; /* the size of the files in a new directory */

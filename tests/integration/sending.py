@@ -218,9 +218,14 @@ class Kept(unittest.TestCase):
         client.zkq("queue", "create", "other")
         for options in ["--share=ref", "-Qother"], ["--send=ref"]:
             self.assertNotIn(inode, [one[0] for one in self.show(*options)])
-        for change in "chmod u+w ref", "chmod u+w ref; echo >>ref; chmod u-w ref", "chmod u+w ref; echo 1<>ref; chmod u-w ref":
+        for change in "touch ref", "chmod u+w ref":
             seen = self.show("--share=ref", "--array=1-3", "--max-running=1", then=change)
             self.assertEqual({one[1:] for one in seen}, {("444", checksum)}, change)
+        for change, options in ("echo >>ref", []), ("echo 1<>ref", ["--chdir=/"]):
+            text = 'cd "$ZKQ_SCRATCH"; %s; chmod u+w ref; %s; chmod u-w ref' % (self.SHOW, change)
+            done = client.zkq("run", "--share=ref", "--array=1-3", "--max-running=1", *options, "--shell", text, code=125)
+            self.assertEqual([line.split(" ", 2)[1:] for line in done.stdout.splitlines()], [["444", checksum]] * 3)
+            self.assertRegex(done.stderr, "3 FAILED .*has changed the shared file ref")
         self.assertIn("use send", client.zkq("run", "--share={}", "--array=1", "true", code=125).stderr)
 
     def test_replaced_shared_file_stays_writable(self):

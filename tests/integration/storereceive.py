@@ -145,13 +145,13 @@ class Receive(unittest.TestCase):
         source = client.submit("--return=.", "--shell", "mkdir other; echo echo forged >other/job.sh; ln -s other bin")
         self.assert_never_starts(client.submit("--receive", source, "bin/job.sh"), "bin.*script")
 
-    def test_wildcards_pass_on_only_touched_files(self):
+    def test_wildcards_pass_on_untouched_files(self):
         client = self.client
         for name in "part.sh", "part.stamp", "parts/old", "past/old", "x[1]":
             client.write(name, "sent\n")
         source = client.submit("--send=.", "--return=p*", "--return=x[1]", "--shell", "touch part.stamp part1 parts/new")
         done = client.zkq("run", "--receive", source, "--shell", "find * | LC_ALL=C sort")
-        self.assertEqual(done.stdout.split(), ["part.stamp", "part1", "parts", "parts/new", "x[1]"])
+        self.assertEqual(done.stdout.split(), "part.sh part.stamp part1 parts parts/new parts/old past past/old x[1]".split())
         for pattern in "p*", "part.sh":
             self.assertIn("has not touched", client.zkq("run", "--send=.", "--return", pattern, "true").stderr)
             client.zkq("run", "--receive=last", "true")

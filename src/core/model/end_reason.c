@@ -14,7 +14,7 @@ static const struct {
 	[END_TIME_LIMIT] = { "TimeLimit", "timeout" },
 	[END_OUT_OF_MEMORY] = { "OutOfMemory", "out of memory" },
 	[END_CANNOT_EXECUTE] = { "CannotExecute", "the command could not be executed" },
-	[END_RETURN_FAILED] = { "ReturnFailed", "the returned files or the result file could not be saved" },
+	[END_RETURN_FAILED] = { "ReturnFailed", "its result could not be saved, or a shared file has changed" },
 	[END_ORPHANS_KILLED] = { "OrphansKilled",
 	    "the processes that it left running were killed; let systemd start the daemon, with systemctl or "
 	    "systemd-run" },

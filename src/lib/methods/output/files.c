@@ -138,6 +138,10 @@ describe_entry(const struct manifest_entry *entry)
 	put_string(item, "history", entry->history);
 	if (entry->flags & ENTRY_UNCHANGED)
 		put_bool(item, "unchanged", true);
+	if (entry->flags & ENTRY_EXTERNAL)
+		put_bool(item, "external", true);
+	if (entry->flags & ENTRY_COMPLETE)
+		put_bool(item, "complete", true);
 	return item;
 }
 
