@@ -9,6 +9,7 @@
 #include <fnmatch.h>
 #include <glob.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/manifest.h"
 
@@ -44,4 +45,17 @@ return_patterns_cover(const json_t *patterns, size_t first, const char *path)
 		    return_pattern_covers(json_string_value(pattern), path))
 			return true;
 	return false;
+}
+
+void
+return_pattern_generalize(char *pattern)
+{
+	for (char *start = strchr(pattern, '{'); start; start = strchr(start, '{')) {
+		char *end = strchr(start, '}');
+
+		if (!end)
+			return;
+		*end = '*';
+		memmove(start, end, strlen(end) + 1);
+	}
 }

@@ -13,3 +13,5 @@ bool return_pattern_covers(const char *pattern, const char *path);
 bool return_pattern_names(const char *pattern, const char *path);
 /* Returns whether one of an array of patterns, from position first on, covers a path. The array may be untrusted. */
 bool return_patterns_cover(const json_t *patterns, size_t first, const char *path);
+/* Replaces each replacement string, such as {}, by a wildcard. */
+void return_pattern_generalize(char *pattern);

@@ -22,6 +22,7 @@ libcli_a_SOURCES = \
 	%D%/common/ids.c %D%/common/ids.h \
 	%D%/common/line_reader.c %D%/common/line_reader.h \
 	%D%/common/local_files.c %D%/common/local_files.h \
+	%D%/common/local_inputs.c %D%/common/local_inputs.h \
 	%D%/common/number.c %D%/common/number.h \
 	%D%/common/output_stream.c %D%/common/output_stream.h \
 	%D%/common/print.c %D%/common/print.h \
@@ -54,7 +55,9 @@ libcli_a_SOURCES = \
 	%D%/returned/apply.c \
 	%D%/returned/declared.c %D%/returned/declared.h \
 	%D%/returned/delivery.h \
+	%D%/returned/edits.c %D%/returned/edits.h \
 	%D%/returned/fetch.c %D%/returned/fetch.h \
+	%D%/returned/path_list.c %D%/returned/path_list.h \
 	%D%/returned/permit.c %D%/returned/permit.h \
 	%D%/returned/plan.c \
 	%D%/returned/returned.c %D%/returned/returned.h \

@@ -91,6 +91,7 @@ EXTRA_DIST += \
 	%D%/leakcheck.py \
 	%D%/lease.py \
 	%D%/localinputs.py \
+	%D%/localretry.py \
 	%D%/localrun.py \
 	%D%/logins.py \
 	%D%/logs.py \

@@ -175,6 +175,10 @@ class Step:
     def is_excluded(self, name):
         return self.exclude in name.split("/")
 
+    def is_requested(self, name):
+        return is_covered(name, self.patterns) and (self.how == "get" or not self.is_excluded(name)
+                                                    or self.exclude in self.patterns and is_below(name, self.exclude))
+
     def choose_operations(self):
         """Unless members may collide, each gets the operations on its own files."""
         commands, owners = self.spec["commands"], {}
@@ -192,7 +196,7 @@ class Step:
         # zkq follows a link that the command line names.
         if self.send == "d" and getattr(self.before.get("d"), "type", "link") == "link":
             self.send = None
-        if getattr(self.before.get("out"), "type", None) == "link" or self.form == "pipeline" and "*" in "".join(self.patterns):
+        if getattr(self.before.get("out"), "type", None) == "link":
             self.patterns = (".",)
         self.items = [name for name, entry in sorted(self.before.items()) if entry.type == "file" and "/" not in name]
         del self.items[len(self.commands):]
@@ -291,14 +295,37 @@ class Step:
         """Returns why zkq may refuse the changes of a member, whatever the others do."""
         for name, entry in changes.items():
             old = None if name in sent else self.edited.get(name)
-            if entry and old and self.is_excluded(name):
-                return "an excluded file would be replaced"
             if entry and old and old.type != entry.type and (old.type, entry.type) != ("file", "link"):
                 return "a file that was not sent has another type"
             if entry and entry.type != "directory" and any(
                     one != name and is_below(one, name) and one not in sent for one in self.edited):
                 return "a replaced directory has files that were not sent"
         return None
+
+    def find_doubtful_deletion(self, sent, left):
+        """Returns why zkq may keep a file that a member has deleted. It must not keep one without an error."""
+        changes = find_changes(sent, left)
+        deleted = [name for name, entry in changes.items()
+                   if name in sent and self.is_requested(name) and (not entry or entry.type != sent[name].type)]
+        if not deleted:
+            return None
+        if self.form == "pipeline":
+            return "a pipeline deletes a file"
+        if not all(is_covered(os.path.dirname(name) or ".", [one for one in self.patterns if "*" not in one]) for name in deleted):
+            return "a file is deleted whose directory is not returned"
+        if not all(self.is_requested(name) for name, entry in changes.items() if entry):
+            return "a file is deleted, and only a part of the result is returned"
+        return None
+
+    def check_nothing_is_lost(self, found):
+        """A member may have moved a file. Then it must not disappear unless its new name has arrived."""
+        for name, old in self.edited.items():
+            if old.type != "file" or not old.value or getattr(found.get(name), "type", None) == "file":
+                continue
+            deleters = [left for sent, left in self.members if name in sent and getattr(left.get(name), "type", None) != "file"]
+            if all(any(entry[:2] == old[:2] for entry in find_changes(self.before, left).values() if entry) for left in deleters):
+                if not any(entry[:2] == old[:2] for entry in found.values()):
+                    raise Wrong("the only copy of a file was deleted", name)
 
     def find_bad_link(self, changes, left):
         for name, entry in changes.items():
@@ -327,7 +354,7 @@ class Step:
         if not reason:
             raise Wrong("ordinary work was refused")
         self.trial.refused(reason)
-        if "create it with ln -s" not in done.stderr:
+        if not re.search("create it with ln -s|delete the files yourself", done.stderr):
             self.follow_advice(done)
         for name in found.keys() | self.edited.keys():
             old, versions = self.edited.get(name), [changes[name] for changes in members if name in changes]
@@ -359,28 +386,26 @@ class Step:
     def check_times_and_strays(self, done, found):
         (sent, left), = self.members
         for name, entry in left.items():
-            if (is_covered(name, self.patterns) and self.before.get(name) == self.edited.get(name) and not self.edits
+            if (self.is_requested(name) and self.before.get(name) == self.edited.get(name) and not self.edits
                     and name in found and found[name].time != entry.time):
                 raise Wrong("a file has another time", name, entry, found[name])
         strays = [name for name, entry in found.items() if name not in sent and name not in left and entry.type != "directory"
-                  and is_covered(name, self.patterns) and getattr(left.get(os.path.dirname(name)), "type", None) == "directory"
+                  and self.is_requested(name) and getattr(left.get(os.path.dirname(name)), "type", None) == "directory"
                   and self.is_excluded(name) == self.is_excluded(os.path.dirname(name))]
         if strays and not any(name.partition("/")[0] in done.stderr for name in strays):
             raise Wrong("a file remains in a returned directory without a message", strays)
 
     def check_get(self, done, members, reason):
-        """Files that a wildcard matches may be missing if they have not changed."""
         if done.returncode != 0:
             if not reason:
                 raise Wrong("ordinary work was refused")
             return self.trial.refused(reason)
         found = read_tree(self.directory / "got") if (self.directory / "got").exists() else {}
-        literal = [one for one in self.patterns if "*" not in one]
         for name in {*found, *(name for _, left in self.members for name in left)}:
             versions = [changes[name] for changes in members if name in changes]
             if not versions:
                 versions = [left[name] for _, left in self.members if name in left and is_covered(name, self.patterns)]
-                versions += [None] * (not is_covered(name, literal))
+                versions += [None] * (not is_covered(name, self.patterns))
             if None in versions and getattr(found.get(name), "type", None) == "directory":
                 continue
             if not any(self.has_arrived(name, one, found.get(name), None) for one in versions):
@@ -391,8 +416,9 @@ class Step:
 
     def check(self, done):
         found, user = read_tree(self.local), find_changes(self.before, self.edited)
-        members = [{name: entry for name, entry in find_changes(sent, left).items() if is_covered(name, self.patterns)}
+        members = [{name: entry for name, entry in find_changes(sent, left).items() if self.is_requested(name)}
                    for sent, left in self.members]
+        self.check_nothing_is_lost(found)
         if self.how in ("run", "submit", "cron") and done.stdout and sorted(done.stdout.splitlines()) != sorted(self.listing):
             raise Wrong("the task has seen other files", set(done.stdout.splitlines()) ^ set(self.listing))
         for name, entry in user.items():
@@ -412,6 +438,7 @@ class Step:
         else:
             reasons += [self.find_obstacle(sent, changes) for (sent, _), changes in zip(self.members, members)]
             reasons += [self.find_bad_link(changes, left) for (_, left), changes in zip(self.members, members)]
+            reasons += [self.find_doubtful_deletion(sent, left) for sent, left in self.members]
             # zkq has no checksum of a file that was not sent, so it cannot tell a new time from new contents.
             reasons += ["the user has touched a file that was not sent" for (sent, _), changes in zip(self.members, members)
                         for name in changes if name not in sent and self.before.get(name) != self.edited.get(name)

@@ -27,7 +27,7 @@ def sha256(data):
 
 
 def deleted(path):
-    return "x - 0 0.000000000 0 - %s %s" % ("1" * 16, path)
+    return "x c 0 0.000000000 0 - %s %s" % ("1" * 16, path)
 
 
 def regular(path, data, mode=0o644):
@@ -230,14 +230,14 @@ class WriteBack(unittest.TestCase):
     def test_excluded_files_are_no_leftovers(self):
         client = self.new_client(".venv/python", "src/cache/a", "out/old")
         done = client.zkq("run", "--send=.", "--return=.", "--exclude=.venv", "--exclude=cache", "--exclude=out",
-                          "--shell", "mkdir out; touch out/new")
+                          "--return=out", "--shell", "mkdir out; touch out/new")
         self.assertIn("not part of the result: out/old;", done.stderr)
 
     def test_changed_target_of_a_sent_link(self):
         for command in "echo more >>data", "rm data":
             client = self.new_client("real")
             os.symlink("real", client.path("data"))
-            done = client.zkq("run", "--send=data", "--return=data", "--shell", command, code=125)
+            done = client.zkq("run", "--send=data", "--return=.", "--shell", command, code=125)
             self.assertIn("is a symbolic link whose target was sent", done.stderr)
             self.assertEqual(read_files(client.directory), {"data": "real", "real": "real"})
 
@@ -316,7 +316,7 @@ class WriteBack(unittest.TestCase):
 
     @stories.sanitized
     def test_one_layout(self):
-        """After a retry, whose last stage replaces the partial version of a sent file."""
+        """After a retry, whose last stage changes a sent file."""
         client, other = self.new_client("total"), self.new_client()
         fixed = client.directory + ".fixed"
         client.write("p.yaml", """stages:
@@ -325,7 +325,7 @@ class WriteBack(unittest.TestCase):
   sum: {send: total, receive: part, after-any: part, shell: cat part? >total, return: total}
 """ % fixed)
         client.zkq("run", "--file=p.yaml", code=1)
-        self.assertEqual(client.read("total"), "1\n")
+        self.assertEqual(client.read("total"), "total")
         pathlib.Path(fixed).touch()
         os.remove(client.path("p.yaml"))
         shutil.rmtree(client.path("out"))
@@ -350,3 +350,58 @@ class WriteBack(unittest.TestCase):
         self.assertIn("DIR/{}", client.zkq("get", "--force", "last", code=1).stderr)
         client.zkq("get", "--directory=all/{}", "last")
         self.assertEqual(read_files(client.directory), {"same": "1\n", "all/1/same": "1\n", "all/2/same": "2\n"})
+
+    def test_kept_stage_does_not_replace_a_correction(self):
+        """The stage that runs again passes on what the kept one has made of the old file."""
+        client = self.new_client("data", "settings")
+        client.write("p.yaml", """send: .
+stages:
+  first: {shell: echo more >>data, return: .}
+  second: {receive: first, shell: grep fixed settings >report, return: .}
+""")
+        client.zkq("run", "p.yaml", code=1)
+        client.write("settings", "fixed")
+        client.write("data", "corrected")
+        done = client.zkq("retry", "--reread", "--keep-results", "-f", "last", code=125)
+        self.assertIn("data was changed both", done.stderr)
+        self.assertIn("the files of first were passed on", done.stderr)
+        self.assertEqual(client.read("data"), "corrected")
+
+    def test_empty_list_sends_nothing(self):
+        self.assertIn("the input is empty", self.new_client().zkq("run", "--each=-", "--send={}", "cat", "{}", text="").stderr)
+
+    # ---- where files come from ----
+
+    def test_edit_during_the_run_is_newer_than_the_result(self):
+        for stages in "a: {send: source, shell: '%s', return: out}", \
+                      "a: {send: source, shell: '%s', return: out}, b: {receive: a, shell: touch out, return: out}":
+            client = self.new_client("source")
+            command = "printf SOURCE >%s; cp source out" % client.path("source")
+            done = client.zkq("run", "-q", "--file=-", text="stages: {%s}" % (stages % command))
+            self.assertIn("1 sent file: source;", done.stderr)
+            self.assertLess(*(os.stat(client.path(name)).st_mtime_ns for name in ("out", "source")))
+
+    def test_unchanged_input_replaces_only_its_exact_name(self):
+        client, other = self.new_client("list"), self.new_client()
+        other.write("list", "new")
+        for pattern, code, contents in (".", 0, "list"), ("l*", 125, "list"), ("list", 0, "new"):
+            client.zkq("run", "--send=" + other.path("list"), "--return=" + pattern, "true", code=code)
+            self.assertEqual(client.read("list"), contents)
+        client.submit("-w", "--send=.", "--return=*", "touch", "made")
+        client.write("list", "edited")
+        client.zkq("get", "--force", "last")
+        self.assertEqual(read_files(client.directory), {"list": "edited", "made": ""})
+
+    def test_file_elsewhere_changes_nothing_here(self):
+        client = self.new_client("d/f")
+        client.write("sub/d/f", "d/f")
+        fixed = client.directory + ".fixed"
+        client.write("sub/p.yaml", "send: d\nreturn: d\nshell: mv d/f d/g; test -e %s\n" % fixed)
+        client.write("sub/q.yaml", "send: d\nstages: {a: {shell: touch d/f, return: d}, b: {receive: a, shell: ls d >out, return: out}}")
+        before = read_files(client.directory)
+        self.assertIn("cd sub", client.zkq("run", "sub/p.yaml", code=125).stderr)
+        client.zkq("submit", "-w", "sub/p.yaml", code=1)
+        pathlib.Path(fixed).touch()
+        self.assertIn("was sent from the directory of the YAML file", client.zkq("retry", "-f", "last", code=125).stderr)
+        self.assertNotIn("warning", client.zkq("run", "sub/q.yaml").stderr)
+        self.assertEqual(read_files(client.directory), {**before, "out": "f\n"})

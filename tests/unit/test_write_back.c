@@ -45,33 +45,53 @@ check_versions(const struct versions *versions)
 	const bool task_changed = !manifest_same(returned, sent), is_absent = local->type == ENTRY_DELETED;
 
 	if (decision == DECISION_DELETE)
-		ck_assert(is_as_sent && returned->type == ENTRY_DELETED);
+		ck_assert(is_as_sent && returned->type == ENTRY_DELETED && !versions->is_outdated);
 	/* Nothing that the user has changed is replaced. */
 	if (decision == DECISION_WRITE && !is_as_sent)
 		ck_assert(versions->is_untouched || (is_absent && !sent));
 	if (decision == DECISION_WRITE && !is_as_sent && !is_absent && !versions->earlier)
-		ck_assert(!sent && !versions->is_excluded && !versions->is_old);
+		ck_assert(!sent);
+	if (decision == DECISION_WRITE && !versions->earlier)
+		ck_assert(!versions->is_outdated);
 	if (decision == DECISION_WRITE && local->type == returned->type)
 		ck_assert_int_eq(rule_replace_mode(versions, 022) & ~local->mode & 044, 0);
 	/* What only the task has changed is applied, and none of its changes is dropped without a report. */
-	if (task_changed && is_as_sent)
+	if (task_changed && is_as_sent && !versions->is_outdated)
 		ck_assert(decision == DECISION_WRITE || decision == DECISION_DELETE);
 	if (task_changed && decision == DECISION_KEEP)
 		ck_assert(returned->type == ENTRY_DELETED && (is_absent || !sent));
 	if (sent && task_changed && !is_as_sent && !versions->is_untouched && !manifest_same(returned, local))
-		ck_assert_int_eq(decision, DECISION_CONFLICT);
-	if (!task_changed && !versions->earlier)
+		ck_assert(decision == DECISION_CONFLICT || (versions->is_outdated && decision == DECISION_PRESENT));
+	if (!task_changed && !versions->earlier && !versions->is_outdated)
 		ck_assert(decision == DECISION_KEEP || decision == DECISION_TOUCH);
-	ck_assert_int_ne(rule_download(returned, local, true), DECISION_DELETE);
-	ck_assert(is_absent || rule_download(returned, local, false) != DECISION_WRITE);
+	ck_assert_int_ne(rule_download(versions, true), DECISION_DELETE);
+	ck_assert(is_absent || rule_download(versions, false) != DECISION_WRITE);
+}
+
+/* A file that no task has changed replaces another only by its exact name, and never the user's edit of it. */
+static void
+check_unchanged(struct versions versions, unsigned flags)
+{
+	struct manifest_entry returned = *versions.returned;
+
+	if (returned.type == ENTRY_DELETED || versions.local->type == ENTRY_DELETED || versions.earlier)
+		return;
+	returned.history = NULL;
+	returned.flags = flags;
+	versions.returned = &returned;
+	if (rule_write_back(&versions) == DECISION_WRITE)
+		ck_assert(versions.is_named && versions.is_untouched && !versions.sent);
+	if (rule_download(&versions, true) == DECISION_WRITE)
+		ck_assert(versions.is_named);
 }
 
 START_TEST(test_all_versions)
 {
 	for (int number = 0;; number++) {
-		struct versions versions = {
-			.is_untouched = number & 1, .is_excluded = number & 2, .is_old = number & 4
-		};
+		struct versions versions = { .is_untouched = number & 1,
+			.is_named = number & 2,
+			.is_outdated = number & 4,
+			.is_from_here = true };
 		int rest = number / 8;
 
 		versions.sent = take_entry(&rest, true);
@@ -81,6 +101,8 @@ START_TEST(test_all_versions)
 		if (rest > 0)
 			break;
 		check_versions(&versions);
+		check_unchanged(versions, 0);
+		check_unchanged(versions, ENTRY_UNCHANGED | ENTRY_EXTERNAL);
 	}
 }
 END_TEST

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/exit_codes.h"
+#include "cli/common/local_inputs.h"
 #include "core/util/alloc.h"
 
 static json_t *roots;
@@ -59,6 +60,8 @@ local_is_permitted(const char *path)
 int
 local_open(const char *path, int flags)
 {
+	if (path && !(flags & O_PATH))
+		local_inputs_add(path);
 	if (path)
 		return confine_open(confined ? roots : NULL, path, flags);
 	errno = EXDEV;

@@ -335,6 +335,8 @@ cmd_cron_run(int argc, char **argv)
 		follow_print_id(id, follow);
 	fflush(stdout);
 	last_id_save(settings.zk, settings.root, id);
+	if (json_object_size(permit_get_declared()) > 0)
+		permit_save_try(id, false);
 	cli_accepted();
 	if (!wait_for && !follow)
 		return EXIT_OK;

@@ -18,6 +18,7 @@
 
 #include "base/confine.h"
 #include "base/exit_codes.h"
+#include "base/manifest_merge.h"
 #include "cli/common/task_view.h"
 #include "cli/returned/delivery.h"
 #include "cli/returned/fetch.h"
@@ -38,6 +39,7 @@ struct work {
 	struct delivery *delivery;
 	int error; /* the first errno, or 0 */
 	const char *failed_path;
+	bool has_deletions;
 
 	/* The download: */
 	struct change *current; /* the file that the next bytes belong to */
@@ -223,6 +225,25 @@ create_temporary(struct work *work, struct change *change)
 	return fd;
 }
 
+/* Some file systems cannot sync, and report that with EINVAL. */
+static bool
+sync_file(int fd)
+{
+	return fsync(fd) == 0 || errno == EINVAL;
+}
+
+/* A crash of the machine must not take both a sent file and the file that it has become. */
+static void
+close_temporary(struct work *work)
+{
+	const struct change *change = work->current;
+
+	if (work->has_deletions || history_has_base(change->entry))
+		check(work, change, sync_file(work->fd));
+	check(work, change, close(work->fd) == 0);
+	work->current++;
+}
+
 /* Closes the files that are complete, and opens the next one that needs data, unless there is none. */
 static void
 advance(struct work *work)
@@ -231,7 +252,7 @@ advance(struct work *work)
 
 	while (work->left == 0 && !work->error) {
 		if (work->fd >= 0)
-			check(work, work->current++, close(work->fd) == 0);
+			close_temporary(work);
 		work->fd = -1;
 		while (work->current < end && !writes(work->current, ENTRY_FILE))
 			work->current++;
@@ -314,6 +335,7 @@ prepare(struct work *work)
 		if (!manifest_check_entry(change->entry, &report))
 			return cli_fail(EXIT_IO, "OutputIncomplete", delivery->id, false,
 			    "%s: %s, so nothing was written", TASK_ID(delivery->ended), report.message);
+		work->has_deletions |= change_is_deletion(change);
 		if (change->decision != DECISION_WRITE)
 			continue;
 		const char *path = change->entry->path, *slash = strrchr(path, '/');
@@ -461,6 +483,19 @@ apply_change(struct work *work, struct change *change)
 	close_if_open(parent);
 }
 
+/* Makes the new name of a written file durable. */
+static void
+sync_parent(struct work *work, const struct change *change)
+{
+	const char *name;
+	const int parent = open_parent(work, change, &name);
+	const int fd = openat(parent, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+	check(work, change, fd >= 0 && sync_file(fd));
+	close_if_open(fd);
+	close_if_open(parent);
+}
+
 static void
 apply_all(struct work *work)
 {
@@ -470,6 +505,9 @@ apply_all(struct work *work)
 		if (change->decision == DECISION_TOUCH ||
 		    (change->decision == DECISION_WRITE && change->local.type != ENTRY_DIRECTORY))
 			apply_change(work, change);
+	EACH_CHANGE (change, work->delivery)
+		if (work->has_deletions && change->is_done && change->decision == DECISION_WRITE)
+			sync_parent(work, change);
 	/* The deletions come last, and only if no file is missing that the task may have renamed them to. */
 	bool is_complete = !work->error;
 	EACH_CHANGE (change, work->delivery)

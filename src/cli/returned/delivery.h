@@ -20,6 +20,7 @@ struct place {
 struct change {
 	const struct manifest_entry *entry;
 	const struct manifest_entry *earlier; /* as in struct versions; set by the caller */
+	const struct timespec *submitted;     /* if an earlier try has made the entry, its start; likewise */
 	bool is_decided;                      /* the caller has set the decision */
 	enum decision decision;
 
@@ -42,13 +43,15 @@ struct delivery {
 
 	const json_t *patterns; /* of the task */
 	size_t script_patterns; /* so many of the first patterns come from a script, and permit no hidden files */
+	bool is_from_here;      /* see struct versions */
 
 	/* For zkq get, and for following a definition that is not the user's own (permit.h): */
 	bool is_download, force, is_foreign;
 	/* Otherwise: */
 	struct manifest sent;
 	const json_t *excludes, *shared; /* the arrays of --exclude and --share, or NULL */
-	bool is_old;                     /* see struct versions */
+	bool has_received;               /* the task has received the files of others */
+	bool lacks_output;               /* not all of its output has reached the user */
 
 	/* Returns whether this process has created a directory or, with is_foreign, a file. */
 	bool (*has_created)(const char *path);
@@ -64,6 +67,8 @@ struct delivery {
  * Follows only the links that the user has named. Returns -1 with errno if a directory cannot be opened.
  */
 int delivery_open(const struct delivery *delivery, const char *path, size_t limit, struct place *place);
+/* Returns whether a change removes a local file or directory, or gives it another type. */
+bool change_is_deletion(const struct change *change);
 /* Sets the decisions. Returns 0, or the exit code after printing an error. */
 int delivery_plan(struct delivery *delivery);
 /*

@@ -29,6 +29,20 @@ parse_type(const json_t *item)
 	return has_string(item, "type", "deleted") ? ENTRY_DELETED : 0;
 }
 
+static unsigned
+parse_flags(const json_t *item)
+{
+	unsigned flags = 0;
+
+	if (get_bool(item, "unchanged"))
+		flags |= ENTRY_UNCHANGED;
+	if (get_bool(item, "external"))
+		flags |= ENTRY_EXTERNAL;
+	if (get_bool(item, "complete"))
+		flags |= ENTRY_COMPLETE;
+	return flags;
+}
+
 static void
 on_entry(void *manifest, json_t *item)
 {
@@ -36,7 +50,7 @@ on_entry(void *manifest, json_t *item)
 	size_t len;
 	struct manifest_entry entry = { .path = get_bytes(item, "path", &len),
 		.type = parse_type(item),
-		.flags = get_bool(item, "unchanged") ? ENTRY_UNCHANGED : 0,
+		.flags = parse_flags(item),
 		.mode = (mode_t)get_count(item, "mode"),
 		.mtime = { .tv_sec = ns / NS_PER_S - (ns % NS_PER_S < 0), .tv_nsec = rest },
 		.size = (uint64_t)get_count(item, "size"),

@@ -11,7 +11,10 @@
 #include <unistd.h>
 
 #include "base/last_id.h"
+#include "base/return_pattern.h"
 #include "base/sha256.h"
+#include "cli/common/local_inputs.h"
+#include "cli/returned/snapshot.h"
 #include "core/util/alloc.h"
 
 static const char *const note_files[] = { [PERMIT_TASK] = "notes", [PERMIT_SCHEDULE] = "schedules" };
@@ -31,10 +34,7 @@ permit_name(const json_t *patterns)
 		char *pattern = xstrdup(json_string_value(item));
 
 		/* Each member of a job has its own value for a replacement string such as {}. */
-		for (char *start = pattern, *end; (start = strchr(start, '{')) && (end = strchr(start, '}'));) {
-			*end = '*';
-			memmove(start, end, strlen(end) + 1);
-		}
+		return_pattern_generalize(pattern);
 		add_string(given, pattern);
 		free(pattern);
 	}
@@ -142,7 +142,8 @@ read_permit(enum permit_kind kind, const json_t *key)
 static void
 save_current(enum permit_kind kind, const json_t *key)
 {
-	json_auto_t *permit = json_pack("{sO* sO*}", "named", named, "declared", declared);
+	json_auto_t *permit =
+	    json_pack("{sO* sO* so}", "named", named, "declared", declared, "inputs", local_inputs_export());
 
 	write_permit(kind, key, permit);
 }
@@ -158,6 +159,7 @@ load_current(enum permit_kind kind, const json_t *key)
 		if (json_is_string(pattern) && !contains_string(named, json_string_value(pattern)))
 			json_array_append(named, pattern);
 	json_object_update_recursive(permit_get_declared(), json_object_get(permit, "declared"));
+	local_inputs_import(json_object_get(permit, "inputs"));
 	return permit != NULL;
 }
 
@@ -178,19 +180,38 @@ permit_is_marked(enum permit_kind kind, const json_t *key)
 /* ---- tasks and jobs ---- */
 
 void
-permit_mark_items(const char *id)
+permit_save_try(const char *id, bool has_own_items)
 {
+	const struct timespec start = snapshot_get_start();
 	json_auto_t *key = json_string(id);
+	json_auto_t *note = json_pack("{sb sI sI}", "items", has_own_items, "s", (json_int_t)start.tv_sec, "ns",
+	    (json_int_t)start.tv_nsec);
 
-	permit_mark(PERMIT_TASK, key);
+	write_permit(PERMIT_TASK, key, note);
+}
+
+static json_t *
+read_try(const char *id)
+{
+	json_auto_t *key = json_string(id ? id : "");
+
+	return read_permit(PERMIT_TASK, key);
 }
 
 bool
 permit_has_own_items(const char *id)
 {
-	json_auto_t *key = json_string(id);
+	json_auto_t *note = read_try(id);
 
-	return permit_is_marked(PERMIT_TASK, key);
+	return get_bool(note, "items");
+}
+
+struct timespec
+permit_get_start(const char *id)
+{
+	json_auto_t *note = read_try(id);
+
+	return (struct timespec){ .tv_sec = get_count(note, "s"), .tv_nsec = get_count(note, "ns") };
 }
 
 void

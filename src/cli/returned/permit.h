@@ -7,11 +7,14 @@
  *
  * A stored definition reads, replaces and deletes local files only if the user has submitted it from the current
  * directory. Notes beside the file of "last" record that. Other users and a server can change what is stored, so a note
- * also has the permit: the named patterns, and the declaration (declared.h) of the files that may be replaced.
+ * also has the permit: the named patterns, and the declaration (declared.h) of the files that may be replaced. It
+ * keeps the inputs (common/local_inputs.h) too.
  *
  * The process has one current permit. Errors in writing a note are ignored: a later command then refuses more.
  */
 #pragma once
+
+#include <time.h>
 
 #include "cli/returned/declared.h"
 
@@ -33,9 +36,14 @@ void permit_reset(void);
 /* Records a key for this directory, without a permit. */
 void permit_mark(enum permit_kind kind, const json_t *key);
 bool permit_is_marked(enum permit_kind kind, const json_t *key);
-/* Records that the user has chosen the items of the job with this id. A large job does not store them to compare. */
-void permit_mark_items(const char *id);
+/*
+ * Records that this command has submitted the task, job or retry with this id. has_own_items says that the user has
+ * chosen the items, which a large job does not store to compare.
+ */
+void permit_save_try(const char *id, bool has_own_items);
 bool permit_has_own_items(const char *id);
+/* Returns the local time at which that command began, or zeros unless it ran in this directory. id may be NULL. */
+struct timespec permit_get_start(const char *id);
 
 /*
  * These record the current permit for this directory. All tries of a task or job share the note of the first one. item

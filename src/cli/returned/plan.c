@@ -13,8 +13,10 @@
 
 #include "base/confine.h"
 #include "base/exit_codes.h"
+#include "base/manifest_merge.h"
 #include "base/return_pattern.h"
 #include "cli/common/cli.h"
+#include "cli/common/local_inputs.h"
 #include "cli/common/task_view.h"
 #include "cli/returned/delivery.h"
 #include "cli/returned/permit.h"
@@ -92,6 +94,34 @@ is_hidden_from_script(const struct delivery *delivery, const char *path)
 {
 	return delivery->script_patterns > 0 && path_is_hidden(path) &&
 	    !return_patterns_cover(delivery->patterns, delivery->script_patterns, path);
+}
+
+static bool
+is_exact_pattern(const struct delivery *delivery, const char *path)
+{
+	bool found = false;
+
+	EACH_ITEM (item, delivery->patterns) {
+		char *pattern = path_normalize(json_is_string(item) ? json_string_value(item) : "");
+
+		found |= strcmp(pattern, path) == 0;
+		free(pattern);
+	}
+	return found;
+}
+
+/* Returns whether a pattern without wildcards is a directory above the path. */
+static bool
+is_in_named_directory(const struct delivery *delivery, const char *path)
+{
+	const char *slash = strrchr(path, '/');
+	char *parent = xstrndup(path, slash ? (size_t)(slash - path) : 0);
+	bool found = false;
+
+	EACH_ITEM (pattern, delivery->patterns)
+		found |= json_is_string(pattern) && return_pattern_names(json_string_value(pattern), parent);
+	free(parent);
+	return found;
 }
 
 /* ---- local files ---- */
@@ -216,7 +246,29 @@ may_replace(const struct delivery *delivery, const struct versions *versions)
 	if (delivery->force)
 		return true;
 	return versions->earlier && delivery->has_created(versions->returned->path) &&
-	    rule_download(versions->earlier, versions->local, false) == DECISION_PRESENT;
+	    rule_has_arrived(versions->earlier, versions->local);
+}
+
+/*
+ * A result can be older than this command, and the sent files newer than the result. The checksum of its base shows
+ * whether a sent file has changed since. Other files were never read, so their ctime has to show it.
+ */
+static bool
+is_outdated(const struct change *change, const struct manifest_entry *local)
+{
+	if (local->type == ENTRY_DELETED || local->type == ENTRY_DIRECTORY)
+		return false;
+	if (history_has_base(change->entry))
+		return !history_is_based_on(change->entry, local);
+	return change->submitted && compare_times(change->seen.st_ctim, *change->submitted) > 0;
+}
+
+/* Returns whether an earlier stage has deleted the local file, which was sent only to that stage. */
+static bool
+is_received_deletion(const struct delivery *delivery, const struct versions *versions)
+{
+	return delivery->has_received && versions->returned->type == ENTRY_DELETED &&
+	    versions->local->type != ENTRY_DIRECTORY && history_is_based_on(versions->returned, versions->local);
 }
 
 /* Applies the rule. Returns false with errno if the local file cannot be read. */
@@ -229,10 +281,14 @@ compare(const struct delivery *delivery, struct change *change)
 		.earlier = change->earlier,
 		.returned = change->entry,
 		.local = &local,
-		.is_excluded = path_is_excluded(delivery->excludes, path),
 		.is_shared = is_shared(delivery, path),
-		.is_old = delivery->is_old };
+		.is_named = is_exact_pattern(delivery, path),
+		.is_from_here = delivery->is_from_here };
 
+	if (!delivery->is_download && history_has_base(change->entry) && local_inputs_find_directory(path)) {
+		change->decision = DECISION_ELSEWHERE;
+		return true;
+	}
 	if (delivery->is_download ? change->entry->type == ENTRY_DELETED : rule_is_unchanged(&versions))
 		return true;
 	const int parent = delivery_open(delivery, path, SIZE_MAX, &change->place);
@@ -242,9 +298,11 @@ compare(const struct delivery *delivery, struct change *change)
 	const int error = has_parent && !read_local(delivery, change, parent, &local) ? errno : 0;
 
 	versions.is_untouched = snapshot_matches(path, &change->seen, &local);
-	change->decision = delivery->is_download
-	    ? rule_download(change->entry, &local, may_replace(delivery, &versions))
-	    : rule_write_back(&versions);
+	versions.is_outdated = is_outdated(change, &local);
+	change->decision = delivery->is_download ? rule_download(&versions, may_replace(delivery, &versions))
+						 : rule_write_back(&versions);
+	if (change->decision == DECISION_KEEP && is_received_deletion(delivery, &versions))
+		change->decision = DECISION_RECEIVER;
 	if (!has_parent)
 		change->decision = decide_without_parent(delivery, change, parent, change->decision);
 	if (change->decision == DECISION_CONFLICT && local.type == ENTRY_LINK && versions.is_untouched &&
@@ -263,14 +321,17 @@ compare(const struct delivery *delivery, struct change *change)
 
 /* ---- limits ---- */
 
-/* To replace a directory by something else, or the reverse, is to delete it. */
-static bool
-is_deletion(const struct change *change)
+bool
+change_is_deletion(const struct change *change)
 {
 	const enum entry_type old = change->local.type, new = change->entry->type;
 
-	return is_effective(change) && old != ENTRY_DELETED &&
-	    (new == ENTRY_DELETED || (old == ENTRY_DIRECTORY) != (new == ENTRY_DIRECTORY));
+	if (!is_effective(change) || old == ENTRY_DELETED || old == new)
+		return false;
+	/* A link has no contents to lose. A new link may replace a file of an earlier result, as a new file would. */
+	if (old == ENTRY_LINK && new == ENTRY_FILE)
+		return false;
+	return old != ENTRY_FILE || new != ENTRY_LINK || history_has_base(change->entry);
 }
 
 static void
@@ -279,14 +340,14 @@ limit_change(struct delivery *delivery, struct change *change)
 	const char *path = change->entry->path;
 	const bool is_harmless = change->decision <= DECISION_TOUCH;
 
-	if (change->decision == DECISION_KEEP)
+	if (change->decision == DECISION_KEEP || change->decision == DECISION_SKIP)
 		return;
 	if (is_hidden_from_script(delivery, path)) {
 		delivery->hidden = is_harmless ? delivery->hidden : path;
 		change->decision = DECISION_KEEP;
 	} else if (is_protected(delivery, path)) {
 		change->decision = is_harmless ? DECISION_KEEP : DECISION_PROTECTED;
-	} else if (is_deletion(change) && change->place.followed_len > 0) {
+	} else if (change_is_deletion(change) && change->place.followed_len > 0) {
 		change->decision = DECISION_THROUGH_LINK;
 	}
 }
@@ -379,6 +440,44 @@ limit_links(struct delivery *delivery)
 	}
 }
 
+/* Returns whether all that the task has written will be here, as far as its result has it. */
+static bool
+will_all_arrive(const struct delivery *delivery)
+{
+	if (delivery->hidden || delivery->lacks_output)
+		return false;
+	EACH_CHANGE (change, delivery) {
+		const bool is_left_out = change->decision == DECISION_SKIP || change->decision >= DECISION_CONFLICT;
+
+		if (is_left_out && change->entry->history && change->entry->type != ENTRY_DELETED)
+			return false;
+	}
+	return true;
+}
+
+/* The task may have moved the contents of a deleted file to any other, so the local one may be the only copy. */
+static void
+protect_only_copies(struct delivery *delivery)
+{
+	const bool is_complete = will_all_arrive(delivery);
+
+	EACH_CHANGE (change, delivery) {
+		const struct manifest_entry *entry = change->entry;
+
+		if (!change_is_deletion(change))
+			continue;
+		if (delivery->has_received)
+			change->decision = DECISION_RECEIVER;
+		else if (!is_in_named_directory(delivery, entry->path))
+			change->decision = DECISION_NO_DIRECTORY;
+		else if (!is_complete || !(entry->flags & ENTRY_COMPLETE))
+			change->decision = DECISION_INCOMPLETE;
+		/* The file that stays is in the way of its successor. */
+		if (!is_effective(change) && entry->type != ENTRY_DELETED)
+			change->decision = DECISION_OBSTACLE;
+	}
+}
+
 struct emptying {
 	const struct delivery *delivery;
 	struct change *directory;
@@ -402,13 +501,13 @@ limit_deletions(struct delivery *delivery)
 	json_auto_t *present = json_object();
 
 	EACH_CHANGE (change, delivery)
-		if (change->decision == DECISION_PRESENT && !delivery->is_old)
+		if (change->decision == DECISION_PRESENT && !change->submitted)
 			json_object_setn_new_nocheck(present, (const char *)&change->seen.st_ino, sizeof(ino_t),
 			    json_true());
 	EACH_CHANGE (change, delivery) {
 		const char *path = change->entry->path;
 
-		if (!is_deletion(change))
+		if (!change_is_deletion(change))
 			continue;
 		if (json_object_getn(present, (const char *)&change->seen.st_ino, sizeof(ino_t)))
 			change->decision = DECISION_CONFLICT;
@@ -474,6 +573,8 @@ delivery_plan(struct delivery *delivery)
 	}
 	limit_links(delivery);
 	limit_hard_links(delivery);
+	if (!delivery->is_download)
+		protect_only_copies(delivery);
 	limit_deletions(delivery);
 	return 0;
 }

@@ -10,31 +10,47 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+#include <uthash.h>
 
 #include "base/exit_codes.h"
 #include "base/manifest_merge.h"
+#include "base/return_pattern.h"
 #include "base/words.h"
+#include "cli/common/local_inputs.h"
 #include "cli/common/task_view.h"
 #include "cli/returned/delivery.h"
+#include "cli/returned/edits.h"
 #include "cli/returned/fetch.h"
+#include "cli/returned/path_list.h"
+#include "cli/returned/permit.h"
 #include "cli/returned/snapshot.h"
 #include "cli/submit/files.h"
 #include "codec/task_fields.h"
 #include "core/util/alloc.h"
 
-#define PATHS_SHOWN 10    /* in the messages of one kind */
 #define WILDCARDS_MAX 100 /* each costs a listing in the search for remaining files */
 
+/* A member of an earlier try. */
+struct kept_member {
+	UT_hash_handle hh;
+	char mark[HISTORY_MARK_LEN + 1];
+	struct timespec submitted; /* zeros if that is unknown, so that every file counts as changed since */
+};
+
 static struct {
-	struct manifest_merge chosen;     /* the newest version of each path that a task of this command has */
-	json_t *ids;                      /* of its sources */
-	struct manifest_merge superseded; /* from returned_supersede() */
-	json_t *files;                    /* see find_files() */
-	json_t *created;                  /* the set of the paths for delivery.has_created */
+	struct manifest_merge chosen; /* the newest version of each path that a task of this command has */
+	json_t *ids;                  /* of its sources */
+	struct kept_member *kept;     /* by mark */
+	json_t *own_files;          /* the array of the tasks that have "send_each", until those are among the inputs */
+	bool receives_from_outside; /* a task receives files from one that is not part of its job */
+	json_t *files;              /* see find_files() */
+	json_t *created;            /* the set of the paths for delivery.has_created */
 	/* For returned_finish(): */
 	json_t *known;    /* the set of the paths that were sent or returned */
 	json_t *patterns; /* the set of the patterns of the results */
 	json_t *excludes; /* the array of their patterns of --exclude */
+	json_t *sent;     /* the subset of files that belongs to the current task or job */
+	struct path_list skipped;
 	size_t deleted;
 } state;
 
@@ -138,8 +154,7 @@ print_problem(const struct delivery *delivery, const struct change *change)
 	static const char *const texts[] = {
 		[DECISION_CONFLICT] = "was changed both here and by the task",
 		[DECISION_EXISTS] = "already exists with other contents or permissions",
-		[DECISION_EXCLUDED] = "is excluded, so the task's version does not replace it; move it away, or "
-				      "narrow --exclude or --return",
+		[DECISION_ELSEWHERE] = "was sent from the directory of the YAML file, which is not the current one",
 		[DECISION_SENT_TARGET] =
 		    "is a symbolic link whose target was sent in its place, and the task has changed that copy; "
 		    "give the target's own path to --send and --return",
@@ -154,6 +169,12 @@ print_problem(const struct delivery *delivery, const struct change *change)
 		[DECISION_LINK_LEAVES] = "would lead out of the directory",
 		[DECISION_LINK_UNREQUESTED] = "would lead to a file that was not requested",
 		[DECISION_THROUGH_LINK] = "is below a symbolic link, through which nothing is deleted",
+		[DECISION_INPUT] =
+		    "differs from the input file that the task has returned unchanged, which replaces it only if --return is exactly its name",
+		[DECISION_NO_DIRECTORY] = "stays, because --return names no directory above it",
+		[DECISION_RECEIVER] = "stays, because a task that receives files deletes no local ones",
+		[DECISION_INCOMPLETE] =
+		    "stays, because not all that the task has written has arrived; widen --return, or narrow --exclude",
 	};
 	const struct manifest_entry *entry = change->entry;
 	const char *text = texts[change->decision];
@@ -191,21 +212,27 @@ static int
 report_left_out(const struct delivery *delivery, const char *place, bool is_done)
 {
 	const unsigned links = 1U << DECISION_LINK_LEAVES | 1U << DECISION_LINK_UNREQUESTED;
-	const unsigned deletions = 1U << DECISION_THROUGH_LINK;
+	const unsigned deletions = ~0U << DECISION_THROUGH_LINK;
 	const char *id = delivery->id;
 	size_t count;
 	const unsigned found = print_problems(delivery, false, is_done, &count);
 	char *quoted = shell_quote(place), *advice;
 
 	if (found & 1U << DECISION_PROTECTED)
-		advice = xasprintf("; if you trust the task, write all of its files with: zkq get --force --trust-file "
-				   "--directory=%s %s",
-		    quoted, id);
+		advice =
+		    xasprintf("; if you trust the task, %swrite all of its files with: zkq get --force --trust-file "
+			      "--directory=%s %s",
+			delivery->is_download
+			    ? ""
+			    : "run it with --trust-file next time, which also applies its deletions, and now ",
+			quoted, id);
 	else if (found & ~(links | deletions))
 		advice = xasprintf("%s; 'zkq get --directory=DIR %s' fetches the task's files",
 		    is_done ? "" : ", because a task that did not succeed replaces no file", id);
 	else
-		advice = xstrdup(found & deletions ? "; delete the files yourself if you agree" : "");
+		advice = xstrdup(found & deletions
+			? "; check that their contents have arrived before you delete the files yourself"
+			: "");
 	const int code = !found ? 0
 				: cli_fail(found & 1U << DECISION_OBSTACLE ? EXIT_IO : EXIT_NO, "OutputIncomplete", id,
 				      !cli_has_accepted(), "%s: %zu change%s left out%s", TASK_ID(delivery->ended),
@@ -350,9 +377,9 @@ expand_pattern(const json_t *task, const char *pattern)
 static json_t *
 find_files(const json_t *task)
 {
-	json_auto_t *files = copy_members(json_object(), task, "files_base64 files_digest inputs excluded share");
+	json_auto_t *files = copy_members(json_object(), task, "files_base64 files_digest inputs");
 	json_auto_t *identity = copy_members(json_object(), files,
-	    get_string(files, "files_digest") ? "files_digest excluded share" : "files_base64 inputs excluded share");
+	    get_string(files, "files_digest") ? "files_digest" : "files_base64 inputs");
 	char *key = xcheck(json_dumps(identity, JSON_COMPACT));
 
 	if (!state.files)
@@ -360,6 +387,9 @@ find_files(const json_t *task)
 	json_t *found = json_object_get(state.files, key);
 	if (!found)
 		found = put_value(state.files, key, json_incref(files));
+	if (!state.sent)
+		state.sent = json_object();
+	json_object_set(state.sent, key, found);
 	free(key);
 	return found;
 }
@@ -367,9 +397,17 @@ find_files(const json_t *task)
 json_t *
 returned_expect(const json_t *task, const json_t *shared)
 {
+	json_t *files = find_files(get_bool(task, "job_files") ? shared : task);
+	const bool receives_from_outside = get_element(task, "receive", 0) || get_element(task, "receive_each", 0);
+
+	state.receives_from_outside |= receives_from_outside;
+	if (!state.own_files)
+		state.own_files = json_array();
+	add_value(state.own_files, copy_members(json_object(), task, "send_each send_each_base64"));
 	if (json_array_size(json_object_get(task, "return")) == 0 || get_bool(task, "intermediate"))
 		return NULL;
-	json_t *expected = copy_members(json_object(), task, "script_returns send_each send_each_base64");
+	json_t *expected =
+	    copy_members(json_object(), task, "script_returns send_each send_each_base64 excluded share");
 
 	EACH_ITEM (item, json_object_get(task, "return")) {
 		if (!json_is_string(item))
@@ -380,20 +418,98 @@ returned_expect(const json_t *task, const json_t *shared)
 		add_string(ensure_array(expected, "return"), pattern);
 		free(pattern);
 	}
-	put_value(expected, "files", json_incref(find_files(get_bool(task, "job_files") ? shared : task)));
+	put_value(expected, "files", json_incref(files));
+	put_bool(expected, "receives", receives_from_outside || json_object_get(task, "receive_stages"));
 	return expected;
 }
 
 void
-returned_supersede(const json_t *ended)
+returned_keep(const json_t *ended, const char *first_id)
 {
-	struct manifest returned = { 0 };
+	struct kept_member *member = xcalloc(1, sizeof *member);
 
-	if (fetch_returned(ended, &returned, true) == 0)
-		EACH_ENTRY (entry, &returned)
-			if (entry->history && entry->type != ENTRY_DIRECTORY)
-				add_version(&state.superseded, entry, 0);
-	manifest_free(&returned);
+	history_mark_task(get_string_or(ended, "id", ""), member->mark);
+	member->submitted = permit_get_start(get_string(ended, "job_id"));
+	if (member->submitted.tv_sec == 0)
+		member->submitted = permit_get_start(first_id);
+	HASH_ADD_STR(state.kept, mark, member);
+}
+
+/* A stage that has run again can pass on what a kept one has made. */
+static const struct timespec *
+find_earlier_submission(const struct manifest_entry *entry)
+{
+	const char *mark = history_get_last_mark(entry);
+	struct kept_member *member;
+
+	HASH_FIND_STR(state.kept, mark, member);
+	return member ? &member->submitted : NULL;
+}
+
+/* An excluded path is written only if a pattern that is itself excluded, such as build/app or *.o, asks for it. */
+static bool
+is_skipped(const struct delivery *delivery, const char *path)
+{
+	bool is_requested = false;
+
+	if (!path_is_excluded(delivery->excludes, path) || manifest_find(&delivery->sent, path))
+		return false;
+	EACH_ITEM (item, delivery->patterns) {
+		char *pattern = path_normalize(json_string_value(item));
+
+		if (pattern[0] && return_pattern_covers(pattern, path))
+			is_requested |= path_is_excluded(delivery->excludes, pattern) ||
+			    contains_string(delivery->excludes, pattern);
+		free(pattern);
+	}
+	return !is_requested;
+}
+
+/* This comes after the submission has saved the inputs, which the files of all members would make too large. */
+static void
+add_own_files_to_inputs(void)
+{
+	EACH_ITEM (task, state.own_files) {
+		EACH_ITEM (path, json_object_get(task, "send_each"))
+			if (json_is_string(path))
+				local_inputs_add(json_string_value(path));
+		if (json_object_get(task, "send_each_base64"))
+			local_inputs_add("."); /* as for any name that is not UTF-8, more than necessary */
+	}
+	json_array_clear(state.own_files);
+}
+
+/* Writing a file also creates its directories, which need not be part of the result. */
+static bool
+writes_to_input(const char *path)
+{
+	char *created = xstrdup(path);
+	bool found = local_inputs_contain(created);
+
+	for (char *slash = strrchr(created, '/'); slash && !found; slash = strrchr(created, '/')) {
+		*slash = '\0';
+		found = local_inputs_contain(created) && access(created, F_OK) != 0;
+	}
+	free(created);
+	return found;
+}
+
+static bool
+changes_inputs(const struct delivery *delivery)
+{
+	add_own_files_to_inputs();
+	EACH_CHANGE (change, delivery) {
+		const struct manifest_entry *entry = change->entry;
+		const struct versions versions = { .sent = manifest_find(&delivery->sent, entry->path),
+			.returned = entry,
+			.is_from_here = delivery->is_from_here };
+
+		if (change->decision == DECISION_SKIP || rule_is_unchanged(&versions))
+			continue;
+		if (history_has_base(entry) || writes_to_input(entry->path))
+			return true;
+	}
+	return false;
 }
 
 /* Compares an entry with that of an earlier member. The local directory shows whether their modes conflict. */
@@ -404,14 +520,40 @@ order_change(struct change *change)
 	int source;
 	const struct manifest_entry *other = manifest_merge_find(&state.chosen, entry->path, &source);
 
-	if (!other) {
-		change->earlier = manifest_merge_find(&state.superseded, entry->path, &source);
-	} else if (entry->type != ENTRY_DIRECTORY || other->type != ENTRY_DIRECTORY) {
+	if (other && (entry->type != ENTRY_DIRECTORY || other->type != ENTRY_DIRECTORY)) {
 		const enum entry_order order = manifest_merge_order(entry, other);
 
 		change->earlier = other;
 		change->decision = order == ORDER_CONFLICT ? DECISION_COLLISION : DECISION_KEEP;
 		change->is_decided = order != ORDER_NEWER || manifest_same(entry, other);
+	}
+}
+
+static void
+prepare_changes(struct delivery *delivery)
+{
+	EACH_CHANGE (change, delivery) {
+		change->submitted = find_earlier_submission(change->entry);
+		if (change->entry->type != ENTRY_DELETED && is_skipped(delivery, change->entry->path)) {
+			change->decision = DECISION_SKIP;
+			change->is_decided = true;
+		} else {
+			order_change(change);
+		}
+	}
+}
+
+/* A directory stands for its contents. */
+static void
+record_skipped(const struct delivery *delivery)
+{
+	const char *last = NULL;
+
+	EACH_CHANGE (change, delivery) {
+		if (change->decision != DECISION_SKIP || (last && path_is_within(change->entry->path, last)))
+			continue;
+		last = change->entry->path;
+		path_list_add(&state.skipped, last);
 	}
 }
 
@@ -437,11 +579,38 @@ record_delivery(const struct delivery *delivery, const json_t *ended)
 	EACH_CHANGE (change, delivery) {
 		const struct manifest_entry *entry = change->entry;
 
+		if (change->decision == DECISION_SKIP)
+			continue;
+		if (change->is_done && entry->type == ENTRY_FILE && !delivery->is_foreign)
+			edits_add_written(entry->path);
 		if (entry->type != ENTRY_DELETED || change->decision >= DECISION_CONFLICT)
 			add_to_set(&state.known, entry->path);
 		if (entry->history && change->decision < DECISION_CONFLICT)
 			add_version(&state.chosen, entry, source);
 	}
+	record_skipped(delivery);
+}
+
+static int
+write_back(struct delivery *delivery, const json_t *expected, const struct write_back *options, json_t *names)
+{
+	bool is_applied = false;
+
+	if (load_result(delivery->ended, delivery) != 0)
+		return RETURNED_UNREADABLE;
+	if (!delivery->is_foreign && fetch_sent(options->queue, expected, &delivery->sent) != 0)
+		return RETURNED_UNREADABLE;
+	prepare_changes(delivery);
+	if (options->spares_inputs && !delivery->is_foreign && changes_inputs(delivery))
+		return RETURNED_POSTPONED;
+
+	int code = files_open_directory(".", NULL, &delivery->directory_fd);
+
+	if (code == 0)
+		code = deliver(delivery, ".", true, names, &is_applied);
+	if (is_applied)
+		record_delivery(delivery, delivery->ended);
+	return code;
 }
 
 int
@@ -449,34 +618,25 @@ returned_write_back(const json_t *ended, const json_t *expected, const struct wr
 {
 	const bool is_foreign = options->is_foreign && !settings.trust_file;
 	struct delivery delivery = { .directory_fd = -1,
-		.excludes = json_object_get(json_object_get(expected, "files"), "excluded"),
-		.shared = json_object_get(json_object_get(expected, "files"), "share"),
+		.excludes = json_object_get(expected, "excluded"),
+		.shared = json_object_get(expected, "share"),
 		.is_download = is_foreign,
 		.is_foreign = is_foreign,
-		.is_old = options->is_old };
-	bool is_applied = false;
-	int code = load_result(ended, &delivery);
+		.ended = ended,
+		.is_from_here = !is_foreign && !state.receives_from_outside,
+		.has_received = get_bool(expected, "receives"),
+		.lacks_output = options->lacks_output };
 
 	set_patterns(&delivery, expected);
-	if (code == 0 && !is_foreign && !options->has_no_base)
-		code = fetch_sent(options->queue, expected, &delivery.sent);
-	if (code == 0)
-		code = files_open_directory(".", NULL, &delivery.directory_fd);
-	if (code == 0) {
-		EACH_CHANGE (change, &delivery)
-			order_change(change);
-		code = deliver(&delivery, ".", true, names, &is_applied);
-	}
-	if (is_applied)
-		record_delivery(&delivery, ended);
+	const int code = write_back(&delivery, expected, options, names);
+
 	free_delivery(&delivery);
 	return code;
 }
 
 struct remaining {
 	bool spares_top; /* the pattern says nothing about the other files of the current directory */
-	char list[512];
-	size_t count;
+	struct path_list paths;
 };
 
 /* An excluded file, such as .venv, is no leftover, unless the task has returned the excluded directory above it. */
@@ -501,35 +661,74 @@ check_remaining(void *context, int parent, const char *name, const char *path, c
 		return true;
 	if ((remaining->spares_top && !strchr(path, '/')) || is_kept_local(path))
 		return false;
-	if (++remaining->count <= PATHS_SHOWN)
-		append_format(remaining->list, sizeof remaining->list, ", ", "%s%s", path,
-		    S_ISDIR(file->st_mode) ? "/" : "");
+	char *shown = xasprintf("%s%s", path, S_ISDIR(file->st_mode) ? "/" : "");
+
+	path_list_add(&remaining->paths, shown);
+	free(shown);
 	add_to_set(&state.known, path);
 	return false;
 }
 
-void
-returned_finish(void)
+static void
+warn_about_remaining(void)
 {
 	struct remaining remaining = { 0 };
 	const char *pattern;
 	const json_t *value;
 	int wildcards = 0;
 
-	if (state.deleted)
-		cli_message("deleted %zu file%s", state.deleted, plural((long long)state.deleted));
 	json_object_foreach (state.patterns, pattern, value) {
 		remaining.spares_top = pattern[0] == '*';
 		if (!strpbrk(pattern, "*?[") || ++wildcards <= WILDCARDS_MAX)
 			walk_pattern(pattern, check_remaining, &remaining);
 	}
-	if (remaining.count)
-		cli_message("warning: %zu local file%s among the returned ones, but %s not part of the result: %s%s; "
+	const size_t count = path_list_count(&remaining.paths);
+
+	if (count)
+		cli_message("warning: %zu local file%s among the returned ones, but %s not part of the result: %s; "
 			    "check for leftovers from an earlier run",
-		    remaining.count, remaining.count == 1 ? " remains" : "s remain",
-		    remaining.count == 1 ? "is" : "are", remaining.list, remaining.count > PATHS_SHOWN ? ", ..." : "");
+		    count, count == 1 ? " remains" : "s remain", count == 1 ? "is" : "are", remaining.paths.text);
+	path_list_clear(&remaining.paths);
+}
+
+/* The files of all stages count, because the result may depend on any of them. */
+static void
+find_edits(const char *queue)
+{
+	const char *key;
+	const json_t *files;
+
+	json_object_foreach (state.sent, key, files) {
+		struct manifest sent = { 0 };
+		int source;
+
+		if (files_load_sent(queue, files, &sent) == 0) {
+			EACH_ENTRY (entry, &sent)
+				if (!manifest_merge_find(&state.chosen, entry->path, &source))
+					edits_compare(entry);
+		}
+		manifest_free(&sent);
+	}
+}
+
+void
+returned_finish(const char *queue)
+{
+	if (state.deleted)
+		cli_message("deleted %zu file%s", state.deleted, plural((long long)state.deleted));
+	if (path_list_count(&state.skipped) > 0)
+		cli_message("excluded, and therefore not written: %s; to receive such a path, name it with --return",
+		    state.skipped.text);
+	warn_about_remaining();
+	if (edits_has_written())
+		find_edits(queue);
+	edits_finish();
+
 	state.deleted = 0;
+	state.receives_from_outside = false;
+	path_list_clear(&state.skipped);
 	json_object_clear(state.patterns);
+	json_object_clear(state.sent);
 }
 
 /* ---- zkq get ---- */
@@ -573,6 +772,18 @@ choose_versions(struct delivery *delivery)
 	}
 }
 
+/* Returns whether a download goes to the directory from which the task was submitted. */
+static bool
+is_submitted_from(const json_t *ended, const char *place)
+{
+	const char *id = get_string_or(ended, "job_id", get_string(ended, "id"));
+	char *relative = path_relative_to(".", place);
+	const bool is_current = relative && !relative[0];
+
+	free(relative);
+	return is_current && permit_get_start(id).tv_sec != 0;
+}
+
 int
 returned_download(const json_t *ended, const struct download *options, json_t *names)
 {
@@ -585,6 +796,7 @@ returned_download(const json_t *ended, const struct download *options, json_t *n
 	bool is_applied = false;
 	int code = files_open_directory(options->directory, options->subdirectory, &delivery.directory_fd);
 
+	delivery.is_from_here = is_submitted_from(ended, place);
 	set_patterns(&delivery, json_object_get(ended, "return_spec"));
 	if (code == 0 && (code = load_result(ended, &delivery)) == 0) {
 		choose_versions(&delivery);

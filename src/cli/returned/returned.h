@@ -13,12 +13,15 @@
 
 /* ---- zkq run and --follow ---- */
 
-/* Where the definition of a task comes from. Zeros stand for this process. */
+#define RETURNED_POSTPONED (-1)
+#define RETURNED_UNREADABLE (-2)
+
+/* Zeros stand for a task that this process has defined. */
 struct write_back {
-	const char *queue; /* of a stored definition */
-	bool is_foreign;   /* it is stored, and no permit (permit.h) covers it, so its files arrive as with zkq get */
-	bool is_old;       /* the task has ended before this command began */
-	bool has_no_base;  /* it may have been sent other files than the definition has */
+	const char *queue;  /* of a stored definition */
+	bool is_foreign;    /* it is stored, and no permit (permit.h) covers it, so its files arrive as with zkq get */
+	bool lacks_output;  /* not all of its output has reached the user */
+	bool spares_inputs; /* it is a member of a job that may still need "zkq retry --reread" */
 };
 
 /*
@@ -27,12 +30,19 @@ struct write_back {
  * the task returns nothing, or only to later stages.
  */
 json_t *returned_expect(const json_t *task, const json_t *shared);
-/* Lets the files of a member that runs again be replaced, as far as they are unchanged. Prints no errors. */
-void returned_supersede(const json_t *ended);
-/* Applies what a successful task has changed. expected is from returned_expect(). */
+/* Records that a retry keeps the result of a member. first_id is that of the first try. Call this before write-back. */
+void returned_keep(const json_t *ended, const char *first_id);
+/*
+ * Applies what a successful task has changed. expected is from returned_expect(). If spares_inputs forbids one of the
+ * changes, applies none and returns RETURNED_POSTPONED. If the result cannot be read, prints an error and returns
+ * RETURNED_UNREADABLE.
+ */
 int returned_write_back(const json_t *ended, const json_t *expected, const struct write_back *options, json_t *names);
-/* Prints the number of deletions, and names the local files that remain among the returned ones. */
-void returned_finish(void);
+/*
+ * Ends the write-back of a task or job. Prints the number of deletions, and names the excluded files, the local files
+ * that remain among the returned ones, and those that the user has edited (edits.h). queue is as in struct write_back.
+ */
+void returned_finish(const char *queue);
 
 /* ---- zkq get ---- */
 

@@ -46,8 +46,8 @@ is_as_sent(const struct manifest_entry *sent, const struct manifest_entry *local
 }
 
 /* A returned file may have lost permissions for other users when it was written. */
-static bool
-has_arrived(const struct manifest_entry *returned, const struct manifest_entry *local)
+bool
+rule_has_arrived(const struct manifest_entry *returned, const struct manifest_entry *local)
 {
 	return is_same_except(returned, local, (S_IRWXG | S_IRWXO) & ~local->mode);
 }
@@ -59,36 +59,53 @@ has_compatible_type(const struct manifest_entry *returned, const struct manifest
 	return returned->type == local->type || (returned->type == ENTRY_LINK && local->type == ENTRY_FILE);
 }
 
+/* Returns the sent version if it is that of the local path. */
+static const struct manifest_entry *
+get_own_sent(const struct versions *versions)
+{
+	const struct manifest_entry *sent = versions->sent;
+
+	return sent && !(sent->flags & ENTRY_EXTERNAL) ? sent : NULL;
+}
+
+/* Returns whether the returned entry is an old copy of the local file, which no task has changed. */
+static bool
+is_own_input(const struct versions *versions)
+{
+	return versions->is_from_here && !versions->returned->history && !(versions->returned->flags & ENTRY_EXTERNAL);
+}
+
 bool
 rule_is_unchanged(const struct versions *versions)
 {
-	const struct manifest_entry *sent = versions->sent, *returned = versions->returned;
+	const struct manifest_entry *sent = get_own_sent(versions), *returned = versions->returned;
 
 	if (versions->earlier)
 		return false;
 	if (!sent)
-		return !returned->history;
+		return is_own_input(versions);
+	/* The worker's file system may have changed the mode, or the result may be that of an earlier try. */
 	if (!manifest_same(sent, returned))
-		return !returned->history &&
-		    returned->flags & ENTRY_UNCHANGED; /* the worker's file system has changed it */
-	return sent->type != ENTRY_FILE || sent->flags & ENTRY_EXTERNAL || has_same_time(sent, returned) ||
+		return !returned->history;
+	return sent->type != ENTRY_FILE || has_same_time(sent, returned) ||
 	    (returned->flags & ENTRY_UNCHANGED && is_rounded(returned->mtime, sent->mtime));
 }
 
 static enum decision
-decide_deletion(const struct manifest_entry *sent, const struct manifest_entry *local)
+decide_deletion(const struct versions *versions)
 {
+	const struct manifest_entry *sent = get_own_sent(versions), *local = versions->local;
+
 	if (!sent || local->type == ENTRY_DELETED)
 		return DECISION_KEEP;
-	return is_as_sent(sent, local) ? DECISION_DELETE : DECISION_CONFLICT;
+	return is_as_sent(sent, local) && !versions->is_outdated ? DECISION_DELETE : DECISION_CONFLICT;
 }
 
 /* The new time matters to make(1), but is no reason for a conflict. */
 static enum decision
 decide_present(const struct versions *versions)
 {
-	return versions->is_untouched && !versions->is_old && versions->returned->type == ENTRY_FILE ? DECISION_TOUCH
-												     : DECISION_PRESENT;
+	return versions->is_untouched && versions->returned->type == ENTRY_FILE ? DECISION_TOUCH : DECISION_PRESENT;
 }
 
 static enum decision
@@ -100,31 +117,30 @@ decide_unsent(const struct versions *versions)
 		return DECISION_WRITE;
 	if (returned->type == ENTRY_DIRECTORY && local->type == ENTRY_DIRECTORY)
 		return DECISION_PRESENT;
-	if (has_arrived(returned, local))
+	if (rule_has_arrived(returned, local))
 		return decide_present(versions);
+	if (!returned->history && !versions->is_named)
+		return DECISION_INPUT;
 	if (!has_compatible_type(returned, local))
 		return DECISION_OBSTACLE;
-	if (versions->is_excluded)
-		return DECISION_EXCLUDED;
-	if (versions->is_old)
-		return DECISION_EXISTS;
 	return versions->is_untouched ? DECISION_WRITE : DECISION_CONFLICT;
 }
 
 enum decision
 rule_write_back(const struct versions *versions)
 {
-	const struct manifest_entry *returned = versions->returned, *local = versions->local, *sent = versions->sent;
+	const struct manifest_entry *returned = versions->returned, *local = versions->local;
+	const struct manifest_entry *sent = get_own_sent(versions);
 
 	if (rule_is_unchanged(versions))
 		return DECISION_KEEP;
-	if (sent && sent->flags & ENTRY_EXTERNAL)
-		sent = NULL;
 	if (returned->type == ENTRY_DELETED)
-		return decide_deletion(sent, local);
+		return decide_deletion(versions);
 	if (versions->earlier && versions->is_untouched && has_compatible_type(returned, local) &&
-	    has_arrived(versions->earlier, local))
+	    rule_has_arrived(versions->earlier, local))
 		return manifest_same(returned, local) ? decide_present(versions) : DECISION_WRITE;
+	if (versions->is_outdated)
+		return rule_has_arrived(returned, local) ? DECISION_PRESENT : DECISION_CONFLICT;
 	if (!sent)
 		return decide_unsent(versions);
 	if (manifest_same(sent, returned))
@@ -135,25 +151,29 @@ rule_write_back(const struct versions *versions)
 	/* A stored definition may be followed in a directory that never had its files. */
 	if (is_as_sent(sent, local) || (local->type == ENTRY_DELETED && versions->is_untouched))
 		return DECISION_WRITE;
-	if (manifest_same(returned, local) || (versions->is_untouched && has_arrived(returned, local)))
+	if (manifest_same(returned, local) || (versions->is_untouched && rule_has_arrived(returned, local)))
 		return decide_present(versions);
 	return DECISION_CONFLICT;
 }
 
 enum decision
-rule_download(const struct manifest_entry *returned, const struct manifest_entry *local, bool force)
+rule_download(const struct versions *versions, bool force)
 {
+	const struct manifest_entry *returned = versions->returned, *local = versions->local;
+
 	if (returned->type == ENTRY_DELETED)
 		return DECISION_KEEP;
 	if (local->type == ENTRY_DELETED)
 		return DECISION_WRITE;
 	if (!has_compatible_type(returned, local))
 		return DECISION_OBSTACLE;
-	if (returned->type == ENTRY_DIRECTORY || has_arrived(returned, local))
+	if (returned->type == ENTRY_DIRECTORY || rule_has_arrived(returned, local))
 		return DECISION_PRESENT;
 	/* The command's script has become executable on its way to the task. */
 	if (!returned->history && is_same_except(returned, local, S_IXUSR | EXECUTE_BY_OTHERS))
 		return DECISION_PRESENT;
+	if (!returned->history && !versions->is_named)
+		return is_own_input(versions) ? DECISION_KEEP : DECISION_INPUT;
 	return force ? DECISION_WRITE : DECISION_EXISTS;
 }
 

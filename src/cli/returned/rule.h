@@ -9,22 +9,28 @@
 
 enum decision {
 	DECISION_KEEP,    /* the local file stays as it is */
+	DECISION_SKIP,    /* the same, because the path is excluded */
 	DECISION_PRESENT, /* the same, because it already is the returned one */
 	DECISION_TOUCH,   /* the same, but it gets the returned time */
 	DECISION_WRITE,
 	DECISION_DELETE,
 	/* The local file stays, although the result has another version, for one of these reasons: */
-	DECISION_CONFLICT,  /* the user has changed it, too */
-	DECISION_COLLISION, /* another member has changed it, too */
-	DECISION_EXISTS,    /* it may not be replaced */
-	DECISION_EXCLUDED,
+	DECISION_CONFLICT,    /* the user has changed it, too */
+	DECISION_COLLISION,   /* another member has changed it, too */
+	DECISION_EXISTS,      /* it may not be replaced */
+	DECISION_ELSEWHERE,   /* the task has changed a file that was sent from another directory */
 	DECISION_SENT_TARGET, /* it is a symbolic link, and the task has changed the copy of its target */
 	DECISION_HARD_LINK,   /* it has another name that was sent too, whose copy the task has not changed */
 	DECISION_OBSTACLE,    /* it, or a directory of its path, has another type */
 	DECISION_PROTECTED,
 	DECISION_LINK_LEAVES,
 	DECISION_LINK_UNREQUESTED,
-	DECISION_THROUGH_LINK, /* a deletion below a symbolic link */
+	DECISION_INPUT, /* no task has changed the returned version, and no pattern is exactly its name */
+	/* The local file stays, although the task has deleted it, for one of these reasons: */
+	DECISION_THROUGH_LINK, /* it is below a symbolic link */
+	DECISION_NO_DIRECTORY, /* no pattern names a directory above it */
+	DECISION_RECEIVER,     /* the task has received files, so an earlier task may have left its contents out */
+	DECISION_INCOMPLETE,   /* something that the task has written has not arrived */
 };
 
 /* The versions of one path. An absent local or returned file has the type ENTRY_DELETED. */
@@ -33,16 +39,19 @@ struct versions {
 	const struct manifest_entry *earlier; /* from a result that this one supersedes; NULL = none */
 	const struct manifest_entry *returned, *local;
 	bool is_untouched; /* since the submission, only this process has changed the local path */
-	bool is_excluded;
-	bool is_shared; /* the task has got the sent file without its write permissions */
-	bool is_old;    /* the result is older than the submission, so the user may have corrected it since */
+	bool is_outdated;  /* the local file has changed since the returned one, or its base, was submitted */
+	bool is_shared;    /* the task has got the sent file without its write permissions */
+	bool is_named;     /* a pattern is exactly the path */
+	bool is_from_here; /* every file that the task was given with its own path has come from this directory */
 };
 
 /* Returns whether the decision is DECISION_KEEP whatever the local file is, so that it need not be read. */
 bool rule_is_unchanged(const struct versions *versions);
 /* Decides for zkq run and --follow. */
 enum decision rule_write_back(const struct versions *versions);
-/* Decides for zkq get, which deletes nothing. */
-enum decision rule_download(const struct manifest_entry *returned, const struct manifest_entry *local, bool force);
+/* Decides for zkq get, which deletes nothing. It uses neither the sent nor the earlier version. */
+enum decision rule_download(const struct versions *versions, bool force);
+/* Returns whether a local file is what writing a returned one gives. */
+bool rule_has_arrived(const struct manifest_entry *returned, const struct manifest_entry *local);
 /* Returns the mode for a file or directory that replaces a local one of its type. mask is the umask. */
 mode_t rule_replace_mode(const struct versions *versions, mode_t mask);

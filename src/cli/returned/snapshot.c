@@ -102,7 +102,7 @@ walk_pattern(const char *pattern, visit_fn *visit, void *context)
 
 /* ---- versions ---- */
 
-static int
+int
 compare_times(struct timespec one, struct timespec other)
 {
 	if (one.tv_sec != other.tv_sec)
@@ -130,6 +130,12 @@ __attribute__((constructor)) static void
 record_start(void)
 {
 	clock_gettime(CLOCK_REALTIME, &started);
+}
+
+struct timespec
+snapshot_get_start(void)
+{
+	return started;
 }
 
 /* The submission begins with the command, but its upload comes before the snapshot. */

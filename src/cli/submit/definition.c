@@ -79,7 +79,10 @@ assemble(struct definition *definition, struct assembly *assembly, size_t weak_c
 		    assembly->own->fields, tasks);
 	if (code == 0 && has_lines)
 		code = load_line_scripts(definition, assembly, tasks);
-	if (code == 0)
+	/* A job with an empty list has no items for its paths, and is not submitted. */
+	const bool is_empty = stack_text(&assembly->stack, "each") && json_array_size(tasks) == 0;
+
+	if (code == 0 && !is_empty)
 		code = add_files(assembly, has_lines ? NULL : json_array_get(tasks, 0));
 	return code ? code : assembly_add_json(stack_find(&assembly->stack, "json"), assembly->own->fields);
 }

@@ -17,9 +17,11 @@
 
 #include "base/exit_codes.h"
 #include "base/manifest_tar.h"
+#include "base/return_pattern.h"
 #include "base/size.h"
 #include "base/words.h"
 #include "cli/common/local_files.h"
+#include "cli/common/local_inputs.h"
 #include "core/util/alloc.h"
 
 #define ELF_MAGIC "\177ELF"
@@ -38,6 +40,7 @@ static struct {
 } destination;
 static json_t *packed;         /* the texts of the manifests that this command has made, by their digests */
 static json_t *sent_checksums; /* of the files that this command has sent, by their names */
+static json_t *sent_elsewhere; /* likewise their directories, if those are not the current one */
 
 void
 files_warn_about_hidden(const char *name, const char *option)
@@ -134,6 +137,19 @@ add_checksums(const struct manifest *manifest)
 }
 
 static void
+add_directories(const struct manifest *manifest)
+{
+	if (!sent_elsewhere)
+		sent_elsewhere = json_object();
+	EACH_ENTRY (entry, manifest) {
+		const char *directory = local_inputs_find_directory(entry->path);
+
+		if (directory && !(entry->flags & ENTRY_EXTERNAL))
+			json_object_set_new_nocheck(sent_elsewhere, entry->path, json_string_nocheck(directory));
+	}
+}
+
+static void
 remember_packed(const json_t *reply)
 {
 	json_t *text = json_object_get(reply, "manifest");
@@ -146,6 +162,7 @@ remember_packed(const json_t *reply)
 	json_object_set(packed, get_string(json_object_get(reply, "task"), "files_digest"), text);
 	manifest_parse(&manifest, json_string_value(text), json_string_length(text), &(struct manifest_report){ 0 });
 	add_checksums(&manifest);
+	add_directories(&manifest);
 	manifest_free(&manifest);
 }
 
@@ -193,6 +210,9 @@ files_send(json_t *task, const struct script *script, const json_t *sent, const 
 			put_bytes(file, "data", each->data, each->len);
 	}
 	json_array_extend(files, json_object_get(sent, "files"));
+	EACH_ITEM (file, json_object_get(sent, "files"))
+		local_inputs_add_sent(get_string(file, "directory"), get_string(file, "path"),
+		    json_object_get(sent, "exclude"));
 	if (get_element(sent, "exclude", 0))
 		json_object_set(task, "excluded", json_object_get(sent, "exclude"));
 	if (json_array_size(files) == 0)
@@ -200,6 +220,44 @@ files_send(json_t *task, const struct script *script, const json_t *sent, const 
 	json_t *request = json_pack("{sO sO sb}", "files", files, "within", local_roots(), "manifest", true);
 	put_value(request, "member", copy_members(json_object(), member, "items array"));
 	return attach(task, copy_members(request, sent, "exclude"));
+}
+
+/* Returns whether a pattern covers a path with some values of its replacement strings and variables. */
+static bool
+may_cover(const char *pattern, const char *path)
+{
+	if (!strchr(pattern, '{'))
+		return return_pattern_covers(pattern, path);
+	char *general = path_normalize(pattern);
+
+	return_pattern_generalize(general);
+	const bool covers = fnmatch(general, path, FNM_LEADING_DIR) == 0;
+
+	free(general);
+	return covers;
+}
+
+int
+files_check_returned(const json_t *task)
+{
+	const char *name;
+	const json_t *source;
+
+	json_object_foreach (sent_elsewhere, name, source) {
+		EACH_ITEM (pattern, json_object_get(task, "return")) {
+			if (!json_is_string(pattern) || !may_cover(json_string_value(pattern), name))
+				continue;
+			char *directory = shell_quote(json_string_value(source));
+			const int code = cli_fail(EXIT_USAGE, "Invalid", NULL, true,
+			    "%s is sent from the directory of the YAML file, but would be returned to the current one; "
+			    "run the file in its own directory, after: cd %s",
+			    name, directory);
+
+			free(directory);
+			return code;
+		}
+	}
+	return 0;
 }
 
 json_t *

@@ -17,6 +17,8 @@ void files_set_queue(const char *queue, bool dry_run);
  * The paths must be permitted; see local_files.h.
  */
 int files_send(json_t *task, const struct script *script, const json_t *sent, const json_t *member);
+/* Refuses a task whose write-back would cover a file that a YAML file has sent from another directory. */
+int files_check_returned(const json_t *task);
 /* Returns the checksums, by name, of the files that were packed since the last call, or NULL. The caller owns them. */
 json_t *files_take_checksums(void);
 /* Appends the rest of fd to the standard input of the task. */

@@ -545,7 +545,9 @@ report_result(const json_t *task)
 static int
 receive_files(const json_t *expected, json_t *ended, int code)
 {
-	const struct write_back options = { .queue = state.options.queue, .is_foreign = state.options.is_foreign };
+	const struct write_back options = { .queue = state.options.queue,
+		.is_foreign = state.options.is_foreign,
+		.lacks_output = code == EXIT_ZKQ_ERROR };
 	json_auto_t *names = json_array();
 
 	/* The task has ended, so there is nothing left to cancel. */
@@ -559,7 +561,7 @@ receive_files(const json_t *expected, json_t *ended, int code)
 		cli_message("received %s", json_string_value(json_array_get(names, i)));
 	if (count > NAMES_SHOWN)
 		cli_message("received %zu files in total", count);
-	returned_finish();
+	returned_finish(state.options.queue);
 	return failure ? EXIT_ZKQ_ERROR : code;
 }
 

@@ -11,7 +11,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/exit_codes.h"
@@ -21,6 +20,7 @@
 #include "cli/common/number.h"
 #include "cli/common/output_stream.h"
 #include "cli/common/selector.h"
+#include "cli/returned/path_list.h"
 #include "cli/returned/permit.h"
 #include "cli/returned/returned.h"
 #include "cli/submit/job_progress.h"
@@ -46,12 +46,16 @@ static struct {
 	int error, waits;     /* the error code that goes with 'failure'; the number of waits still running */
 	int incomplete;       /* members whose output or files could not be fetched */
 	int unwritten;        /* members that have returned files, but have not succeeded */
-	bool has_intermediate;    /* a member has returned files only to later stages */
-	bool has_removed_results; /* retention has removed results of the job that a retry continues */
-	bool has_kept_results;    /* a retry keeps the results of members that had another definition */
-	json_t *repeated;         /* in a retry, the set of the numbers of the members that run again */
-	json_t *declared;         /* from follow_job_declare(), or NULL */
-	json_t *shown_below;      /* by list of predecessors: the number below which all of them have been shown */
+	json_t *kept;         /* in a retry, the array of the results of the members that do not run again */
+	json_t *postponed;    /* the array of the results whose files would change the job's input */
+	struct path_list intermediate; /* the stages that have returned files only to later stages */
+	bool has_removed_results;      /* retention has removed results of the job that a retry continues */
+	bool lacks_files;              /* the files of a successful member cannot be read */
+	bool lacks_output;             /* likewise its output */
+	const char *first_id;          /* in a retry, the id of the first try */
+	json_t *repeated;              /* in a retry, the set of the numbers of the members that run again */
+	json_t *declared;              /* from follow_job_declare(), or NULL */
+	json_t *shown_below;           /* by list of predecessors: the number below which all of them have been shown */
 	enum {
 		DISPLAY_NONE,
 		DISPLAY_LINES, /* when a stage starts or ends */
@@ -122,7 +126,7 @@ follow_job_add_member(void *context, json_t *member)
 	    json_pack("{so*}", "expected", state.options->output ? returned_expect(task, state.shared) : NULL));
 	if (state.declared && !declared_covers(state.declared, member, false))
 		json_object_del(json_object_get(known, "expected"), "return");
-	copy_members(known, task, "needs needs_any");
+	copy_members(known, task, "label needs needs_any");
 	if (state.options->stored && get_string(task, "on"))
 		put_bool(known, "is_bound", true);
 	if (label && !item && json_object_get(task, "index"))
@@ -195,6 +199,7 @@ static void
 report_incomplete(const json_t *member, const json_t *problem)
 {
 	job_progress_erase();
+	state.lacks_output = true;
 	if (++state.incomplete <= WARNINGS_SHOWN)
 		cli_message("%s: the output is incomplete: %s", TASK_ID(member), get_string(problem, "message"));
 }
@@ -250,34 +255,68 @@ show_output(const json_t *member, const char *tag)
 	output_stream_end();
 }
 
+/*
+ * Until the job has succeeded, its input must stay as it is. Otherwise "zkq retry --reread" would take the results for
+ * corrections, and process them again.
+ */
 static void
-receive_files(const json_t *member, bool is_old)
+receive_files(const json_t *member, bool has_succeeded)
 {
-	const struct follow_options *follow = state.options;
-	/* A member that was kept despite a correction may have been sent other files than the definition has now. */
-	const struct write_back options = { .queue = follow->queue,
-		.is_foreign = follow->is_foreign,
-		.is_old = is_old,
-		.has_no_base = is_old && state.has_kept_results };
+	const struct write_back options = { .queue = state.options->queue,
+		.is_foreign = state.options->is_foreign,
+		.lacks_output = state.lacks_output || output_broken(),
+		.spares_inputs = !has_succeeded };
 	char number[NUMBER_SIZE];
-	const json_t *expected =
-	    json_object_get(json_object_get(state.members, format_number(member, number)), "expected");
+	const json_t *known = json_object_get(state.members, format_number(member, number));
+	const json_t *expected = json_object_get(known, "expected");
 	json_auto_t *names = json_array();
 
 	if (get_count(member, "files_bytes") == 0)
 		return;
-	state.has_intermediate |= !expected;
-	if (!expected)
+	if (!expected) {
+		path_list_add(&state.intermediate, get_string_or(known, "label", "STAGE"));
 		return;
+	}
 	job_progress_erase();
 	if (!has_string(member, "state", "done")) {
 		if (state.unwritten++ == 0)
 			follow_report_unwritten(member);
 		return;
 	}
-	state.incomplete += returned_write_back(member, expected, &options, names) != 0;
+	const int code = returned_write_back(member, expected, &options, names);
+
+	if (code == RETURNED_POSTPONED)
+		json_array_append(state.postponed, (json_t *)member);
+	else if (code != 0)
+		state.incomplete++;
+	state.lacks_files |= code == RETURNED_UNREADABLE;
 	EACH_ITEM (name, names)
 		json_object_set_nocheck(state.received, json_string_value(name), json_true());
+}
+
+/* If results are missing, the user has to submit the job again, and needs all of the original input for that. */
+static void
+receive_postponed(void)
+{
+	const bool is_done = has_string(state.job, "state", "done");
+	const size_t count = json_array_size(state.postponed);
+	size_t written = 0;
+
+	if (is_done && !state.lacks_files) {
+		while (written < count && !follow_interrupted())
+			receive_files(json_array_get(state.postponed, written++), true);
+	}
+	if (written == count)
+		return;
+	cli_message(
+	    "the files of %zu successful member%s were not written, because they would change the input of the job; "
+	    "they wait in the cluster, and can expire; 'zkq get --directory=DIR %s' fetches them",
+	    count - written, plural((long long)(count - written)), state.id);
+	if (state.job && !is_done)
+		cli_message("they are written here when a retry with --follow completes the job");
+	else if (written > 0)
+		cli_message("the others were written, so do not repeat the job; 'zkq get --force %s' writes the rest",
+		    state.id);
 }
 
 /* Returns whether a member belongs to this try of the job, and has not been shown. */
@@ -389,7 +428,7 @@ on_repeated_member(void *context, json_t *member)
 
 /* A retry has the files of a fresh run, so it also delivers those of the members that it keeps. */
 static int
-receive_earlier_member(const json_t *member)
+add_earlier_member(const json_t *member)
 {
 	char number[NUMBER_SIZE];
 	json_t *known = json_object_get(state.members, format_number(member, number));
@@ -398,63 +437,49 @@ receive_earlier_member(const json_t *member)
 		state.has_removed_results = true;
 		return 0;
 	}
-	/* Without a store, a large job keeps only its last stages. */
-	if (!known && get_count(member, "files_bytes") > 0 && state.incomplete++ == 0)
-		cli_message(
-		    "the definition of the members that had succeeded is no longer stored; 'zkq get %s' fetches "
-		    "their files",
-		    state.id);
-	if (!json_object_get(known, "expected"))
+	if (get_bool(state.repeated, number))
 		return 0;
+	returned_keep(member, state.first_id);
+	/* Without a store, a large job keeps only its last stages. */
+	if (!known) {
+		if (get_count(member, "files_bytes") == 0)
+			return 0;
+		state.lacks_files = true;
+		if (state.incomplete++ == 0)
+			cli_message(
+			    "the definition of the members that had succeeded is no longer stored; 'zkq get %s' fetches their files",
+			    state.id);
+		return 0;
+	}
 	put_bool(known, "has_result", true);
-	if (get_bool(state.repeated, number)) {
-		if (has_string(member, "state", "done") && get_count(member, "files_bytes") > 0)
-			returned_supersede(member);
-	} else if (json_object_get(member, "error")) {
+	if (!json_object_get(member, "error")) {
+		json_array_append(state.kept, (json_t *)member);
+	} else if (json_object_get(known, "expected")) {
+		state.lacks_files = true;
 		report_incomplete(member, json_object_get(member, "error"));
-	} else {
-		receive_files(member, true);
 	}
 	return 0;
-}
-
-/* Only a pattern that names one file shows whether the output of this particular member is here. */
-static bool
-has_local_files(const json_t *expected)
-{
-	struct stat file;
-
-	EACH_ITEM (pattern, json_object_get(expected, "return"))
-		if (lstat(json_string_value(pattern), &file) != 0 || !S_ISREG(file.st_mode))
-			return false;
-	return true;
 }
 
 /* Reports the kept members whose files cannot be delivered, because retention has removed their results. */
 static void
 report_removed_results(void)
 {
-	int removed = 0, missing = 0;
+	int removed = 0;
 	const char *number;
 	json_t *known;
 
-	json_object_foreach (state.members, number, known) {
-		const json_t *expected = json_object_get(known, "expected");
-
-		if (!expected || get_bool(known, "has_result") || get_bool(state.repeated, number))
-			continue;
-		removed++;
-		missing += !has_local_files(expected);
-	}
-	state.incomplete += missing;
-	if (missing)
-		cli_message("retention has removed the results of %d member%s whose files may be missing here; "
-			    "unless an earlier 'zkq run' has received them, submit the job again; see MEMORY in zkq(7)",
-		    missing, plural(missing));
-	else if (removed)
-		cli_message("warning: retention has removed the results of %d member%s; the files are here, but "
-			    "could not be compared with them",
-		    removed, plural(removed));
+	json_object_foreach (state.members, number, known)
+		if (json_object_get(known, "expected") && !get_bool(known, "has_result") &&
+		    !get_bool(state.repeated, number))
+			removed++;
+	if (removed == 0)
+		return;
+	state.incomplete += removed;
+	state.lacks_files = true;
+	cli_message("retention has removed the results of %d member%s whose files may be missing here; "
+		    "unless an earlier 'zkq run' has received them, submit the job again; see MEMORY in zkq(7)",
+	    removed, plural(removed));
 }
 
 static int
@@ -498,16 +523,18 @@ read_stored_job(const json_t *job)
 	int64_t count;
 
 	state.shared = json_object_get(job, "shared");
-	state.has_kept_results = json_object_get(json_object_get(job, "lineage"), "kept") != NULL;
+	state.first_id = get_string_or(json_object_get(state.options->stored, "lineage"), "first_try", old_id);
 	state.repeated = json_object();
 	int code = expand_stages(json_object_get(job, "stages"), on_repeated_member);
 	if (code || !old_id || !declared_has_patterns(job) ||
 	    (all && (code = expand_stages(all, follow_job_add_member))))
 		return code;
 	code = selector_each("task.get", json_pack("{s[s+] sb}", "ids", old_id, "[*]", "earlier_members", true),
-	    receive_earlier_member, &count);
+	    add_earlier_member, &count);
 	if (code == 0 && state.has_removed_results)
 		report_removed_results();
+	EACH_ITEM (member, state.kept)
+		receive_files(member, false);
 	return code;
 }
 
@@ -562,6 +589,7 @@ on_member(void *context, json_t *member)
 	char number[NUMBER_SIZE];
 
 	if (json_object_get(member, "error")) {
+		state.lacks_files = true;
 		report_incomplete(member, json_object_get(member, "error"));
 		return;
 	}
@@ -619,11 +647,11 @@ report_job(void)
 		follow_warn_of_orphans(state.job); /* otherwise each member had its own warning */
 	if (files && !settings.quiet)
 		cli_message("received %zu file%s", files, plural(files));
-	else if (state.has_intermediate && !settings.quiet)
-		cli_message("files that a later stage receives are not downloaded; to fetch them, name their stage, as "
-			    "in: zkq get %s/STAGE",
-		    state.id);
-	returned_finish();
+	if (path_list_count(&state.intermediate) > 0 && !settings.quiet)
+		cli_message("the files of %s were passed on, and not downloaded; to fetch them: zkq get %s/%s",
+		    state.intermediate.text, state.id,
+		    path_list_count(&state.intermediate) == 1 ? state.intermediate.text : "STAGE");
+	returned_finish(state.options->queue);
 	const int code = job_report_end(state.job,
 	    !settings.quiet &&
 		(state.display >= DISPLAY_BAR || settings.verbose || !has_string(state.job, "state", "done")));
@@ -697,12 +725,20 @@ follow_job(const char *id, const json_t *job, const struct follow_options *optio
 	state.ended = json_object();
 	state.received = json_object();
 	state.shown_below = json_object();
+	state.kept = json_array();
+	state.postponed = json_array();
 	follow_begin(id, "job", options, json_object_get(job, "defaults"));
-	if (options->output && options->stored && read_stored_job(job) != 0)
+	if (options->output && options->stored && read_stored_job(job) != 0) {
 		state.incomplete++;
+		state.lacks_files = true;
+	}
 	await_job(job);
-	if (state.failure)
+	state.lacks_files |= state.failure != NULL;
+	receive_postponed();
+	if (state.failure) {
+		returned_finish(options->queue);
 		return follow_end(state.error, state.failure);
+	}
 	follow_end(ZKQ_OK, NULL);
 	const int code = report_job();
 
@@ -714,6 +750,9 @@ follow_job(const char *id, const json_t *job, const struct follow_options *optio
 	json_decref(state.repeated);
 	json_decref(state.shown_below);
 	json_decref(state.declared);
+	json_decref(state.kept);
+	json_decref(state.postponed);
+	path_list_clear(&state.intermediate);
 	memset(&state, 0, sizeof state);
 	return code;
 }

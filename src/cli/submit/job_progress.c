@@ -16,6 +16,7 @@
 #include "cli/common/causes.h"
 #include "cli/common/number.h"
 #include "cli/common/task_view.h"
+#include "cli/returned/declared.h"
 #include "cli/submit/reread.h"
 #include "cli/submit/stage_progress.h"
 #include "core/util/alloc.h"
@@ -253,7 +254,7 @@ print_drained(const char *id)
 }
 
 static char *
-format_retry(const char *id, const json_t *item, char **refusal)
+format_retry(const char *id, const json_t *item, bool writes_back, char **refusal)
 {
 	json_auto_t *words = json_pack("[ss]", "zkq", "retry");
 	const json_t *error = json_object_get(item, "error");
@@ -264,6 +265,8 @@ format_retry(const char *id, const json_t *item, char **refusal)
 	}
 	EACH_ITEM (stage, json_object_get(item, "from"))
 		add_value(words, json_sprintf("--from=%s", json_string_value(stage)));
+	if (writes_back)
+		add_string(words, "--follow");
 	add_string(words, id);
 	return join_command(words);
 }
@@ -273,14 +276,14 @@ job_propose_retry(const char *id, char **refusal)
 {
 	json_auto_t *item = fetch_item("task.retry", id, true);
 
-	return format_retry(id, item, refusal);
+	return format_retry(id, item, false, refusal);
 }
 
 static void
 print_retry_step(const char *id)
 {
 	json_auto_t *item = fetch_item("task.retry", id, true);
-	char *refusal = NULL, *command = format_retry(id, item, &refusal);
+	char *refusal = NULL, *command = format_retry(id, item, declared_has_patterns(item), &refusal);
 
 	if (command)
 		cli_message("to run the members that are not done: %s", command);

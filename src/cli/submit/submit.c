@@ -17,6 +17,7 @@
 #include "cli/common/number.h"
 #include "cli/common/task_view.h"
 #include "cli/submit/definition.h"
+#include "cli/submit/files.h"
 #include "cli/submit/follow.h"
 #include "cli/submit/follow_job.h"
 #include "cli/submit/job_options.h"
@@ -203,8 +204,7 @@ save_permit(const struct definition *definition, const char *id)
 {
 	if (json_object_size(permit_get_declared())) {
 		permit_save_task(task_options_queue(), id);
-		if (definition->job)
-			permit_mark_items(id);
+		permit_save_try(id, definition->job != NULL);
 	}
 	reread_save(task_options_queue(), definition->job ? definition->job : definition->merged);
 }
@@ -333,6 +333,36 @@ submit_job(const struct definition *definition, enum submit_then then)
 	return continue_accepted(definition, reply, job, &watch, then);
 }
 
+static bool
+is_received(const json_t *stages, const char *label)
+{
+	EACH_ITEM (stage, stages)
+		if (contains_string(json_object_get(stage, "receive"), label) ||
+		    contains_string(json_object_get(stage, "receive_each"), label))
+			return true;
+	return false;
+}
+
+/* Checks the tasks whose files will be written back. */
+static int
+check_write_back(const struct definition *definition)
+{
+	if (definition->stage_count == 0)
+		return files_check_returned(definition->merged);
+	json_auto_t *job = definition_view_job(definition);
+	const json_t *stages = json_object_get(job, "tasks");
+
+	EACH_ITEM (stage, stages) {
+		if (is_received(stages, get_string_or(stage, "label", "")))
+			continue;
+		const int code = files_check_returned(stage);
+
+		if (code)
+			return code;
+	}
+	return 0;
+}
+
 /* Refuses the options that only a job can have. */
 static int
 check_single_task(void)
@@ -355,6 +385,8 @@ submit_command(char **operands, enum submit_then then, bool pass_stdin)
 	declared_add(permit_get_declared(), own);
 	if (code == 0 && !definition.job)
 		code = check_single_task();
+	if (code == 0 && shows_output(then))
+		code = check_write_back(&definition);
 	if (code == 0 && then != SUBMIT_DRY)
 		reread_record(&definition);
 	if (code == 0)
