@@ -10,6 +10,7 @@ libclient_a_SOURCES = \
 	%D%/api/watch.c \
 	%D%/definition/definition.c %D%/definition/definition.h \
 	%D%/definition/digest.c \
+	%D%/definition/request_layers.c \
 	%D%/diagnosis/check_access.c \
 	%D%/diagnosis/check_output.c \
 	%D%/diagnosis/check_quotas.c \

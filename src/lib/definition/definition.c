@@ -2,11 +2,15 @@
 /*
  * definition.c: merges layers. Each layer is read into a struct fields and normalized, the layers are folded from
  * the weakest to the strongest, and the result is formatted.
+ *
+ * Values are shared with the caller's layers, so a function that changes one replaces it by a copy. A value of the
+ * wrong type is not repaired: it stays in the result, where the codec refuses it.
  */
 #include "config.h"
 
 #include "lib/definition/definition.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -15,8 +19,6 @@
 #include "core/placement/where.h"
 #include "core/util/alloc.h"
 #include "zkq.h"
-
-#define LAYERS_MAX 10 /* of a request, with its options; each is read again for every task */
 
 /* The inherited variables that locate installed software. An image has its own values. */
 #define SOFTWARE_VARIABLES \
@@ -82,6 +84,7 @@ definition_replace_fields(json_t *to, const json_t *from, bool (*selects)(const 
 static void
 set_value(struct fields *fields, enum field_key key, json_t *value)
 {
+	assert(key > NO_KEY && key < KEY_COUNT);
 	json_decref(fields->values[key]);
 	fields->values[key] = value;
 }
@@ -104,11 +107,40 @@ is_turned_on(const json_t *value)
 	return is_given(value) && !json_is_false(value) && !is_zero(value);
 }
 
+static bool
+is_object_if_given(const json_t *value)
+{
+	return !is_given(value) || json_is_object(value);
+}
+
+static bool
+merges_by_name(enum merge_rule rule)
+{
+	return rule == MERGE_BY_NAME || rule == MERGE_LOWEST;
+}
+
+/* Restrictions and targets add up: another file cannot take them back, and only a correction replaces them. */
+static bool
+is_restriction(enum merge_rule rule)
+{
+	return rule == MERGE_ADD || rule == MERGE_LOWEST;
+}
+
 /* Returns a copy of an object, or an empty object in place of another value. */
 static json_t *
 copy_object(const json_t *object)
 {
 	return xcheck(json_is_object(object) ? json_copy((json_t *)object) : json_object());
+}
+
+/* Only the first INPUTS_MAX elements are compared, so that a huge array does not take quadratic time. */
+static bool
+contains_object(const json_t *array, const json_t *object)
+{
+	for (size_t i = 0; i < json_array_size(array) && i < INPUTS_MAX; i++)
+		if (json_equal(object, json_array_get(array, i)))
+			return true;
+	return false;
 }
 
 /* Returns the elements of both arrays. An element that both have is at its later position. */
@@ -122,21 +154,23 @@ join_arrays(const json_t *below, json_t *above)
 		if (json_is_string(element))
 			put_bool(texts, json_string_value(element), true);
 	EACH_ITEM (element, below) {
-		bool repeated = json_is_string(element) && json_object_get(texts, json_string_value(element));
-
-		for (size_t i = 0; json_is_object(element) && i < INPUTS_MAX; i++)
-			repeated |= json_equal(element, json_array_get(above, i));
-		if (!repeated)
-			json_array_append(joined, element);
+		if (json_is_string(element) && json_object_get(texts, json_string_value(element)))
+			continue;
+		if (json_is_object(element) && contains_object(above, element))
+			continue;
+		json_array_append(joined, element);
 	}
+
 	json_array_extend(joined, above);
 	return joined;
 }
 
+/* Returns the members of both objects. For a common name, above counts or, with keeps_lower, the lower number. */
 static json_t *
 join_objects(const json_t *below, json_t *above, bool keeps_lower)
 {
-	json_t *joined = copy_object(below), *value;
+	json_t *joined = copy_object(below);
+	json_t *value;
 	const char *name;
 
 	json_object_foreach (above, name, value) {
@@ -148,21 +182,28 @@ join_objects(const json_t *below, json_t *above, bool keeps_lower)
 	return joined;
 }
 
-/* Returns the value of a field that two layers have. */
+/* Returns a new reference to the value of a field that two layers have. With replaces, above is a correction. */
 static json_t *
 merge_values(enum merge_rule rule, json_t *below, json_t *above, bool replaces)
 {
-	const bool has_names = rule == MERGE_BY_NAME || rule == MERGE_LOWEST;
-	const json_type type = has_names ? JSON_OBJECT : JSON_ARRAY;
+	const json_type type = merges_by_name(rule) ? JSON_OBJECT : JSON_ARRAY;
 
+	assert(below && above);
 	if (rule == MERGE_STRONGEST || (rule == MERGE_ADD && replaces) || json_is_null(below))
 		return json_incref(above);
 	/* apply_removals() has removed what this null may remove. */
 	if (json_is_null(above))
-		return json_incref(rule >= MERGE_ADD && !replaces ? below : above);
-	if (json_typeof(below) != type || json_typeof(above) != type)
-		return json_incref(json_typeof(above) != type ? above : below);
-	return has_names ? join_objects(below, above, rule == MERGE_LOWEST && !replaces) : join_arrays(below, above);
+		return json_incref(is_restriction(rule) && !replaces ? below : above);
+
+	/* A value of the wrong type must reach the codec. */
+	if (json_typeof(above) != type)
+		return json_incref(above);
+	if (json_typeof(below) != type)
+		return json_incref(below);
+
+	if (merges_by_name(rule))
+		return join_objects(below, above, rule == MERGE_LOWEST && !replaces);
+	return join_arrays(below, above);
 }
 
 /* ---- one layer ---- */
@@ -198,10 +239,13 @@ free_fields(struct fields *fields)
 static void
 move_resource(struct fields *layer, enum field_key key, const char *name)
 {
-	json_t *amount = layer->values[key], *resources = layer->values[KEY_resources];
+	json_t *amount = layer->values[key];
+	json_t *resources = layer->values[KEY_resources];
 	const json_t *other = json_object_get(resources, name);
 
-	if ((!json_is_number(amount) && !json_is_null(amount)) || (is_given(resources) && !json_is_object(resources)))
+	if (!json_is_number(amount) && !json_is_null(amount))
+		return;
+	if (!is_object_if_given(resources))
 		return;
 	if (is_given(other) && is_given(amount) && json_number_value(other) != json_number_value(amount))
 		return;
@@ -209,15 +253,18 @@ move_resource(struct fields *layer, enum field_key key, const char *name)
 		set_value(layer, KEY_resources, copy_object(resources));
 		json_object_set(layer->values[KEY_resources], name, amount);
 	}
+
 	set_value(layer, key, NULL);
 }
 
+/* Turns each mutex into a limit of 1. */
 static void
 move_mutexes(struct fields *layer)
 {
-	json_t *names = layer->values[KEY_mutex], *limits = layer->values[KEY_limits];
+	json_t *names = layer->values[KEY_mutex];
+	json_t *limits = layer->values[KEY_limits];
 
-	if (!json_is_array(names) || (is_given(limits) && !json_is_object(limits)))
+	if (!json_is_array(names) || !is_object_if_given(limits))
 		return;
 	json_auto_t *moved = copy_object(limits);
 	EACH_ITEM (name, names) {
@@ -225,6 +272,7 @@ move_mutexes(struct fields *layer)
 			return;
 		put_int(moved, json_string_value(name), 1);
 	}
+
 	set_value(layer, KEY_limits, json_incref(moved));
 	set_value(layer, KEY_mutex, NULL);
 }
@@ -234,14 +282,17 @@ static void
 normalize_layer(struct fields *layer)
 {
 	EACH_KEY (key) {
-		const char *text = layer->values[key] ? json_string_value(layer->values[key]) : NULL;
+		const char *text = json_string_value(layer->values[key]);
 		int64_t ms;
 
-		if (text && definition_fields[key].type == TYPE_DURATION && !duration_parse(text, &ms))
+		if (!text)
+			continue;
+		if (definition_fields[key].type == TYPE_DURATION && duration_parse(text, &ms) == NULL)
 			set_value(layer, key, ms % 1000 ? json_real((double)ms / 1000) : json_integer(ms / 1000));
-		else if (text && (key == KEY_where || key == KEY_mutex || key == KEY_notify))
+		else if (key == KEY_where || key == KEY_mutex || key == KEY_notify)
 			set_value(layer, key, json_pack("[O]", layer->values[key]));
 	}
+
 	if (!is_zero(layer->values[KEY_mem]))
 		move_resource(layer, KEY_mem, "mem");
 	move_resource(layer, KEY_gpus, "gpu");
@@ -250,12 +301,16 @@ normalize_layer(struct fields *layer)
 
 /* ---- merging ---- */
 
+/* The field "origin" names the file of a layer. All layers without it count as one file. */
 static bool
 is_from_same_file(const struct fields *one, const struct fields *other)
 {
-	const json_t *origin = one->values[KEY_origin];
+	const json_t *file = one->values[KEY_origin];
+	const json_t *other_file = other->values[KEY_origin];
 
-	return origin ? json_equal(origin, other->values[KEY_origin]) : !other->values[KEY_origin];
+	if (!file || !other_file)
+		return !file && !other_file;
+	return json_equal(file, other_file);
 }
 
 /* A null removes only those restrictions and targets that the same file has set. */
@@ -263,15 +318,28 @@ static void
 apply_removals(struct fields *first, const struct fields *layer)
 {
 	EACH_KEY (key) {
-		if (!json_is_null(layer->values[key]) || definition_fields[key].merge < MERGE_ADD)
+		if (!json_is_null(layer->values[key]) || !is_restriction(definition_fields[key].merge))
 			continue;
 		for (struct fields *below = first; below < layer; below++) {
-			if (is_from_same_file(below, layer))
-				set_value(below, key, NULL);
-			if (is_from_same_file(below, layer) && key == KEY_limits)
+			if (!is_from_same_file(below, layer))
+				continue;
+			set_value(below, key, NULL);
+			if (key == KEY_limits)
 				set_value(below, KEY_mutex, NULL);
 		}
 	}
+}
+
+static bool
+is_compatible_value(enum field_key key, const char *text, enum field_key other)
+{
+	for (size_t i = 0; i < sizeof compatible_values / sizeof *compatible_values; i++) {
+		if (compatible_values[i].key != key || strcmp(compatible_values[i].value, text) != 0)
+			continue;
+		if (compatible_values[i].other == other || compatible_values[i].other == NO_KEY)
+			return true;
+	}
+	return false;
 }
 
 /* Returns whether the field has a value that contradicts the other field, which the column "excludes" pairs it with. */
@@ -280,10 +348,8 @@ contradicts(const struct fields *fields, enum field_key key, enum field_key othe
 {
 	const char *text = json_string_value(fields->values[key]);
 
-	for (size_t i = 0; text && i < sizeof compatible_values / sizeof *compatible_values; i++)
-		if (compatible_values[i].key == key && strcmp(compatible_values[i].value, text) == 0 &&
-		    (compatible_values[i].other == other || compatible_values[i].other == NO_KEY))
-			return false;
+	if (text && is_compatible_value(key, text, other))
+		return false;
 	return is_turned_on(fields->values[key]);
 }
 
@@ -348,6 +414,7 @@ drop_displaced(struct fields *below, const struct fields *above)
 		if (value && !json_is_false(value) && !rules->auxiliary)
 			drop_group(below, rules->group);
 	}
+
 	EACH_ITEM (input, above->values[KEY_inputs])
 		drop_group(below, group_of_input(input));
 }
@@ -357,13 +424,15 @@ merge_layer(struct fields *below, const struct fields *above, bool replaces)
 {
 	drop_displaced(below, above);
 	EACH_KEY (key) {
-		json_t *weaker = below->values[key], *stronger = above->values[key];
+		json_t *weaker = below->values[key];
+		json_t *stronger = above->values[key];
 
 		if (weaker && stronger)
 			set_value(below, key, merge_values(definition_fields[key].merge, weaker, stronger, replaces));
 		else if (stronger)
 			below->values[key] = json_incref(stronger);
 	}
+
 	if (above->unknown && below->unknown)
 		json_object_update(below->unknown, above->unknown);
 	else if (above->unknown)
@@ -371,6 +440,17 @@ merge_layer(struct fields *below, const struct fields *above, bool replaces)
 }
 
 /* ---- the result ---- */
+
+/* text may be NULL. */
+static bool
+is_valid_expression(const char *text)
+{
+	struct where where;
+	const char *why;
+	int at;
+
+	return text && where_parse(text, &where, &why, &at) && where.count > 0;
+}
 
 /*
  * Joins the expressions of "where". An invalid one becomes the whole value, because "a) || (b" would otherwise cancel
@@ -381,24 +461,23 @@ join_expressions(struct fields *fields)
 {
 	const json_t *expressions = fields->values[KEY_where];
 	json_auto_t *joined = NULL;
-	struct where where;
-	const char *why;
-	int at;
 
 	EACH_ITEM (expression, expressions) {
 		const char *text = json_string_value(expression);
 
-		if (json_array_size(expressions) == 1 || !text || !where_parse(text, &where, &why, &at) ||
-		    !where.count) {
+		if (json_array_size(expressions) == 1 || !is_valid_expression(text)) {
 			set_value(fields, KEY_where, json_incref(expression));
 			return;
 		}
 		json_auto_t *earlier = joined;
-		joined =
-		    earlier ? json_sprintf("%s && (%s)", json_string_value(earlier), text) : json_sprintf("(%s)", text);
+		if (earlier)
+			joined = json_sprintf("%s && (%s)", json_string_value(earlier), text);
+		else
+			joined = json_sprintf("(%s)", text);
 		if (json_string_length(joined) > PAYLOAD_DEFAULT_MAX)
 			break; /* too long to be valid */
 	}
+
 	if (joined)
 		set_value(fields, KEY_where, json_incref(joined));
 }
@@ -412,30 +491,61 @@ has_only_variables(json_t *object)
 	json_object_foreach (object, name, value)
 		if (is_given(value) && !json_is_string(value))
 			return false;
-	return !is_given(object) || json_is_object(object);
+	return is_object_if_given(object);
+}
+
+/* Returns a copy of string, with each occurrence of text replaced. The caller frees it. */
+static char *
+replace_text(const char *string, const char *text, const char *replacement)
+{
+	assert(*text && *replacement);
+	char *result = xmalloc(strlen(string) * strlen(replacement) + 1);
+	char *end = result;
+	const char *rest = string;
+
+	for (const char *at = strstr(rest, text); at; at = strstr(rest, text)) {
+		end = mempcpy(end, rest, (size_t)(at - rest));
+		end = stpcpy(end, replacement);
+		rest = at + strlen(text);
+	}
+
+	strcpy(end, rest);
+	return result;
 }
 
 /* Returns a new copy of a value, with each occurrence of text in its strings replaced. */
 static json_t *
 replace_in_strings(const json_t *value, const char *text, const char *replacement)
 {
-	const char *rest = json_string_value(value), *name;
-	json_t *copy = json_copy((json_t *)value), *member;
+	json_t *copy = json_copy((json_t *)value);
+	const char *name;
+	json_t *member;
 
-	if (rest && strstr(rest, text)) {
-		char *result = xmalloc(strlen(rest) * strlen(replacement) + 1), *end = result;
+	if (json_is_array(value)) {
+		EACH_ITEM (element, value)
+			json_array_set_new(copy, element_index, replace_in_strings(element, text, replacement));
+	} else if (json_is_object(value)) {
+		json_object_foreach ((json_t *)value, name, member)
+			json_object_set_new_nocheck(copy, name, replace_in_strings(member, text, replacement));
+	} else if (json_is_string(value) && strstr(json_string_value(value), text)) {
+		char *result = replace_text(json_string_value(value), text, replacement);
 
-		for (const char *at; (at = strstr(rest, text)); rest = at + strlen(text))
-			end = stpcpy(mempcpy(end, rest, (size_t)(at - rest)), replacement);
-		strcpy(end, rest);
 		json_string_set_nocheck(copy, result);
 		free(result);
 	}
-	EACH_ITEM (element, value)
-		json_array_set_new(copy, element_index, replace_in_strings(element, text, replacement));
-	json_object_foreach ((json_t *)value, name, member)
-		json_object_set_new_nocheck(copy, name, replace_in_strings(member, text, replacement));
 	return copy;
+}
+
+static void
+escape_layer(struct fields *layer)
+{
+	EACH_KEY (key) {
+		const json_t *value = layer->values[key];
+		const bool becomes_env = key == KEY_inherited_env || key == KEY_override_env;
+
+		if (value && (definition_fields[key].expands || becomes_env))
+			set_value(layer, key, replace_in_strings(value, TASK_REFERENCE, TASK_DOLLAR "{zkq:"));
+	}
 }
 
 /* The text of a layer without "expand_variables" must stay literal when another layer sets that field. */
@@ -446,50 +556,57 @@ escape_references(struct fields *all, size_t count)
 
 	for (size_t i = 0; i < count; i++)
 		expands |= json_is_true(all[i].values[KEY_expand_variables]);
-	for (struct fields *layer = all; expands && layer < all + count; layer++) {
-		if (json_is_true(layer->values[KEY_expand_variables]))
-			continue;
-		EACH_KEY (key)
-			if (layer->values[key] &&
-			    (definition_fields[key].expands || key == KEY_inherited_env || key == KEY_override_env))
-				set_value(layer, key,
-				    replace_in_strings(layer->values[key], TASK_REFERENCE, TASK_DOLLAR "{zkq:"));
+	if (!expands)
+		return;
+
+	for (size_t i = 0; i < count; i++)
+		if (!json_is_true(all[i].values[KEY_expand_variables]))
+			escape_layer(&all[i]);
+}
+
+static void
+adapt_inherited_variables(struct fields *fields)
+{
+	json_t **values = fields->values;
+
+	if (!json_is_object(values[KEY_inherited_env]))
+		return;
+	if (is_given(values[KEY_image])) {
+		set_value(fields, KEY_inherited_env, copy_object(values[KEY_inherited_env]));
+		delete_members(values[KEY_inherited_env], SOFTWARE_VARIABLES);
 	}
+
+	/* An inherited variable was not written for the job, so it has no replacement strings. */
+	if (is_given(values[KEY_items]) || is_given(values[KEY_array]))
+		set_value(fields, KEY_inherited_env, replace_in_strings(values[KEY_inherited_env], "{", "{{}"));
 }
 
 /* Leaves "env" as the only member with variables. */
 static void
 join_variables(struct fields *fields)
 {
-	json_t **values = fields->values, *value;
-	const char *name;
-	void *next;
-
-	if (!has_only_variables(values[KEY_inherited_env]) || !has_only_variables(values[KEY_override_env]))
-		return;
-	if (json_is_object(values[KEY_inherited_env]) && is_given(values[KEY_image])) {
-		set_value(fields, KEY_inherited_env, copy_object(values[KEY_inherited_env]));
-		json_object_foreach_safe(values[KEY_inherited_env], next, name, value)
-		{
-			if (has_word(SOFTWARE_VARIABLES, name))
-				json_object_del(values[KEY_inherited_env], name);
-		}
-	}
-	/* An inherited variable was not written for the job, so it has no replacement strings. */
-	if (values[KEY_inherited_env] && (is_given(values[KEY_items]) || is_given(values[KEY_array])))
-		set_value(fields, KEY_inherited_env, replace_in_strings(values[KEY_inherited_env], "{", "{{}"));
+	static const enum field_key weakest_first[] = { KEY_inherited_env, KEY_env, KEY_override_env };
 	json_t *joined = NULL;
-	for (const enum field_key *key = (enum field_key[]){ KEY_inherited_env, KEY_env, KEY_override_env, NO_KEY };
-	     *key; key++) {
-		json_auto_t *earlier = joined;
 
-		if (earlier && is_given(values[*key]))
-			joined = merge_values(MERGE_BY_NAME, earlier, values[*key], false);
-		else
-			joined = json_incref(earlier ? earlier : values[*key]);
-		set_value(fields, *key, NULL);
+	if (!has_only_variables(fields->values[KEY_inherited_env]) ||
+	    !has_only_variables(fields->values[KEY_override_env]))
+		return;
+	adapt_inherited_variables(fields);
+
+	for (size_t i = 0; i < sizeof weakest_first / sizeof *weakest_first; i++) {
+		json_t *variables = fields->values[weakest_first[i]];
+
+		if (!joined) {
+			joined = json_incref(variables);
+		} else if (is_given(variables)) {
+			json_auto_t *weaker = joined;
+
+			joined = merge_values(MERGE_BY_NAME, weaker, variables, false);
+		}
+		set_value(fields, weakest_first[i], NULL);
 	}
-	values[KEY_env] = joined;
+
+	set_value(fields, KEY_env, joined);
 }
 
 /* Removes the members that stand for a removal from an object, and the object if it becomes empty. */
@@ -506,26 +623,32 @@ drop_removed_names(struct fields *fields, enum field_key key)
 	set_value(fields, key, json_object_size(kept) ? json_incref(kept) : NULL);
 }
 
+/* Removes what matters only to a further merge: the separate kinds of variables, the name of the file, and nulls. */
+static void
+finish_fields(struct fields *fields)
+{
+	join_variables(fields);
+	if (json_is_string(fields->values[KEY_origin]))
+		set_value(fields, KEY_origin, NULL);
+
+	EACH_KEY (key) {
+		if (json_is_null(fields->values[key]))
+			set_value(fields, key, NULL);
+		else if (merges_by_name(definition_fields[key].merge) && json_is_object(fields->values[key]))
+			drop_removed_names(fields, key);
+	}
+}
+
 static json_t *
-format_fields(struct fields *fields, bool is_partial)
+format_fields(const struct fields *fields)
 {
 	json_t *object = xcheck(json_object());
 
-	join_expressions(fields);
-	if (!is_partial)
-		join_variables(fields);
-	if (!is_partial && json_is_string(fields->values[KEY_origin]))
-		set_value(fields, KEY_origin, NULL);
-	EACH_KEY (key) {
-		const enum merge_rule rule = definition_fields[key].merge;
-
-		if (!is_partial && (rule == MERGE_BY_NAME || rule == MERGE_LOWEST) &&
-		    json_is_object(fields->values[key]))
-			drop_removed_names(fields, key);
-		if (is_partial ? fields->values[key] != NULL : is_given(fields->values[key]))
+	EACH_KEY (key)
+		if (fields->values[key])
 			json_object_set_nocheck(object, definition_fields[key].name, fields->values[key]);
-	}
-	json_object_update(object, fields->unknown);
+	if (fields->unknown)
+		json_object_update(object, fields->unknown);
 	return object;
 }
 
@@ -534,20 +657,28 @@ zkq_merge(const json_t *layers, int flags)
 {
 	const size_t count = json_array_size(layers);
 	struct fields *all = xcalloc(count + 1, sizeof *all);
+	struct fields *result = &all[0]; /* the weakest layer, which is empty if there is none */
 
 	EACH_ITEM (layer, layers) {
 		read_layer(&all[layer_index], layer);
 		apply_removals(all, &all[layer_index]);
 	}
+
 	escape_references(all, count);
-	normalize_layer(all);
+
+	normalize_layer(result);
 	for (size_t i = 1; i < count; i++) {
 		normalize_layer(&all[i]);
-		merge_layer(all, &all[i], flags & ZKQ_MERGE_REPLACE);
+		merge_layer(result, &all[i], flags & ZKQ_MERGE_REPLACE);
 		free_fields(&all[i]);
 	}
-	json_t *merged = format_fields(all, flags & ZKQ_MERGE_PARTIAL);
-	free_fields(all);
+
+	join_expressions(result);
+	if (!(flags & ZKQ_MERGE_PARTIAL))
+		finish_fields(result);
+	json_t *merged = format_fields(result);
+
+	free_fields(result);
 	free(all);
 	return merged;
 }
@@ -560,128 +691,18 @@ definition_merge(const json_t *below, const json_t *above, int flags)
 	return zkq_merge(layers, flags);
 }
 
-/* Removes the variables that "names" has from a member of a layer, whose value may be shared. */
-static void
-remove_variables(json_t *layer, const char *key, json_t *names)
-{
-	const char *name;
-	json_t *value;
-
-	if (!json_is_object(json_object_get(layer, key)))
-		return;
-	json_t *variables = put_value(layer, key, copy_object(json_object_get(layer, key)));
-
-	json_object_foreach (names, name, value)
-		json_object_del(variables, name);
-	if (json_object_size(variables) == 0)
-		json_object_del(layer, key);
-}
-
-json_t *
-definition_correct_options(const json_t *earlier, const json_t *later)
-{
-	json_auto_t *kept = copy_object(earlier);
-
-	if (json_object_get(later, "inherited_env"))
-		json_object_del(kept, "inherited_env");
-	if (json_object_get(later, "override_env"))
-		json_object_del(kept, "override_env");
-	remove_variables(kept, "env", json_object_get(later, "override_env"));
-	remove_variables(kept, "override_env", json_object_get(later, "env"));
-	return definition_merge(kept, later, ZKQ_MERGE_REPLACE | ZKQ_MERGE_PARTIAL);
-}
-
-/* ---- the layers of a request ---- */
-
-/* Appends a copy of a layer, which comes from a file of its own unless it names one. Returns the borrowed copy. */
-static json_t *
-add_separate_layer(json_t *layers, const json_t *layer, const char *origin)
-{
-	json_t *copy = add_value(layers, copy_object(layer));
-
-	if (!json_object_get(copy, "origin"))
-		put_string(copy, "origin", origin);
-	return copy;
-}
-
-void
-definition_move_job_fields(json_t *layer, json_t *moved)
-{
-	copy_members(moved, layer, "origin");
-	EACH_KEY (key) {
-		const char *name = definition_fields[key].name;
-
-		/* The name of a job is also that of its tasks without a label. */
-		if (definition_fields[key].job && json_object_set(moved, name, json_object_get(layer, name)) == 0 &&
-		    key != KEY_name)
-			json_object_del(layer, name);
-	}
-}
-
-const char *
-definition_collect_layers(json_t *holder, bool is_job)
-{
-	json_t *defaults = json_object_get(holder, "defaults"), *options = json_object_get(holder, "options");
-	json_auto_t *given = json_is_array(defaults) ? json_incref(defaults) : json_pack("[O*]", defaults);
-	json_auto_t *layers = json_array(), *job_layers = json_array();
-
-	if (is_given(options) && !json_is_object(options))
-		return "options: must be an object";
-	EACH_ITEM (layer, given) {
-		if ((is_given(layer) && !json_is_object(layer)) || layer_index == LAYERS_MAX)
-			return "defaults: must be an object, or an array of a few objects";
-		add_value(layers, copy_object(layer));
-		if (is_job)
-			definition_move_job_fields(json_array_get(layers, layer_index),
-			    add_value(job_layers, json_object()));
-	}
-	if (is_job)
-		definition_move_job_fields(holder, add_value(job_layers, json_object()));
-	if (is_given(options)) {
-		json_t *layer = add_separate_layer(layers, options, "options");
-
-		if (json_is_object(json_object_get(layer, "env"))) {
-			put_value(layer, "override_env",
-			    join_objects(json_object_get(layer, "env"), json_object_get(layer, "override_env"), false));
-			json_object_del(layer, "env");
-		}
-		if (is_job)
-			definition_move_job_fields(layer, add_value(job_layers, json_object()));
-	}
-	json_object_update_new(holder, zkq_merge(job_layers, 0));
-	json_object_set(holder, "defaults", layers);
-	json_object_del(holder, "options");
-	return NULL;
-}
-
-json_t *
-definition_complete(const json_t *layers, const json_t *task)
-{
-	const json_t *directives = json_object_get(task, "directives");
-	json_auto_t *all = xcheck(layers ? json_copy((json_t *)layers) : json_array());
-
-	if (json_is_object(directives))
-		add_separate_layer(all, directives, "directives");
-	json_array_append(all, (json_t *)task);
-	json_t *merged = zkq_merge(all, 0);
-	if (json_is_object(directives))
-		json_object_del(merged, "directives");
-	return merged;
-}
-
 const char *
 definition_find_invalid(const json_t *normal)
 {
-	static const char *const messages[] = {
-		"directives: must be an object",
-		"gpus: must be a number, and resources must not have another one for gpu",
-		"inherited_env: must be an object of strings",
-		"origin: must be a string",
-		"override_env: must be an object of strings",
-	};
-
-	for (size_t i = 0; i < sizeof messages / sizeof *messages; i++)
-		if (json_object_getn(normal, messages[i], strcspn(messages[i], ":")))
-			return messages[i];
+	if (json_object_get(normal, "directives"))
+		return "directives: must be an object";
+	if (json_object_get(normal, "gpus"))
+		return "gpus: must be a number, and resources must not have another one for gpu";
+	if (json_object_get(normal, "inherited_env"))
+		return "inherited_env: must be an object of strings";
+	if (json_object_get(normal, "origin"))
+		return "origin: must be a string";
+	if (json_object_get(normal, "override_env"))
+		return "override_env: must be an object of strings";
 	return NULL;
 }
