@@ -119,6 +119,7 @@ libclient_a_SOURCES = \
 	%D%/methods/view/progress.c %D%/methods/view/progress.h \
 	%D%/methods/view/row.c %D%/methods/view/row.h \
 	%D%/methods/view/runs.c \
+	%D%/methods/view/schedule_list.c \
 	%D%/methods/view/schedules.c %D%/methods/view/schedules.h \
 	%D%/methods/view/tries.c %D%/methods/view/tries.h \
 	%D%/methods/view/workers.c %D%/methods/view/workers.h \

@@ -1,5 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* failures.c: the method failure.list. */
+/*
+ * failures.c: the method failure.list.
+ *
+ * Failures are grouped by the hash of their error line. Failed attempts go into their groups at once. Tasks and jobs
+ * that have ended as failures are first followed to their retries, and count only if their fate is not closed.
+ */
 #include "config.h"
 
 #include "lib/methods/view/failures.h"
@@ -31,7 +36,7 @@
 /* Cancelled retries of one task that are followed. Labels that were written by hand can form a cycle. */
 #define RETRIES_FOLLOWED 10
 
-/* What has become of a failure. A member shares the fate of its job if that is further down. */
+/* What has become of a failure. A member takes the fate of its job if that comes later in this list. */
 enum fate {
 	FAILURE_IS_OPEN,
 	FAILURE_IS_RETRIED, /* it has a retry, which has not ended or was cancelled */
@@ -52,8 +57,11 @@ struct ended {
 struct group {
 	UT_hash_handle hh;
 	struct failure last; /* the strings are in the arena of the call */
-	bool lines_differ, done_elsewhere;
-	int64_t count, done, live, first_ms;
+	bool lines_differ;   /* the error lines have only their pattern in common */
+	bool done_elsewhere; /* as in struct failure, for any of them */
+	int64_t count;
+	int64_t done, live; /* failures whose task has succeeded since, or has not ended */
+	int64_t first_ms;
 	json_t *names, *workers, *schedules; /* sets */
 	int histogram[HISTOGRAM_STEPS + 1];
 };
@@ -79,22 +87,21 @@ on_retry(void *context, const struct zk_reply *reply)
 	struct grouping *grouping = context;
 	struct plan *plan = &grouping->call->plan;
 	struct ended *ended = &grouping->ended[reply->arg];
-	const struct task_id *id = &ended->latest;
 
+	assert(reply->arg < (uint64_t)grouping->ended_count);
 	if (reply->node.kind == NODE_LABEL) {
-		ended->latest = retry_key_read(reply, id);
-		if (!id->token[0])
+		ended->latest = retry_key_read(reply, &ended->latest);
+		if (!ended->latest.token[0])
 			return;
 		ended->fate = FAILURE_IS_RETRIED;
-		plan_get(plan, 0, reply->arg, node_of_token(NODE_RESULT, id->queue, id->seg, id->token), REC_RESULT,
-		    false);
+		plan_get(plan, 0, reply->arg, node_result(&ended->latest), REC_RESULT, false);
 	} else if (has_record(reply)) {
 		const enum task_state state = reply->record.result.outcome.state;
 
 		if (state == STATE_DONE || task_state_is_failure(state))
 			ended->fate = FAILURE_IS_CLOSED;
 		else if (++ended->retries < RETRIES_FOLLOWED)
-			retry_label_fetch(plan, reply->arg, id);
+			retry_label_fetch(plan, reply->arg, &ended->latest);
 	}
 }
 
@@ -158,6 +165,7 @@ add_to_group(struct grouping *grouping, const struct failure *failure)
 			.schedules = json_object() };
 		HASH_ADD_STR(grouping->groups[failure->kind], last.hash, group);
 	}
+
 	group->lines_differ |= strcmp(group->last.line, failure->line) != 0;
 	if (ended_ms >= group->last.attempt.ended_wall_ms)
 		group->last = *failure;
@@ -167,21 +175,20 @@ add_to_group(struct grouping *grouping, const struct failure *failure)
 	group->done_elsewhere |= failure->done_elsewhere;
 	group->done += failure->task_state == STATE_DONE;
 	group->live += failure->task_state == STATE_WAITING;
-	group->histogram[step < HISTOGRAM_STEPS ? step : HISTOGRAM_STEPS]++;
+	group->histogram[MIN(step, HISTOGRAM_STEPS)]++;
 	add_to_set(group->names, failure->name);
 	add_to_set(group->workers, failure->attempt.worker);
 	add_to_set(group->schedules, failure->schedule);
 }
 
 static void
-keep_failure(void *context, const struct failure *failure)
+keep_failure(struct grouping *grouping, const struct failure *failure)
 {
-	struct grouping *grouping = context;
-
 	if (failure->kind == FAILURE_ATTEMPT) {
 		add_to_group(grouping, failure);
 		return;
 	}
+
 	struct ended *ended = array_add(&grouping->ended, &grouping->ended_count, &grouping->ended_room, sizeof *ended);
 
 	*ended = (struct ended){ .failure = *failure, .latest = failure->id };
@@ -221,27 +228,38 @@ add_open_failure(struct arena *arena, struct open_failures *open, const struct e
 	facts->exit_code = 0;
 }
 
+/* Passes the fate of each job on to its failed members, and decides whether these stand for the job. */
+static void
+link_members_to_jobs(struct grouping *grouping)
+{
+	for (int i = 0; i < grouping->ended_count; i++) {
+		struct ended *member = &grouping->ended[i];
+		struct ended *job = find_job(grouping, &member->failure.id);
+
+		if (!job || job == member)
+			continue;
+		if (member->fate != FAILURE_IS_CLOSED || !job->failure.has_skipped)
+			job->follows_members = true;
+		member->fate = MAX(member->fate, job->fate);
+	}
+}
+
 static void
 collect_open_failures(struct grouping *grouping, struct open_failures *open)
 {
 	struct arena *arena = &grouping->call->arena;
 
+	link_members_to_jobs(grouping);
 	for (int i = 0; i < grouping->ended_count; i++) {
-		struct ended *ended = &grouping->ended[i], *job = find_job(grouping, &ended->failure.id);
-
-		if (job && job != ended) {
-			job->follows_members |= ended->fate != FAILURE_IS_CLOSED || !job->failure.has_skipped;
-			ended->fate = MAX(ended->fate, job->fate);
-		}
-	}
-	for (int i = 0; i < grouping->ended_count; i++) {
-		const struct ended *ended = &grouping->ended[i], *job = find_job(grouping, &ended->failure.id);
+		const struct ended *ended = &grouping->ended[i];
+		const struct ended *job = find_job(grouping, &ended->failure.id);
 
 		if (ended->failure.kind == FAILURE_JOB || ended->fate == FAILURE_IS_CLOSED)
 			continue;
 		add_to_group(grouping, &ended->failure);
 		add_open_failure(arena, open, ended, job, ended->failure.hash);
 	}
+
 	/* The members of a long job may have failed before the period, and skipped ones need a retry of the job. */
 	for (const struct ended *job = grouping->jobs; job; job = job->hh.next)
 		if (!job->follows_members && job->fate != FAILURE_IS_CLOSED &&
@@ -260,7 +278,8 @@ compare_groups(const struct group *one, const struct group *other)
 static void
 describe_set(json_t *object, const char *key, const char *count_key, json_t *set)
 {
-	json_t *shown = put_value(object, key, json_array()), *value;
+	json_t *shown = put_value(object, key, json_array());
+	json_t *value;
 	const char *text;
 
 	json_object_foreach (set, text, value)
@@ -280,6 +299,7 @@ describe_last(const struct grouping *grouping, const struct failure *last)
 		put_id(object, "job_id", &job->failure.id);
 		put_string(object, "job_name", job->failure.name);
 	}
+
 	describe_member(object, &last->id);
 	put_string(object, "name", last->name);
 	put_string(object, "queue", last->id.queue);
@@ -302,7 +322,8 @@ propose_retry(const struct grouping *grouping, const struct group *group, json_t
 static void
 propose_drain(const struct group *group, json_t *object)
 {
-	const char *worker = group->last.attempt.worker, *reason = "tasks fail here";
+	const char *worker = group->last.attempt.worker;
+	const char *reason = "tasks fail here";
 	/* A limited key can write any text as the name, including an option of the command. */
 	const bool one_worker = worker && worker_name_ok(worker) && json_object_size(group->workers) == 1;
 
@@ -316,7 +337,8 @@ propose_drain(const struct group *group, json_t *object)
 static json_t *
 describe_group(const struct grouping *grouping, const struct group *group)
 {
-	json_t *object = json_object(), *histogram = json_array();
+	json_t *object = json_object();
+	json_t *histogram = json_array();
 	char pattern[ERROR_PATTERN_SIZE];
 
 	error_line_pattern(group->last.line, pattern);
@@ -350,8 +372,15 @@ describe_group(const struct grouping *grouping, const struct group *group)
 static void
 describe_groups(struct grouping *grouping, enum failure_kind kind, json_t *reply)
 {
-	const bool final = kind == FAILURE_FINAL;
-	json_t *shown = put_value(reply, final ? "groups" : "retried", json_array());
+	static const struct {
+		const char *groups, *failure_count, *group_count;
+	} keys[] = {
+		[FAILURE_FINAL] = { "groups", "tasks", "causes" },
+		[FAILURE_ATTEMPT] = { "retried", "retried_attempts", "retried_causes" },
+	};
+
+	assert(kind == FAILURE_FINAL || kind == FAILURE_ATTEMPT);
+	json_t *shown = put_value(reply, keys[kind].groups, json_array());
 	int64_t total = 0;
 
 	HASH_SORT(grouping->groups[kind], compare_groups);
@@ -363,12 +392,31 @@ describe_groups(struct grouping *grouping, enum failure_kind kind, json_t *reply
 		json_decref(group->workers);
 		json_decref(group->schedules);
 	}
-	put_int(reply, final ? "tasks" : "retried_attempts", total);
-	put_int(reply, final ? "causes" : "retried_causes", HASH_COUNT(grouping->groups[kind]));
+
+	put_int(reply, keys[kind].failure_count, total);
+	put_int(reply, keys[kind].group_count, HASH_COUNT(grouping->groups[kind]));
 	HASH_CLEAR(hh, grouping->groups[kind]);
 }
 
 /* ---- the end of the output ---- */
+
+/* Returns the offset of the last OUTPUT_LINES lines, or of the last OUTPUT_BYTES if those are fewer. */
+static size_t
+find_last_lines(const char *text, size_t len)
+{
+	assert(len > 0);
+	size_t start = len - 1; /* a newline at the very end begins no line */
+	int lines = 0;
+
+	while (start > 0 && len - start < OUTPUT_BYTES) {
+		if (text[start - 1] == '\n')
+			lines++;
+		if (lines == OUTPUT_LINES)
+			break;
+		start--;
+	}
+	return start;
+}
 
 static void
 on_last_result(void *groups, const struct zk_reply *reply)
@@ -378,11 +426,7 @@ on_last_result(void *groups, const struct zk_reply *reply)
 
 	if (!has_record(reply) || !outcome->tail_len)
 		return;
-	size_t start = outcome->tail_len - 1;
-
-	for (int lines = 0; start > 0 && outcome->tail_len - start < OUTPUT_BYTES; start--)
-		if (outcome->tail[start - 1] == '\n' && ++lines == OUTPUT_LINES)
-			break;
+	const size_t start = find_last_lines(outcome->tail, outcome->tail_len);
 	utf8_copy(outcome->tail + start, outcome->tail_len - start, text, sizeof text);
 	put_string(json_object_get(json_array_get(groups, reply->arg), "last"), "output", text);
 }
@@ -396,8 +440,7 @@ read_outputs(struct zkq_call *call, json_t *groups)
 		const json_t *last = json_object_get(group, "last");
 
 		if (id_parse(get_string(last, "id"), &id))
-			plan_get(&call->plan, 0, group_index, node_of_token(NODE_RESULT, id.queue, id.seg, id.token),
-			    REC_RESULT, false);
+			plan_get(&call->plan, 0, group_index, node_result(&id), REC_RESULT, false);
 	}
 	return call_read(call, on_last_result, groups);
 }
@@ -417,27 +460,23 @@ name_last_members(struct zkq_call *call, const json_t *groups)
 	}
 }
 
-static void
-find_earliest(void *context, const struct failure *failure)
-{
-	int64_t *earliest_ms = context;
-
-	*earliest_ms = MIN(*earliest_ms, failure->attempt.ended_wall_ms);
-}
-
 /* A start time may lie long before all results, so the histograms then begin at about the first failure. */
 static void
 scale_histograms(struct grouping *grouping, struct failure_scan *scan)
 {
 	const int64_t end_ms = MIN(grouping->until_ms, ensemble_clock_now(grouping->call->handle));
-	int64_t span_ms = grouping->period_ms, start_ms = scan->since_ms;
+	int64_t span_ms = grouping->period_ms;
+	int64_t start_ms = scan->since_ms;
 
 	if (!span_ms) {
-		start_ms = end_ms;
-		failure_scan_each(scan, find_earliest, &start_ms);
-		span_ms = ((end_ms - start_ms) / HOUR_MS + 1) * HOUR_MS;
+		int64_t earliest_ms = end_ms;
+
+		for (int i = 0; i < scan->count; i++)
+			earliest_ms = MIN(earliest_ms, scan->failures[i].attempt.ended_wall_ms);
+		span_ms = ((end_ms - earliest_ms) / HOUR_MS + 1) * HOUR_MS;
 		start_ms = end_ms - span_ms;
 	}
+
 	grouping->step_ms = span_ms / HISTOGRAM_STEPS;
 	grouping->start_ms = start_ms - start_ms % grouping->step_ms;
 }
@@ -458,9 +497,11 @@ read_failures(struct zkq_call *call, int64_t period_ms, int64_t since_ms, int64_
 	scale_histograms(&grouping, &scan);
 	/* A queue that may not be read must not hide the failures of the others. */
 	if (error == ZKQ_OK || denied) {
-		failure_scan_each(&scan, keep_failure, &grouping);
+		for (int i = 0; i < scan.count; i++)
+			keep_failure(&grouping, &scan.failures[i]);
 		error = read_fates(&grouping);
 	}
+
 	collect_open_failures(&grouping, open);
 	describe_groups(&grouping, FAILURE_FINAL, reply);
 	describe_groups(&grouping, FAILURE_ATTEMPT, reply);
@@ -472,7 +513,23 @@ read_failures(struct zkq_call *call, int64_t period_ms, int64_t since_ms, int64_
 	HASH_CLEAR(hh, grouping.jobs);
 	free(grouping.ended);
 	free(scan.failures);
-	return error == ZKQ_OK && denied ? ZKQ_ENOAUTH : error;
+	if (error == ZKQ_OK && denied)
+		return ZKQ_ENOAUTH;
+	return error;
+}
+
+/* A denial is no error here: the reply counts it as unexamined. */
+static int
+read_recent_failures(struct zkq_call *call, struct open_failures *failures)
+{
+	failures->reply = json_object();
+	const int error = read_failures(call, PROBLEM_PERIOD_MS, 0, INT64_MAX, failures);
+
+	if (error != ZKQ_ENOAUTH)
+		return error;
+
+	json_object_clear(call->error);
+	return ZKQ_OK;
 }
 
 int
@@ -484,17 +541,15 @@ failures_load_with_snapshot(struct zkq_call *call, struct open_failures *failure
 	 * would have to wait for the reply to the one before it, which costs one round trip for each segment.
 	 */
 	const bool snapshot_first = call->source == READ_CACHED;
-	int error = snapshot_first ? tree_snapshot_load(call, snapshot) : ZKQ_OK;
+	int error = ZKQ_OK;
 
-	if (error != ZKQ_OK)
-		return error;
-	failures->reply = json_object();
-	error = read_failures(call, PROBLEM_PERIOD_MS, 0, INT64_MAX, failures);
-	if (error == ZKQ_ENOAUTH)
-		json_object_clear(call->error);
-	else if (error != ZKQ_OK)
-		return error;
-	return snapshot_first ? ZKQ_OK : tree_snapshot_load(call, snapshot);
+	if (snapshot_first)
+		error = tree_snapshot_load(call, snapshot);
+	if (error == ZKQ_OK)
+		error = read_recent_failures(call, failures);
+	if (error == ZKQ_OK && !snapshot_first)
+		error = tree_snapshot_load(call, snapshot);
+	return error;
 }
 
 void
@@ -516,6 +571,7 @@ list_failures(struct zkq_call *call, const json_t *request)
 	open_failures_free(&open);
 	if (error != ZKQ_OK)
 		return error;
+
 	name_last_members(call, json_object_get(call->reply, "groups"));
 	name_last_members(call, json_object_get(call->reply, "retried"));
 	return read_outputs(call, json_object_get(call->reply, "groups"));

@@ -3,6 +3,9 @@
  * job.c: the method job.get. The states of the members cost no reads: the snapshot has those of a live job, and the
  * result those of a job that has ended. Their times come from a sample of their results and claims. The
  * members that a retry has kept are done, and their results belong to earlier tries.
+ *
+ * A "given" stage is an element of the stored outline (see job_stages()), and a "stage" is an element of the reply,
+ * which may combine several of those.
  */
 #include "config.h"
 
@@ -32,6 +35,20 @@
 	"ended delayed_until worker attempt exit signal run_seconds error_line message retried_as orphans_killed " \
 	"date time_of_day job"
 
+/* A job can have a million members, so each state is encoded as one character; see api/console.json. */
+enum symbol {
+	SYMBOL_WAITING = 'w',
+	SYMBOL_WAITING_AGAIN = 'W',
+	SYMBOL_HELD = 'h',
+	SYMBOL_RUNNING = 'r',
+	SYMBOL_RUNNING_AGAIN = 'R',
+	SYMBOL_DONE = 'd',
+	SYMBOL_FAILED = 'f',
+	SYMBOL_SKIPPED = 'c', /* or cancelled */
+	SYMBOL_UNKNOWN = '?',
+};
+
+/* A member whose claim or result is read. */
 struct sample {
 	json_t *stage;
 	int64_t run_ms; /* -1 unless the member is done */
@@ -51,19 +68,28 @@ struct job_view {
 
 /* ---- stages ---- */
 
+static bool
+overlaps_stage(const char *numbers, const json_t *stage)
+{
+	struct number_range range;
+
+	while (numbers_read(&numbers, &range))
+		if (range.first <= get_count(stage, "last") && range.last >= get_count(stage, "first"))
+			return true;
+	return false;
+}
+
 /* Adds the indices of the earlier stages that contain one of the numbers. */
 static void
 put_dependencies(json_t *stage, const char *key, json_t *stages, const char *numbers)
 {
 	json_t *indices = put_value(stage, key, json_array());
-	struct number_range range;
 
-	EACH_ITEM (other, numbers ? stages : NULL)
-		for (const char *rest = numbers; other != stage && *rest && numbers_read(&rest, &range);)
-			if (range.first <= get_int(other, "last", 0) && range.last >= get_int(other, "first", 0)) {
-				add_value(indices, json_integer((json_int_t)other_index));
-				break;
-			}
+	if (!numbers)
+		return;
+	EACH_ITEM (other, stages)
+		if (other != stage && overlaps_stage(numbers, other))
+			add_value(indices, json_integer((json_int_t)other_index));
 }
 
 /* Single tasks that differ only in their command or their worker form one stage. */
@@ -79,14 +105,14 @@ is_alike(const json_t *one, const json_t *other)
 		if (a != b && !json_equal(a, b))
 			return false;
 	}
-	return one && !get_bool(one, "expand") && !get_bool(other, "expand");
+	return !get_bool(one, "expand") && !get_bool(other, "expand");
 }
 
 static json_t *
 add_stage(struct job_view *view, const json_t *given, const char *job_name)
 {
 	const json_t *task = json_object_get(given, "task");
-	const char *name = get_string(task, get_string(task, "label") ? "label" : "name");
+	const char *name = get_string_or(task, "label", get_string(task, "name"));
 	json_t *stage =
 	    add_value(view->stages, copy_members(json_object(), task, "description final retries priority"));
 
@@ -104,11 +130,15 @@ add_stage(struct job_view *view, const json_t *given, const char *job_name)
 static void
 extend_stage(json_t *stage, const json_t *given)
 {
-	const char *earlier = get_string(stage, "numbers"), *numbers = get_string(given, "numbers");
+	const char *earlier = get_string(stage, "numbers");
+	const char *numbers = get_string(given, "numbers");
 	const char *worker = get_string(json_object_get(given, "task"), "on");
 	struct number_range range;
 
-	put_format(stage, "numbers", "%s%s%s", earlier ? earlier : "", earlier ? "," : "", numbers);
+	if (earlier)
+		put_format(stage, "numbers", "%s,%s", earlier, numbers);
+	else
+		put_format(stage, "numbers", "%s", numbers);
 	add_int(stage, "size", numbers_count(numbers));
 	while (*numbers && numbers_read(&numbers, &range))
 		put_int(stage, "last", range.last);
@@ -129,16 +159,21 @@ find_outline(const struct job_view *view)
 		if (size >= get_count(view->call->reply, "size"))
 			return json_incref(stages);
 	}
+
 	/* If the stages were too many to be kept, the known members form one. */
-	return json_pack("[{ss sb}]", "numbers", job_tries_list_members(&view->tries, &view->call->arena), "expand",
-	    true);
+	const char *numbers = job_tries_list_members(&view->tries, &view->call->arena);
+
+	if (!numbers)
+		return NULL;
+	return json_pack("[{ss sb}]", "numbers", numbers, "expand", true);
 }
 
 static void
 find_stages(struct job_view *view, const json_t *job)
 {
 	const char *removed = get_string_or(json_object_get(job, "task"), "removed_workers", "");
-	json_t *given = find_outline(view), *stage = NULL;
+	json_t *given = find_outline(view);
+	json_t *stage = NULL;
 	int64_t merged = 0;
 
 	EACH_ITEM (one, given) {
@@ -149,15 +184,16 @@ find_stages(struct job_view *view, const json_t *job)
 			continue;
 		if (is_new && json_array_size(view->stages) < STAGES_MAX)
 			stage = add_stage(view, one, get_string(job, "name"));
-		else
-			merged += is_new;
+		else if (is_new)
+			merged++; /* the last stage takes all further ones */
 		extend_stage(stage, one);
 	}
+
 	put_int(view->call->reply, "stages_more", merged);
 	json_decref(given);
 }
 
-/* names are the stages of member_names.h. */
+/* Adds the text that selects the stage after the id of the job, if any does. names are as in member_names.h. */
 static void
 put_suffix(json_t *stage, const json_t *names)
 {
@@ -171,19 +207,18 @@ put_suffix(json_t *stage, const json_t *names)
 
 /* ---- members ---- */
 
-/* A job can have a million members, so each state is encoded as one character; see api/console.json. */
-static char
-mark_of(enum task_state state, bool retried)
+static enum symbol
+symbol_of(enum task_state state, bool retried)
 {
 	if (state == STATE_RUNNING || state == STATE_STOPPING)
-		return retried ? 'R' : 'r';
+		return retried ? SYMBOL_RUNNING_AGAIN : SYMBOL_RUNNING;
 	if (state == STATE_HELD)
-		return 'h';
+		return SYMBOL_HELD;
 	if (state < STATE_DONE)
-		return retried ? 'W' : 'w';
+		return retried ? SYMBOL_WAITING_AGAIN : SYMBOL_WAITING;
 	if (state == STATE_DONE)
-		return 'd';
-	return task_state_is_failure(state) ? 'f' : 'c';
+		return SYMBOL_DONE;
+	return task_state_is_failure(state) ? SYMBOL_FAILED : SYMBOL_SKIPPED;
 }
 
 static bool
@@ -192,38 +227,46 @@ is_kept(const struct job_view *view, uint32_t number)
 	return view->job.data.retry_of && view->tries.owners[number] != view->tries.shown;
 }
 
-/* Returns the character for a member. *node is the znode that has its times, if any. */
-static char
-look_up_member(const struct job_view *view, uint32_t number, struct node *node)
+/* Returns NULL if the member has ended. */
+static const struct task *
+find_live_member(const struct job_view *view, uint32_t number)
 {
-	const struct job *live = view->live;
-	const struct task *task = live ? job_member(live, number) : NULL;
-	const enum task_state state = job_member_state(live, view->ends, number);
-	struct task_id id;
-
-	if (task && node && task->phase == TASK_CLAIMED)
-		*node = claim_node(task->aux.claim);
-	if (task)
-		return mark_of(state, task->phase == TASK_CLAIMED ? task->aux.claim->run > 1 : task->runs);
-	if (node && job_tries_find_member(&view->tries, number, &id))
-		*node = node_of_token(NODE_RESULT, id.queue, id.seg, id.token);
-	if (!live && !(view->job.summary && view->job.summary->has_members) && !is_kept(view, number))
-		return '?';
-	return mark_of(state, false);
+	return view->live ? job_member(view->live, number) : NULL;
 }
 
+static enum symbol
+symbol_of_member(const struct job_view *view, uint32_t number)
+{
+	const struct task *task = find_live_member(view, number);
+	const enum task_state state = job_member_state(view->live, view->ends, number);
+	const bool states_known = view->live || (view->job.summary && view->job.summary->has_members);
+
+	if (task && task->phase == TASK_CLAIMED)
+		return symbol_of(state, task->aux.claim->run > 1);
+	if (task)
+		return symbol_of(state, task->runs != 0);
+	if (!states_known && !is_kept(view, number))
+		return SYMBOL_UNKNOWN;
+	return symbol_of(state, false);
+}
+
+/* Requests the znode that has the times of a member, if there is one. */
 static void
 plan_sample(struct job_view *view, json_t *stage, uint32_t number)
 {
-	struct node node = { 0 };
+	const struct task *task = find_live_member(view, number);
+	const uint64_t index = (uint64_t)view->sample_count;
+	struct task_id id;
 
-	look_up_member(view, number, &node);
-	if (node.kind != NODE_CLAIM && node.kind != NODE_RESULT)
+	if (task && task->phase == TASK_CLAIMED)
+		plan_get(&view->call->plan, 0, index, claim_node(task->aux.claim), REC_BYTES, false);
+	else if (!task && job_tries_find_member(&view->tries, number, &id))
+		plan_get(&view->call->plan, 0, index, node_result(&id), REC_RESULT, false);
+	else
 		return;
-	plan_get(&view->call->plan, 0, (uint64_t)view->sample_count, node,
-	    node.kind == NODE_CLAIM ? REC_BYTES : REC_RESULT, false);
-	*(struct sample *)array_add(&view->samples, &view->sample_count, &view->sample_room, sizeof *view->samples) =
-	    (struct sample){ stage, -1 };
+
+	struct sample *sample = array_add(&view->samples, &view->sample_count, &view->sample_room, sizeof *sample);
+	*sample = (struct sample){ .stage = stage, .run_ms = -1 };
 }
 
 /* part is a stage, or the whole job. */
@@ -254,30 +297,57 @@ sample_weight(const struct job_view *view, const json_t *stage)
 static void
 examine_stage(struct job_view *view, json_t *stage)
 {
-	const int weight = sample_weight(view, stage), size = (int)get_count(stage, "size");
+	const int weight = sample_weight(view, stage);
+	const int size = (int)get_count(stage, "size");
 	const int failure_weight = 1 + (int)get_count(view->call->reply, "failed") / SAMPLE_SIZE;
-	int done = 0, skipped = 0, failed = 0, running = 0, kept = 0, position = 0;
+	int done = 0;
+	int skipped = 0;
+	int failed = 0;
+	int running = 0;
+	int kept = 0;
+	int position = 0;
 	struct task_id id;
 
 	EACH_NUMBER (number, get_string(stage, "numbers")) {
-		const char mark = look_up_member(view, number, NULL);
-		const bool in_sample = position++ % weight == 0 || position == size;
+		const enum symbol symbol = symbol_of_member(view, number);
+		const bool waits = symbol == SYMBOL_WAITING || symbol == SYMBOL_WAITING_AGAIN || symbol == SYMBOL_HELD;
+		const bool wants_times = !waits && (position % weight == 0 || position == size - 1);
+		const bool wants_error = symbol == SYMBOL_FAILED && failed % failure_weight == 0;
 
-		if ((in_sample && !strchr("wWh", mark)) || (mark == 'f' && failed % failure_weight == 0))
+		if (wants_times || wants_error)
 			plan_sample(view, stage, number);
-		done += mark == 'd';
-		skipped += mark == 'c';
-		failed += mark == 'f';
-		running += mark == 'r' || mark == 'R';
+
+		position++;
+		done += symbol == SYMBOL_DONE;
+		skipped += symbol == SYMBOL_SKIPPED;
+		failed += symbol == SYMBOL_FAILED;
+		running += symbol == SYMBOL_RUNNING || symbol == SYMBOL_RUNNING_AGAIN;
 		kept += is_kept(view, number);
 		if (size == 1 && job_tries_find_member(&view->tries, number, &id))
 			put_id(stage, "id", &id);
 	}
+
 	put_int(stage, "kept", kept);
 	put_int(stage, "done", done);
 	put_int(stage, "skipped", skipped);
 	put_int(stage, "failed", failed);
 	put_int(stage, "running", running);
+}
+
+/* Prints every step-th number from first up to at most limit, in the notation of numbers.h. Returns how many. */
+static int64_t
+print_range(FILE *out, long long first, long long limit, long long step)
+{
+	assert(first <= limit && step > 0);
+	const long long steps = (limit - first) / step;
+
+	if (steps == 0)
+		fprintf(out, "%lld", first);
+	else if (step == 1)
+		fprintf(out, "%lld-%lld", first, limit);
+	else
+		fprintf(out, "%lld-%lld:%lld", first, first + steps * step, step);
+	return steps + 1;
 }
 
 /* Narrows "numbers" and "workers" to the requested range. Returns how many members are left. */
@@ -294,17 +364,19 @@ narrow_stage(const struct job_view *view, json_t *stage)
 	FILE *out = xcheck(open_memstream(&text, &size));
 
 	while (*rest && numbers_read(&rest, &range)) {
-		const int64_t step = range.step, to = MIN(last, range.last);
-		const int64_t from = range.first + (first > range.first ? roundup(first - range.first, step) : 0);
+		const int64_t step = range.step;
+		const int64_t to = MIN(last, range.last);
+		int64_t from = range.first;
 
+		if (from < first)
+			from += roundup(first - from, step);
 		if (from > to)
 			continue;
-		fprintf(out, "%s%lld", count ? "," : "", (long long)from);
-		if (to - from >= step)
-			fprintf(out, step > 1 ? "-%lld:%lld" : "-%lld", (long long)(to - (to - from) % step),
-			    (long long)step);
-		count += (to - from) / step + 1;
+		if (count)
+			fputc(',', out);
+		count += print_range(out, from, to, step);
 	}
+
 	if (fclose(out) != 0)
 		out_of_memory();
 	put_string(stage, "numbers", text);
@@ -317,11 +389,12 @@ narrow_stage(const struct job_view *view, json_t *stage)
 static void
 put_states(const struct job_view *view, json_t *stage)
 {
-	char *states = xcalloc((size_t)narrow_stage(view, stage) + 1, 1), *next = states;
-	uint32_t number;
+	const int64_t count = narrow_stage(view, stage);
+	char *states = xcalloc((size_t)count + 1, 1);
+	char *next = states;
 
-	for (struct numbers numbers = { .rest = get_string(stage, "numbers") }; numbers_next(&numbers, &number);)
-		*next++ = look_up_member(view, number, NULL);
+	EACH_NUMBER (number, get_string(stage, "numbers"))
+		*next++ = (char)symbol_of_member(view, number);
 	put_string(stage, "states", states);
 	free(states);
 }
@@ -334,12 +407,16 @@ add_error(json_t *stage, const struct zk_reply *reply)
 {
 	json_auto_t *member = describe_ended(reply);
 	json_t *group = ensure_object(ensure_object(stage, "errors"), get_string_or(member, "error_hash", ""));
+	const int64_t count = get_count(group, "count");
 
-	if (!get_count(group, "count") || get_count(member, "member") < get_count(group, "member"))
-		replace_members(group,
-		    copy_members(copy_members(json_object(), group, "count"), member,
-			"id member item state exit signal error_line error_hash"));
-	add_int(group, "count", 1);
+	if (count == 0 || get_count(member, "member") < get_count(group, "member")) {
+		json_t *example = copy_members(json_object(), group, "count");
+
+		copy_members(example, member, "id member item state exit signal error_line error_hash");
+		replace_members(group, example);
+	}
+
+	put_int(group, "count", count + 1);
 }
 
 static void
@@ -372,29 +449,43 @@ on_sample(void *context, const struct zk_reply *reply)
 static int
 compare_samples(const void *a, const void *b)
 {
-	const struct sample *one = a, *other = b;
+	const struct sample *one = a;
+	const struct sample *other = b;
 
 	return (one->run_ms > other->run_ms) - (one->run_ms < other->run_ms);
+}
+
+static bool
+is_done_in(const struct sample *sample, const json_t *stage)
+{
+	return sample->stage == stage && sample->run_ms >= 0;
 }
 
 /* The samples must be sorted. */
 static void
 put_median(const struct job_view *view, json_t *stage)
 {
-	int done = 0, seen = 0;
+	int done = 0;
+	int seen = 0;
 
 	for (int i = 0; i < view->sample_count; i++)
-		done += view->samples[i].stage == stage && view->samples[i].run_ms >= 0;
-	for (int i = 0; i < view->sample_count; i++)
-		if (view->samples[i].stage == stage && view->samples[i].run_ms >= 0 && seen++ == done / 2)
+		done += is_done_in(&view->samples[i], stage);
+
+	for (int i = 0; i < view->sample_count; i++) {
+		if (!is_done_in(&view->samples[i], stage))
+			continue;
+		if (seen == done / 2)
 			put_ms(stage, "median_seconds", view->samples[i].run_ms);
+		seen++;
+	}
 }
 
 /* Replaces the groups of add_error() by a list of the largest ones. */
 static void
 put_errors(json_t *stage)
 {
-	json_t *groups = json_array(), *group;
+	json_t *groups = json_array();
+	json_t *group;
 	const char *hash;
 
 	json_object_foreach (json_object_get(stage, "errors"), hash, group)
@@ -413,12 +504,14 @@ describe_members(struct job_view *view, const json_t *task)
 
 	if (error != ZKQ_OK)
 		return error;
+
 	find_stages(view, task);
 	EACH_ITEM (stage, view->stages) {
 		put_suffix(stage, names);
 		examine_stage(view, stage);
 		put_states(view, stage);
 	}
+
 	error = call_read(view->call, on_sample, view);
 	if (view->sample_count)
 		qsort(view->samples, (size_t)view->sample_count, sizeof *view->samples, compare_samples);
@@ -439,10 +532,20 @@ describe_single_task(struct job_view *view, const json_t *task)
 	while (state < STATES && !has_string(task, "state", task_state_word(state)))
 		state++;
 	const bool retried = json_array_size(json_object_get(task, "attempts")) > 0;
-	put_format(stage, "states", "%c", state < STATES ? mark_of(state, retried) : '?');
+	put_format(stage, "states", "%c", state < STATES ? symbol_of(state, retried) : SYMBOL_UNKNOWN);
 	copy_members(stage, task, "id name started ended");
 	copy_members(stage, view->call->reply, "size done skipped failed running");
 	put_int(view->call->reply, "stages_more", 0);
+}
+
+/* The lists of members in the result of a job can be long, and "states" replaces them. */
+static void
+remove_member_lists(json_t *task)
+{
+	json_t *job = json_object_get(task, "job");
+
+	if (job)
+		json_object_del(job, "members");
 }
 
 static void
@@ -451,11 +554,13 @@ inspect_job(struct zkq_call *call, const struct found_task *found, void *context
 	struct job_view *view = context;
 
 	copy_members(call->reply, found->object, "id");
+	remove_member_lists(found->object);
 	put_value(call->reply, "task", copy_members(json_object(), found->object, TASK_MEMBERS));
-	json_object_del(json_object_get(found->object, "job"), "members");
 	view->error = put_progress(call, call->reply, found->object, &view->job);
-	view->live = found->task && found->task->is_job ? found->task->job : NULL;
-	view->ends = view->live ? NULL : job_member_states(&view->job);
+	if (found->task && found->task->is_job)
+		view->live = found->task->job;
+	if (!view->live)
+		view->ends = job_member_states(&view->job);
 	if (view->error == ZKQ_OK && view->job.name[0])
 		view->error = describe_members(view, found->object);
 	else
@@ -479,7 +584,7 @@ take_try(void *context, int index, json_t *task)
 	if (json_object_get(task, "error"))
 		return;
 	job_add_error(call, task);
-	json_object_del(json_object_get(task, "job"), "members");
+	remove_member_lists(task);
 	add_value(ensure_array(call->reply, "tries"), copy_members(json_object(), task, TASK_MEMBERS));
 }
 
@@ -503,8 +608,10 @@ find_job(struct job_view *view, const json_t *request, struct task_id *id)
 		error = job_read_of_member(view->call, id, &view->job);
 		*id = view->job.id;
 	}
+
 	if (error != ZKQ_OK)
 		return error;
+
 	error = job_tries_read(view->call, id, get_bool(request, "exact"), &view->tries);
 	if (error == ZKQ_OK)
 		*id = view->tries.jobs[view->tries.shown - 1].id;
@@ -527,6 +634,7 @@ run_get(struct zkq_call *call, const json_t *request)
 		id_write(&id, text);
 		error = inspect_tasks(call, ids, 1, inspect_job, take_error, &view);
 	}
+
 	if (error == ZKQ_OK)
 		error = view.error;
 	if (error == ZKQ_OK && view.tries.count > 1)
@@ -535,8 +643,9 @@ run_get(struct zkq_call *call, const json_t *request)
 	job_info_free(&view.job);
 	free(view.samples);
 	free(view.ends);
-	return error == ZKQ_ENOENT ? call_fail(call, error, "%.100s: " NO_JOB_MESSAGE, get_string(request, "id"))
-				   : error;
+	if (error == ZKQ_ENOENT)
+		return call_fail(call, error, "%.100s: " NO_JOB_MESSAGE, get_string(request, "id"));
+	return error;
 }
 
 const struct method method_job_get = {

@@ -39,7 +39,8 @@ struct ranked_row {
 static int
 compare_ranks(const void *a, const void *b)
 {
-	const struct ranked_row *one = a, *other = b;
+	const struct ranked_row *one = a;
+	const struct ranked_row *other = b;
 
 	if (one->rank != other->rank)
 		return one->rank > other->rank ? -1 : 1;
@@ -76,10 +77,15 @@ put_rows(json_t *reply, const char *key, json_t *rows, size_t max)
 const char *
 describe_pause(struct arena *arena, const json_t *paused)
 {
-	const char *by = get_string(paused, "paused_by"), *reason = get_string(paused, "paused_reason");
+	const char *by = get_string(paused, "paused_by");
+	const char *reason = get_string(paused, "paused_reason");
+	const char *text = arena_string(arena, "paused");
 
-	return arena_printf(arena, "paused%s%s%s%s%s", by ? " by " : "", by ? by : "", reason ? " (" : "",
-	    reason ? reason : "", reason ? ")" : "");
+	if (by)
+		text = arena_printf(arena, "%s by %s", text, by);
+	if (reason)
+		text = arena_printf(arena, "%s (%s)", text, reason);
+	return text;
 }
 
 void
@@ -101,7 +107,8 @@ put_failure_step(json_t *row, bool invalid, json_t *request, int64_t count)
 
 	PUT_COMMAND(row, "zkq", invalid ? "dismiss" : "retry");
 	json_t *command = json_object_get(row, "command");
-	json_array_extend(command, json_object_get(request, "ids"));
+	EACH_ITEM (id, json_object_get(request, "ids"))
+		json_array_append(command, id);
 	for (size_t i = 0; i < sizeof selectors / sizeof *selectors; i++)
 		if (get_string(request, selectors[i])) {
 			add_value(command, json_sprintf("--%s", selectors[i]));
@@ -119,16 +126,20 @@ put_retry_step(json_t *row, const struct problem *problem)
 		PUT_COMMAND(row, "zkq", "show", get_string(row, "id"));
 		return;
 	}
+
 	json_t *request = json_object();
 
 	if (problem->error_hash) {
 		put_string(request, "error", problem->error_hash);
-		put_time(copy_members(request, row, "queue since"), "until", problem->newest_ms + 1);
+		copy_members(request, row, "queue since");
+		put_time(request, "until", problem->newest_ms + 1);
 	} else if (problem->whole_schedule) {
-		put_string(copy_members(request, row, "queue"), "schedule", problem->subject);
+		copy_members(request, row, "queue");
+		put_string(request, "schedule", problem->subject);
 	} else {
 		add_string(ensure_array(request, "ids"), get_string(row, "id"));
 	}
+
 	put_failure_step(row, problem->invalid, request,
 	    problem->code == PROBLEM_ALWAYS_FAILS ? 1 : problem->count - problem->retried);
 	/* Only a dry run of the retry finds the stages that must produce the files again. */
@@ -136,10 +147,27 @@ put_retry_step(json_t *row, const struct problem *problem)
 		PUT_COMMAND(row, "zkq", "explain", get_string(row, "id"));
 }
 
+/* A run without a date ends the problem of several missed times at once, but fills no gap. */
+static void
+put_missed_run_step(json_t *row, struct arena *arena, const struct problem *problem)
+{
+	put_schedule_step(row, problem->queue, problem->subject, "run");
+	if (problem->count != 1)
+		return;
+
+	json_t *request = json_object_get(json_object_get(row, "action"), "request");
+	json_t *command = json_object_get(row, "command");
+
+	put_time(request, "scheduled_time", problem->since_ms);
+	add_string(command, "--date");
+	add_string(command, start_rule_time(arena, problem->since_ms));
+}
+
 static void
 put_step(json_t *row, const struct problem_list *list, const struct problem *problem)
 {
-	const char *subject = problem->subject, *id = get_string(row, "id");
+	const char *subject = problem->subject;
+	const char *id = get_string(row, "id");
 
 	switch (problem->code) {
 	case PROBLEM_NO_LEADER:
@@ -179,25 +207,19 @@ put_step(json_t *row, const struct problem_list *list, const struct problem *pro
 		PUT_COMMAND(row, "zkq", "cron", "show", subject, "-Q", problem->queue);
 		break;
 	case PROBLEM_SCHEDULE_MISSED:
-		put_schedule_step(row, problem->queue, subject, "run");
-		/* A run without a date ends the problem of several times at once, but fills no gap. */
-		if (problem->count == 1) {
-			put_time(json_object_get(json_object_get(row, "action"), "request"), "scheduled_time",
-			    problem->since_ms);
-			add_string(json_object_get(row, "command"), "--date");
-			add_string(json_object_get(row, "command"), start_rule_time(list->arena, problem->since_ms));
-		}
+		put_missed_run_step(row, list->arena, problem);
 		break;
 	case PROBLEM_SCHEDULE_PAUSED:
 		put_schedule_step(row, problem->queue, subject, "resume");
 		break;
 	case PROBLEM_NO_MATCH:
 	case PROBLEM_QUEUE_UNSERVED:
-		PUT_COMMAND(row, "zkq", "explain", id);
 		/* Requirements cannot be changed, so the task must be submitted again. */
 		if (problem->hopeless) {
 			PUT_COMMAND(row, "zkq", "cancel", id);
 			put_action(row, "task.cancel", json_pack("{s[s]}", "ids", id), 1);
+		} else {
+			PUT_COMMAND(row, "zkq", "explain", id);
 		}
 		break;
 	case PROBLEM_WORKER_LOST:

@@ -57,7 +57,8 @@ count_states(json_t *stages, const json_t *rows, const struct job *live, const j
 static void
 mark_selectable(json_t *stages, const json_t *entry)
 {
-	json_auto_t *named = names_make_stages(entry), *names = json_object();
+	json_auto_t *named = names_make_stages(entry);
+	json_auto_t *names = json_object();
 
 	EACH_ITEM (stage, named)
 		if (get_string(stage, "name"))

@@ -1,56 +1,43 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * schedules.c: evaluates the runs of schedules, and implements the method schedule.list. The table of a schedule has
- * the outcomes; the snapshot adds the states of unfinished tries, and the results add errors and durations.
+ * schedules.c: evaluates the runs of schedules, and finds their problems. The table of a schedule has the outcomes;
+ * the snapshot adds the states of unfinished tries, and the results add errors and durations.
  */
 #include "config.h"
 
 #include "lib/methods/view/schedules.h"
 
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
-#include "base/describe.h"
 #include "core/time/schedule.h"
 #include "core/tree/claim.h"
 #include "core/tree/job.h"
 #include "core/tree/waiting.h"
 #include "lib/methods/schedule/list.h"
-#include "lib/methods/store/input.h"
 #include "lib/methods/view/failures.h"
 #include "lib/methods/view/row.h"
 #include "lib/reader/describe.h"
 
-#define UPCOMING_MAX 10000
-#define HISTORY_MAX 10000
-#define PAGE_SCHEDULES 100
-/* A page ends early after this many runs, each of which costs a read and up to 80 bytes. */
-#define PAGE_RUNS 1000
-/* The runs of the last day are shown, but at least this many. */
-#define RUNS_SHOWN_MIN 14
 #define TIMES_SHOWN 3 /* in a problem */
 
 struct evaluation {
-	struct zkq_call *call;
 	const struct tree_snapshot *snapshot;
 	json_t *schedules;
 };
 
 /* ---- runs: the elements of "last", the newest first ---- */
 
-static json_t *
-run_at(const json_t *schedule, size_t index)
+static const json_t *
+newest_run(const json_t *schedule)
 {
-	return get_element(schedule, "last", index);
+	return get_element(schedule, "last", 0);
 }
 
-static bool
-has_runs(json_t *schedules)
+bool
+schedules_have_runs(const json_t *schedules)
 {
 	EACH_ITEM (schedule, schedules)
-		if (run_at(schedule, 0))
+		if (newest_run(schedule))
 			return true;
 	return false;
 }
@@ -62,16 +49,18 @@ is_failed(const json_t *run)
 }
 
 static void
-on_claim(void *context, const struct zk_reply *reply)
+on_claim(void *runs, const struct zk_reply *reply)
 {
 	if (reply->rc == RC_OK)
-		put_time((json_t *)(uintptr_t)reply->arg, "started", reply->stat.ctime_ms);
+		put_time(json_array_get(runs, reply->arg), "started", reply->stat.ctime_ms);
 }
 
 static void
 on_result(void *runs, const struct zk_reply *reply)
 {
-	json_auto_t *result = reply->rc == RC_OK ? describe_ended(reply) : NULL;
+	if (reply->rc != RC_OK)
+		return;
+	json_auto_t *result = describe_ended(reply);
 	json_t *run = json_array_get(runs, reply->arg);
 
 	copy_members(run, result, "state started ended exit reason error_line");
@@ -92,33 +81,42 @@ look_up_runs(struct zkq_call *call, json_t *runs)
 	return call_read(call, on_result, runs);
 }
 
-/* Adds the states of unfinished runs, and when each run started. */
-static int
-read_runs(const struct evaluation *evaluation)
+/* If a worker has the task, also appends the run to the array claimed, and requests the claim for on_claim(). */
+static void
+describe_live_run(struct zkq_call *call, json_t *run, const struct task *task, json_t *claimed)
 {
+	put_string(run, "state", task_state_word(waiting_state(task)));
+	if (task->is_job && task->job)
+		put_time(run, "started", task->job->started_ms);
+	if (task->phase == TASK_CLAIMED) {
+		plan_exists(&call->plan, 0, json_array_size(claimed), claim_node(task->aux.claim), false);
+		add_value(claimed, json_incref(run));
+	}
+}
+
+int
+schedules_read_runs(struct zkq_call *call, const struct tree_snapshot *snapshot, const json_t *schedules)
+{
+	json_auto_t *claimed = json_array();
 	json_auto_t *ended = json_array();
 	struct task_id id;
 
-	EACH_ITEM (schedule, evaluation->schedules)
+	EACH_ITEM (schedule, schedules)
 		EACH_ITEM (run, json_object_get(schedule, "last")) {
 			if (!get_string(run, "id") || !id_parse(get_string(run, "id"), &id))
 				continue;
-			const struct task *task = tree_snapshot_task(evaluation->snapshot, &id);
+			const struct task *task = tree_snapshot_task(snapshot, &id);
 
-			if (!task) {
+			if (task)
+				describe_live_run(call, run, task, claimed);
+			else
 				json_array_append(ended, run);
-				continue;
-			}
-			put_string(run, "state", task_state_word(waiting_state(task)));
-			if (task->is_job && task->job)
-				put_time(run, "started", task->job->started_ms);
-			if (task->phase == TASK_CLAIMED)
-				plan_exists(&evaluation->call->plan, 0, (uintptr_t)run, claim_node(task->aux.claim),
-				    false);
 		}
-	const int error = call_read(evaluation->call, on_claim, NULL);
 
-	return error == ZKQ_OK ? look_up_runs(evaluation->call, ended) : error;
+	const int error = call_read(call, on_claim, claimed);
+	if (error != ZKQ_OK)
+		return error;
+	return look_up_runs(call, ended);
 }
 
 /* Adds to each schedule why its newest live task waits. */
@@ -130,10 +128,10 @@ find_reasons(void *context)
 
 	EACH_ITEM (schedule, evaluation->schedules)
 		EACH_ITEM (text, json_object_get(schedule, "unfinished")) {
-			const struct task *task = id_parse(json_string_value(text), &id)
-			    ? tree_snapshot_task(evaluation->snapshot, &id)
-			    : NULL;
+			const struct task *task = NULL;
 
+			if (id_parse(json_string_value(text), &id))
+				task = tree_snapshot_task(evaluation->snapshot, &id);
 			if (task)
 				put_string(schedule, "reason",
 				    reason_word(tree_snapshot_reason(evaluation->snapshot, task)));
@@ -156,30 +154,45 @@ find_failure(const json_t *schedule)
 static const char *
 find_error(struct arena *arena, const struct open_failures *failures, const struct task_id *id, const json_t *run)
 {
-	const char *line = get_string(run, get_string(run, "error_line") ? "error_line" : "reason");
+	const char *line = get_string_or(run, "error_line", get_string(run, "reason"));
 
 	/* The result of a job has no error line, but those of its members have. */
 	for (int i = 0; i < failures->count; i++)
 		if (task_id_is(&failures->list[i].job, id->queue, id->seg, id->token))
 			return problem_error_text(arena, failures->list[i].line, failures->list[i].exit_code);
-	return line ? problem_error_text(arena, line, (int)get_int(run, "exit", 0)) : get_string(run, "state");
+	if (line)
+		return problem_error_text(arena, line, (int)get_int(run, "exit", 0));
+	return get_string(run, "state");
 }
 
-/* Counts the open failures of one kind, and lists the times of the newest. */
+/* Appends the date and minute of an RFC 3339 time to a list such as "for 2026-11-20 08:41", which may be NULL. */
+static const char *
+append_time(struct arena *arena, const char *list, const char *at)
+{
+	const char *time_of_day = at + strlen("YYYY-MM-DDT");
+
+	if (!list)
+		return arena_printf(arena, "for %.10s %.5s", at, time_of_day);
+	return arena_printf(arena, "%s, %.10s %.5s", list, at, time_of_day);
+}
+
+/* Counts the open failures that are failed runs, or else those that are missed runs. Lists the times of the newest. */
 static void
 count_failures(struct arena *arena, struct schedule_facts *facts, const json_t *schedule, bool failed)
 {
 	EACH_ITEM (run, json_object_get(schedule, "open_failures")) {
 		const char *at = get_string(run, "at"); /* in the zone of the schedule */
+		const bool dated = has_string(run, "trigger", "dated");
 
 		if (is_failed(run) != failed)
 			continue;
-		facts->dated |= has_string(run, "trigger", "dated");
-		facts->since_ms = get_time(run, has_string(run, "trigger", "dated") ? "ended" : "at");
-		if (++facts->runs <= TIMES_SHOWN)
-			facts->times = arena_printf(arena, "%s%s%.10s %.5s", facts->times ? facts->times : "for ",
-			    facts->times ? ", " : "", at, at + 11);
+		facts->dated |= dated;
+		facts->since_ms = get_time(run, dated ? "ended" : "at");
+		facts->runs++;
+		if (facts->runs <= TIMES_SHOWN)
+			facts->times = append_time(arena, facts->times, at);
 	}
+
 	if (facts->runs > TIMES_SHOWN)
 		facts->times = arena_printf(arena, "%s and earlier", facts->times);
 }
@@ -198,8 +211,9 @@ gather_facts(struct arena *arena, const json_t *schedule, const struct open_fail
 		facts.state = SCHEDULE_IS_PAUSED;
 		facts.since_ms = get_time(schedule, "paused_at");
 		facts.cause = describe_pause(arena, schedule);
-		facts.runs =
-		    get_time(run_at(schedule, 0), "at") > facts.since_ms && !get_string(run_at(schedule, 0), "id");
+		/* A run without a task since the start of the pause shows that the pause has cost a run. */
+		if (get_time(newest_run(schedule), "at") > facts.since_ms && !get_string(newest_run(schedule), "id"))
+			facts.runs = 1;
 	} else if (get_string(schedule, "invalid_reason")) {
 		facts.state = SCHEDULE_IS_INVALID;
 		facts.since_ms = get_time(schedule, "set");
@@ -214,13 +228,13 @@ gather_facts(struct arena *arena, const json_t *schedule, const struct open_fail
 		count_failures(arena, &facts, schedule, true);
 	} else if (run && !is_failed(run)) {
 		facts.state = SCHEDULE_HAS_MISSED;
-		facts.cause = get_string(run, get_string(run, "detail") ? "detail" : "reason");
+		facts.cause = get_string_or(run, "detail", get_string(run, "reason"));
 		count_failures(arena, &facts, schedule, false);
 	}
 	return facts;
 }
 
-/* Returns whether the task is the try with this id, which may be NULL, or a member of it. */
+/* Returns whether a task is the one whose id is text, or a member of that job. text may be NULL. */
 static bool
 belongs_to(const struct task_id *task, const char *text)
 {
@@ -229,7 +243,10 @@ belongs_to(const struct task_id *task, const char *text)
 	return text && id_parse(text, &id) && strncmp(id.token, task->token, TOKEN_LEN) == 0;
 }
 
-/* The members of a job can also have failed if the job is unfinished or was cancelled. */
+/*
+ * Returns whether the table of the schedule still counts a failure: its run is an open failure, is unfinished, or was
+ * cancelled after the last success. The last two occur if a member of a job has failed.
+ */
 static bool
 is_current_failure(const json_t *schedule, const struct failure_facts *failure)
 {
@@ -245,15 +262,16 @@ is_current_failure(const json_t *schedule, const struct failure_facts *failure)
 	return false;
 }
 
-/* Removes the failures of the schedule's tasks that have ended according to its table. */
+/* Removes the failures of the schedule's tasks that are no longer current. */
 static void
 remove_past_failures(struct open_failures *failures, const json_t *schedule, const struct schedule_facts *facts)
 {
 	for (int i = failures->count - 1; i >= 0; i--) {
 		const struct failure_facts *failure = &failures->list[i];
+		const bool is_of_schedule = failure->schedule && strcmp(failure->schedule, facts->name) == 0 &&
+		    strcmp(failure->id.queue, facts->queue) == 0;
 
-		if (failure->schedule && strcmp(failure->schedule, facts->name) == 0 &&
-		    strcmp(failure->id.queue, facts->queue) == 0 && !is_current_failure(schedule, failure))
+		if (is_of_schedule && !is_current_failure(schedule, failure))
 			failures->list[i] = failures->list[--failures->count];
 	}
 }
@@ -262,7 +280,7 @@ int
 schedules_evaluate(struct zkq_call *call, const struct tree_snapshot *snapshot, json_t *schedules,
     struct open_failures *failures, struct problem_list *list)
 {
-	struct evaluation evaluation = { call, snapshot, schedules };
+	struct evaluation evaluation = { .snapshot = snapshot, .schedules = schedules };
 	json_auto_t *failed = json_array();
 
 	EACH_ITEM (schedule, schedules)
@@ -272,179 +290,17 @@ schedules_evaluate(struct zkq_call *call, const struct tree_snapshot *snapshot, 
 
 	if (error != ZKQ_OK)
 		return error;
-	if (has_runs(schedules))
+	if (schedules_have_runs(schedules))
 		observer_evaluate(snapshot->observer, find_reasons, &evaluation);
 	EACH_ITEM (schedule, schedules) {
 		const struct schedule_facts facts = gather_facts(list->arena, schedule, failures);
-		const struct problem *problem =
-		    get_bool(schedule, "removed") ? NULL : problem_check_schedule(list, &facts);
+		const struct problem *problem = NULL;
 
+		if (!get_bool(schedule, "removed"))
+			problem = problem_check_schedule(list, &facts);
 		if (problem)
 			put_value(schedule, "problem", describe_problem(list, problem));
 		remove_past_failures(failures, schedule, &facts);
 	}
 	return ZKQ_OK;
 }
-
-/* ---- the method ---- */
-
-/* Returns the seconds from the due time of a run to one of its times, or NULL. */
-static json_t *
-seconds_after_due(const json_t *run, const char *key)
-{
-	return get_time(run, key) ? json_integer((get_time(run, key) - get_time(run, "at")) / 1000) : NULL;
-}
-
-static json_t *
-describe_brief(const json_t *schedule)
-{
-	json_t *item = copy_members(json_object(), schedule,
-	    "name queue times zone paused size next upcoming_series problem reason gaps");
-	json_t *runs = put_value(item, "runs", json_array()), *durations = json_array();
-
-	EACH_ITEM (run, json_object_get(schedule, "last")) {
-		json_array_insert_new(runs, 0,
-		    json_pack("[Io?o?ss?]", (json_int_t)(get_time(run, "at") / 1000), seconds_after_due(run, "started"),
-			seconds_after_due(run, "ended"), get_string(run, "state"),
-			get_string(run, get_string(run, "id") ? "id" : "reason_code")));
-		if (has_string(run, "trigger", "dated"))
-			add_string(json_array_get(runs, 0), "dated");
-		if (has_string(run, "state", "done") && get_time(run, "started") && !get_bool(run, "partial"))
-			put_int(add_value(durations, json_object()), "ms",
-			    get_time(run, "ended") - get_time(run, "started"));
-	}
-	sort_rows(durations, "ms");
-	if (json_array_size(durations))
-		put_ms(item, "usual_seconds",
-		    get_count(json_array_get(durations, json_array_size(durations) / 2), "ms"));
-	json_decref(durations);
-	return copy_members(item, run_at(schedule, 0),
-	    get_int(run_at(schedule, 0), "exit", 0) ? "exit detail" : "detail");
-}
-
-/* Returns a new array with the requested page, without the runs that are too old. */
-static json_t *
-take_page(struct zkq_call *call, json_t *schedules)
-{
-	const size_t count = (size_t)get_int(call->request, "count", PAGE_SCHEDULES);
-	size_t next = (size_t)get_int(call->request, "offset", 0), total_runs = 0;
-	json_t *page = json_array();
-	int64_t attention = 0;
-
-	/* Problems come first, then the schedules with a live task, then the others by their next run. */
-	EACH_ITEM (schedule, schedules) {
-		const int64_t severity = get_int(json_object_get(schedule, "problem"), "severity", 0);
-		const int64_t next_ms = get_time(schedule, "next");
-
-		attention += severity > 0;
-		if (severity || get_bool(schedule, "live"))
-			put_int(schedule, "rank", severity);
-		else
-			put_int(schedule, "rank", next_ms ? -next_ms : INT64_MIN);
-	}
-	sort_rows(schedules, "rank");
-	for (; next < json_array_size(schedules) && json_array_size(page) < count && total_runs < PAGE_RUNS; next++) {
-		json_t *schedule = add_value(page, json_incref(json_array_get(schedules, next)));
-		json_t *runs = json_object_get(schedule, "last");
-
-		for (size_t size; !get_count(call->request, "history") &&
-		     (size = json_array_size(runs)) > RUNS_SHOWN_MIN &&
-		     get_time(json_array_get(runs, size - 1), "at") < ensemble_clock_now(call->handle) - 24 * HOUR_MS;)
-			json_array_remove(runs, size - 1);
-		total_runs += json_array_size(runs);
-	}
-	put_int(call->reply, "total", (int64_t)json_array_size(schedules));
-	put_int(call->reply, "attention", attention);
-	if (next < json_array_size(schedules))
-		put_int(call->reply, "next_offset", (int64_t)next);
-	return page;
-}
-
-static int
-emit_brief(struct zkq_call *call, json_t *schedules)
-{
-	struct tree_snapshot snapshot = { 0 };
-	struct open_failures failures = { 0 };
-	struct problem_list problems = { &call->arena, ensemble_clock_now(call->handle), NULL };
-	/* On a large cluster this reading is nearly all of the work, and only runs need it. */
-	int error = has_runs(schedules) ? failures_load_with_snapshot(call, &failures, &snapshot) : ZKQ_OK;
-
-	if (error == ZKQ_OK)
-		error = schedules_evaluate(call, &snapshot, schedules, &failures, &problems);
-	struct evaluation page = { call, &snapshot, take_page(call, schedules) };
-	if (error == ZKQ_OK)
-		error = read_runs(&page);
-	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(page.schedules); i++)
-		call_emit(call, describe_brief(json_array_get(page.schedules, i)));
-	json_decref(page.schedules);
-	open_failures_free(&failures);
-	tree_snapshot_free(&snapshot);
-	return error;
-}
-
-static int
-put_yaml(struct zkq_call *call, json_t *item)
-{
-	const uint64_t bytes_before = call->json_bytes;
-	char *yaml = describe_as_yaml(item, input_budget(call));
-
-	if (!call->failure)
-		put_string(item, "yaml", yaml);
-	free(yaml);
-	call->json_bytes = bytes_before + estimate_memory(json_object_get(item, "yaml"));
-	return call_check_memory(call);
-}
-
-static int
-run_list(struct zkq_call *call, const json_t *request)
-{
-	const bool brief = get_bool(request, "brief");
-	const struct schedule_query query = {
-		.queue = get_string(request, "queue"),
-		.name = get_string(request, "name"),
-		.follows = get_string(request, "follows"),
-		.upcoming = (int)get_count(request, "upcoming"),
-		.history = (int)get_int(request, "history", brief ? RUNS_KEPT : 1),
-		.no_states = brief,
-		.waiting = get_string(request, "name") && get_count(request, "history") > 1,
-		.gaps = get_bool(request, "gaps"),
-		.upcoming_series = brief,
-	};
-	json_t *items;
-
-	if (!brief && (get_count(request, "count") || get_int(request, "offset", 0)))
-		return call_fail(call, ZKQ_EREQUEST, "count and offset: require brief");
-	int error = describe_schedules(call, query, &items);
-	if (error == ZKQ_OK && query.name && json_array_size(items) == 0)
-		error = fail_no_schedule(call, query.name);
-	if (error == ZKQ_OK && brief)
-		error = emit_brief(call, items);
-	EACH_ITEM (item, brief ? NULL : items) {
-		if (error == ZKQ_OK && get_bool(request, "yaml") && !get_string(item, "invalid_reason"))
-			error = put_yaml(call, item);
-		call_emit(call, json_incref(item));
-	}
-	json_decref(items);
-	return error;
-}
-
-const struct method method_schedule_list = {
-	.name = "schedule.list",
-	.params =
-	    (const struct param[]){
-		{ "brief", .type = PARAM_BOOLEAN, .console = true },
-		{ "count", PARAM_INTEGER, .min = 1, .max = PAGE_SCHEDULES, .console = true },
-		{ "follows", PARAM_STRING, .check = check_worker_name },
-		{ "gaps", .type = PARAM_BOOLEAN, .console = true },
-		{ "history", PARAM_INTEGER, .max = HISTORY_MAX },
-		{ "name", PARAM_STRING, .check = check_worker_name },
-		{ "offset", PARAM_INTEGER, .max = INT32_MAX, .console = true },
-		{ "queue", PARAM_STRING, .check = check_queue_name },
-		{ "upcoming", PARAM_INTEGER, .max = UPCOMING_MAX },
-		{ "yaml", .type = PARAM_BOOLEAN },
-		{ 0 },
-	    },
-	.run = run_list,
-	.reads = true,
-	.items = true,
-};

@@ -14,3 +14,10 @@
  */
 int schedules_evaluate(struct zkq_call *call, const struct tree_snapshot *snapshot, json_t *schedules,
     struct open_failures *failures, struct problem_list *list);
+/* Returns whether any of the schedules has a run in its member "last". */
+bool schedules_have_runs(const json_t *schedules);
+/*
+ * Completes the runs in "last": with their state and start if they are live in the snapshot, or else with the facts
+ * from their results. Each run costs up to one read. Returns an error of call_read().
+ */
+int schedules_read_runs(struct zkq_call *call, const struct tree_snapshot *snapshot, const json_t *schedules);

@@ -6,6 +6,7 @@
 
 #include "lib/methods/view/tries.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -19,14 +20,25 @@ static int
 insert_try(struct zkq_call *call, struct job_tries *tries, const struct task_id *id, int position)
 {
 	struct job_info job = { 0 };
-	const int error = tries->count < RETRY_CHAIN_MAX ? job_read(call, id, &job) : ZKQ_ENOENT;
 
+	assert(position >= 0 && position <= tries->count);
+	if (tries->count >= RETRY_CHAIN_MAX)
+		return ZKQ_ENOENT;
+	const int error = job_read(call, id, &job);
 	if (error != ZKQ_OK)
 		return error;
+
 	array_add(&tries->jobs, &tries->count, &tries->room, sizeof job);
 	memmove(tries->jobs + position + 1, tries->jobs + position, (size_t)(tries->count - 1 - position) * sizeof job);
 	tries->jobs[position] = job;
 	return ZKQ_OK;
+}
+
+/* Sets *id to the try that the job continues. Returns false if it names none in its own queue. */
+static bool
+find_previous_try(const struct job_info *job, struct task_id *id)
+{
+	return job->data.retry_of && id_parse(job->data.retry_of, id) && strcmp(id->queue, job->id.queue) == 0;
 }
 
 static int
@@ -35,8 +47,7 @@ read_earlier_tries(struct zkq_call *call, struct job_tries *tries)
 	struct task_id id;
 	int error = ZKQ_OK;
 
-	while (error == ZKQ_OK && tries->jobs->data.retry_of && id_parse(tries->jobs->data.retry_of, &id) &&
-	    strcmp(id.queue, tries->jobs->id.queue) == 0)
+	while (error == ZKQ_OK && find_previous_try(&tries->jobs[0], &id))
 		error = insert_try(call, tries, &id, 0);
 	return error == ZKQ_ENOENT ? ZKQ_OK : error;
 }
@@ -50,9 +61,12 @@ read_later_tries(struct zkq_call *call, struct job_tries *tries)
 		struct task_id id = tries->jobs[tries->count - 1].id;
 		const struct zk_reply *label = call_get(call, node_label(&id, LABEL_RETRIED), REC_KEY);
 
-		if ((error = call_await(call)) != ZKQ_OK)
+		error = call_await(call);
+		if (error != ZKQ_OK)
 			break;
 		id = retry_key_read(label, &id);
+		if (!id.token[0])
+			break;
 		error = insert_try(call, tries, &id, tries->count);
 	}
 	return error == ZKQ_ENOENT ? ZKQ_OK : error;
@@ -83,9 +97,12 @@ show_next_try(struct zkq_call *call, struct job_tries *tries)
 	const struct filter filter = filter_parse(NULL, SELECT_ALL);
 	struct member_search search = { .job = job, .filter = &filter, .each = on_member, .context = tries };
 
+	/* Very scattered numbers are not recorded, so only the listings have them. */
+	if (!job->data.numbers)
+		return job_members(call, &search);
 	EACH_NUMBER (number, job->data.numbers)
 		add_member(tries, number);
-	return job->data.numbers ? ZKQ_OK : job_members(call, &search);
+	return ZKQ_OK;
 }
 
 int
@@ -95,12 +112,13 @@ job_tries_read(struct zkq_call *call, const struct task_id *id, bool exact, stru
 
 	if (error == ZKQ_OK)
 		error = read_earlier_tries(call, tries);
-	const int named = tries->count;
+	const int named = tries->count; /* the position of the try with this id */
 
 	if (error == ZKQ_OK)
 		error = read_later_tries(call, tries);
 	tries->owners = xcalloc(MEMBER_NUMBER_MAX + 1, sizeof *tries->owners);
-	while (error == ZKQ_OK && tries->shown < (exact ? named : tries->count))
+	const int wanted = exact ? named : tries->count;
+	while (error == ZKQ_OK && tries->shown < wanted)
 		error = show_next_try(call, tries);
 	return error;
 }

@@ -33,6 +33,16 @@ put_worker_step(json_t *row, const json_t *worker)
 	}
 }
 
+static json_t *
+describe_brief(const json_t *worker)
+{
+	json_t *item = copy_members(json_object(), worker, BRIEF_MEMBERS);
+
+	if (!has_string(worker, "state", "up"))
+		put_worker_step(item, worker);
+	return item;
+}
+
 static int
 list_workers(struct zkq_call *call, const json_t *request)
 {
@@ -45,13 +55,14 @@ list_workers(struct zkq_call *call, const json_t *request)
 		error = worker_require(call, workers, name);
 	if (error != ZKQ_OK)
 		return error;
+
 	EACH_ITEM (worker, workers) {
 		if (name && !has_string(worker, "name", name))
 			continue;
-		json_t *item = brief ? copy_members(json_object(), worker, BRIEF_MEMBERS) : json_incref(worker);
-		if (brief && !has_string(worker, "state", "up"))
-			put_worker_step(item, worker);
-		call_emit(call, item);
+		if (brief)
+			call_emit(call, describe_brief(worker));
+		else
+			call_emit(call, json_incref(worker));
 	}
 	return ZKQ_OK;
 }
