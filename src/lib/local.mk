@@ -140,6 +140,7 @@ libclient_a_SOURCES = \
 	%D%/reader/retry_key.c %D%/reader/retry_key.h \
 	%D%/reader/select.c %D%/reader/select.h \
 	%D%/reader/sources.c %D%/reader/sources.h \
+	%D%/reader/stuck.c %D%/reader/stuck.h \
 	%D%/reader/totals.c %D%/reader/totals.h
 
 dist_doc_DATA += %D%/api/openapi.json

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * describe.c: converts tasks, results and attempts to JSON.
+ *
+ * Nothing here reads a znode. The records come from clients and workers, so any member of a definition may be missing
+ * or have another type. put_string() and put_time() leave out what is unknown.
  */
 #include "config.h"
 
@@ -42,8 +45,10 @@ describe_error(json_t *object, const char *line)
 {
 	char hash[ERROR_HASH_SIZE];
 
+	if (!line)
+		return;
 	put_string(object, "error_line", line);
-	put_string(object, "error_hash", line ? error_hash(line, hash) : NULL);
+	put_string(object, "error_hash", error_hash(line, hash));
 }
 
 bool
@@ -85,13 +90,15 @@ describe_progress(const struct rec_job *job)
 {
 	static const enum task_state states[] = { STATE_RUNNING, STATE_DONE, STATE_FAILED, STATE_TIMEOUT, STATE_LOST,
 		STATE_EXPIRED, STATE_CANCELLED, STATE_SKIPPED };
-	json_t *progress = json_pack("{si}", "size", job->size), *counts = put_value(progress, "counts", json_object());
+	json_t *progress = json_pack("{si}", "size", job->size);
+	json_t *counts = put_value(progress, "counts", json_object());
 	int waiting = job->size;
 
 	for (size_t i = 0; i < sizeof states / sizeof *states; i++) {
 		put_int(counts, task_state_word(states[i]), job->counts[states[i]]);
 		waiting -= job->counts[states[i]];
 	}
+
 	put_int(counts, "waiting", MAX(waiting, 0));
 	put_time(progress, "started", job->started_ms);
 	return progress;
@@ -117,14 +124,19 @@ static void
 describe_ended_job(json_t *task, const struct rec_job *job)
 {
 	json_t *object = put_value(task, "job", describe_progress(job));
-	json_t *members = job->has_members ? put_value(object, "members", json_object()) : NULL;
+
+	if (job->has_members) {
+		json_t *members = put_value(object, "members", json_object());
+
+		for (unsigned state = 0; state < STATES; state++)
+			put_string(members, task_state_word(state), job->members[state]);
+	}
 
 	if (job->max_running > 0)
 		put_int(object, "max_running", job->max_running);
 	if (job->max_fails >= 0)
 		put_int(object, "max_fails", job->max_fails);
-	for (unsigned state = 0; members && state < STATES; state++)
-		put_string(members, task_state_word(state), job->members[state]);
+
 	put_time(task, "started", job->started_ms);
 	if (job->started_ms && get_time(task, "ended") > job->started_ms)
 		put_ms(task, "run_seconds", get_time(task, "ended") - job->started_ms);
@@ -137,6 +149,15 @@ describe_limit_change(json_t *task, const struct limit_change *limit)
 		put_ms(task, "time_limit_seconds", limit->time_limit_ms);
 	if (limit->refused)
 		put_bool(task, "time_limit_refused", true);
+}
+
+static const char *
+explain_dropped_output(const struct outcome *outcome)
+{
+	if (outcome->stdout_bytes > STORED_BYTES_MAX || outcome->stderr_bytes > STORED_BYTES_MAX)
+		return "workers keep only the first 64 MiB and the last 1 MiB of a stream "
+		       "(for more, write to a file and use --return)";
+	return "the worker's disk was full or failed";
 }
 
 static void
@@ -156,11 +177,7 @@ describe_outcome(json_t *task, const struct outcome *outcome)
 	put_int(task, "stderr_bytes", (int64_t)outcome->stderr_bytes);
 	put_int(task, "dropped_bytes", (int64_t)outcome->dropped_bytes);
 	if (outcome->dropped_bytes)
-		put_string(task, "dropped_reason",
-		    outcome->stdout_bytes > STORED_BYTES_MAX || outcome->stderr_bytes > STORED_BYTES_MAX
-			? "workers keep only the first 64 MiB and the last 1 MiB of a stream "
-			  "(for more, write to a file and use --return)"
-			: "the worker's disk was full or failed");
+		put_string(task, "dropped_reason", explain_dropped_output(outcome));
 	put_bool(task, "log_complete", outcome->log_complete);
 	if (outcome->tail_masked)
 		put_bool(task, "tail_masked", true);
@@ -168,6 +185,7 @@ describe_outcome(json_t *task, const struct outcome *outcome)
 		put_int(task, "files_bytes", (int64_t)outcome->files_bytes);
 		put_string(task, "files_sha256", outcome->files_sha256);
 	}
+
 	if (outcome->stored)
 		put_bool(task, "stored", true);
 	if (outcome->files_incomplete)
@@ -222,6 +240,17 @@ describe_return_spec(json_t *task, const struct rec_result *result)
 			json_object_get(definition, "script_returns")));
 }
 
+/* Removes the signature from the member "task". Returns that member, or NULL if there is none. */
+static const json_t *
+remove_signature(json_t *task)
+{
+	json_t *definition = json_object_get(task, "task");
+
+	if (json_is_object(definition))
+		json_object_del(definition, "sig");
+	return definition;
+}
+
 json_t *
 describe_result(const struct task_id *id, const struct rec_result *result)
 {
@@ -243,6 +272,7 @@ describe_result(const struct task_id *id, const struct rec_result *result)
 		fence_write(result->fence, fence);
 		put_string(task, "fence", fence);
 	}
+
 	put_time(task, "submitted", result->submitted_wall_ms);
 	put_time(task, "started", outcome->started_wall_ms);
 	put_time(task, "ended", outcome->ended_wall_ms ? outcome->ended_wall_ms : result->at_wall_ms);
@@ -257,7 +287,8 @@ describe_result(const struct task_id *id, const struct rec_result *result)
 		describe_ended_job(task, result->job);
 	if (result->task)
 		put_json(task, "task", result->task, strlen(result->task));
-	json_object_del(json_object_get(task, "task"), "sig");
+	const json_t *definition = remove_signature(task);
+
 	put_string(task, "item", result->item);
 	describe_item(task);
 	describe_try(task);
@@ -266,10 +297,8 @@ describe_result(const struct task_id *id, const struct rec_result *result)
 	put_string(task, "scheduled_time", result->scheduled_time);
 	put_string(task, "date", result->date);
 	put_string(task, "time_of_day", result->time_of_day);
-	put_string(task, "schedule",
-	    result->schedule ? result->schedule : get_string(json_object_get(task, "task"), "schedule"));
-	put_string(task, "submitter",
-	    result->submitter ? result->submitter : get_string(json_object_get(task, "task"), "by"));
+	put_string(task, "schedule", result->schedule ? result->schedule : get_string(definition, "schedule"));
+	put_string(task, "submitter", result->submitter ? result->submitter : get_string(definition, "by"));
 	return task;
 }
 
@@ -294,12 +323,15 @@ describe_ended(const struct zk_reply *reply)
 {
 	const struct task_id id = task_id_of(reply->node.queue, reply->node.seg, reply->node.task.token);
 	const struct rec_result *result = &reply->record.result;
-	json_t *task = reply->bad ? describe_unreadable(&id) : describe_result(&id, result);
+	json_t *task;
 
-	if (reply->bad)
+	if (reply->bad) {
+		task = describe_unreadable(&id);
 		put_time(task, "ended", reply->stat.ctime_ms);
-	else
+	} else {
+		task = describe_result(&id, result);
 		describe_attempts(task, result->attempts, result->attempt_count);
+	}
 	return task;
 }
 
@@ -307,13 +339,18 @@ describe_ended(const struct zk_reply *reply)
 static void
 put_dependencies(json_t *object, const char *key, const struct task *task, enum condition_kind kind)
 {
-	for (const struct condition_znode *znode = task->conditions ? task->conditions->znodes : NULL; znode;
-	     znode = znode->next) {
+	if (!task->conditions)
+		return;
+
+	for (const struct condition_znode *znode = task->conditions->znodes; znode; znode = znode->next) {
 		const char *earlier = get_string(object, key);
 
-		if (znode->value.kind == kind)
-			put_format(object, key, "%s%s%s", earlier ? earlier : "", earlier ? "," : "",
-			    znode->value.text);
+		if (znode->value.kind != kind)
+			continue;
+		if (earlier)
+			put_format(object, key, "%s,%s", earlier, znode->value.text);
+		else
+			put_format(object, key, "%s", znode->value.text);
 	}
 }
 
@@ -343,6 +380,7 @@ describe_live(const struct task *task, enum reason reason)
 	} else {
 		put_int(object, "priority", task->priority);
 	}
+
 	put_dependencies(object, "needs", task, CONDITION_NEEDS);
 	put_dependencies(object, "needs_any", task, CONDITION_NEEDS_ANY);
 	put_dependencies(object, "after", task, CONDITION_AFTER);
@@ -352,6 +390,7 @@ describe_live(const struct task *task, enum reason reason)
 		put_time(object, "start_by", condition_start_by_ms(task));
 		return object;
 	}
+
 	put_string(object, "worker", task->aux.claim->worker->name);
 	put_int(object, "attempt", task->aux.claim->run);
 	fence_write(task->aux.claim->fence, fence);
@@ -359,36 +398,56 @@ describe_live(const struct task *task, enum reason reason)
 	return object;
 }
 
+/*
+ * Returns a spec, in arena, of which only the command is meaningful. Decoding is slow for a long list, so the usual
+ * form of a command, "argv", is taken as it is.
+ */
+static struct task_spec
+find_command(struct arena *arena, const json_t *definition)
+{
+	const json_t *words = json_object_get(definition, "argv");
+	const size_t count = json_array_size(words);
+	const char **argv = arena_alloc(arena, (count + 1) * sizeof *argv);
+	struct task_spec command = { .argv = argv };
+
+	for (size_t i = 0; i < count; i++)
+		argv[i] = json_string_value(json_array_get(words, i));
+	argv[count] = NULL;
+
+	if (json_is_object(definition) && !words) {
+		char *text = xcheck(json_dumps(definition, JSON_COMPACT));
+		struct task_spec decoded;
+		const char *why;
+
+		if (task_decode(arena, text, strlen(text), &decoded, &why))
+			command = decoded;
+		free(text);
+	}
+	return command;
+}
+
+/* Returns the name of the program without its directory, or NULL. */
+static const char *
+find_program_name(const struct task_spec *command)
+{
+	if (!command->argv || !command->argv[0])
+		return NULL;
+	const char *slash = strrchr(command->argv[0], '/');
+
+	return slash && slash[1] ? slash + 1 : command->argv[0];
+}
+
 void
 describe_definition(json_t *task, const char *json, size_t len, int64_t created_ms)
 {
 	struct arena arena = { 0 };
-	struct task_spec spec;
-	const char *why;
 
 	if (json)
 		put_json(task, "task", json, len);
-	json_object_del(json_object_get(task, "task"), "sig");
-	const json_t *definition = json_object_get(task, "task");
-	const char *name = get_string(definition, "name");
-	const json_t *words = json_object_get(definition, "argv");
-	const char **plain = arena_alloc(&arena, (json_array_size(words) + 1) * sizeof *plain);
-	struct task_spec command = { .argv = plain };
+	const json_t *definition = remove_signature(task);
+	const struct task_spec command = find_command(&arena, definition);
 
-	for (size_t i = 0; i <= json_array_size(words); i++)
-		plain[i] = json_string_value(json_array_get(words, i));
-	if (json_is_object(definition) && !words) {
-		char *text = xcheck(json_dumps(definition, JSON_COMPACT));
-
-		if (task_decode(&arena, text, strlen(text), &spec, &why))
-			command = spec;
-		free(text);
-	}
-	const char *program = command.argv ? command.argv[0] : NULL;
-	const char *slash = program ? strrchr(program, '/') : NULL;
-	if (!name)
-		name = slash && slash[1] ? slash + 1 : program;
-	put_string(task, "name", name);
+	put_string(task, "name", get_string_or(definition, "name", find_program_name(&command)));
 	put_string(task, "description", get_string(definition, "description"));
 	put_string(task, "command", task_command(&arena, &command));
 	describe_item(task);
@@ -441,6 +500,7 @@ describe_attempts(json_t *task, const struct rec_attempt *attempts, int count)
 		if (i > 0)
 			missing += (int64_t)attempts[i].number - attempts[i - 1].number - MAX(attempts[i].count, 1);
 	}
+
 	if (missing > 0)
 		put_int(task, "attempts_missing", missing);
 }

@@ -11,6 +11,7 @@
 #include "core/placement/reason.h"
 
 struct task;
+struct zk_reply;
 
 /* Returns a new object with the members "id", "queue" and "state", and a null "reason". */
 json_t *describe_task(const struct task_id *id, const char *state);
@@ -19,7 +20,6 @@ json_t *describe_result(const struct task_id *id, const struct rec_result *resul
 /* Returns a new object for a task whose result cannot be decoded. */
 json_t *describe_unreadable(const struct task_id *id);
 /* Describes the result in a successful reply, with its earlier attempts. */
-struct zk_reply;
 json_t *describe_ended(const struct zk_reply *reply);
 /* Returns whether the object is that of a task that has ended. task may be NULL. */
 bool describes_result(const json_t *task);

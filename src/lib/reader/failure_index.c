@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * failure_index.c: collects the failures from results and retry records.
+ *
+ * The failed attempts of a task are in its retry record while it is live, and in its result afterwards.
  */
 #include "config.h"
 
@@ -40,7 +42,8 @@ add_failure(struct failure_scan *scan, struct failure failure)
 	failure.attempt.reason = failure.attempt.error_line = NULL;
 	if (failure.line)
 		error_hash(failure.line, failure.hash);
-	*(struct failure *)array_add(&scan->failures, &scan->count, &scan->room, sizeof failure) = failure;
+	struct failure *added = array_add(&scan->failures, &scan->count, &scan->room, sizeof *added);
+	*added = failure;
 }
 
 static void
@@ -68,11 +71,12 @@ take_result(void *context, const struct found_result *result)
 	for (int i = 0; i < summary->earlier_count; i++) {
 		failure.attempt = summary->earlier[i];
 		failure.line = attempt_error_line(&failure.attempt);
+		if (!failure.line)
+			continue;
 		failure.done_elsewhere = summary->state == STATE_DONE && facts->worker && failure.attempt.worker &&
 		    strcmp(facts->worker, failure.attempt.worker) != 0;
 		/* An earlier attempt with the same error as the final one is not reported separately. */
-		if (failure.line &&
-		    (!facts->error_hash || strcmp(error_hash(failure.line, hash), facts->error_hash) != 0))
+		if (!facts->error_hash || strcmp(error_hash(failure.line, hash), facts->error_hash) != 0)
 			add_failure(scan, failure);
 	}
 }
@@ -107,14 +111,13 @@ on_retries(void *context, const struct zk_reply *reply)
 		return;
 	if (reply->node.kind == NODE_RETRY)
 		take_retry_record(scan, reply);
-	for (int i = 0; i < reply->child_count; i++) {
-		const struct node *child = &reply->children[i];
-
-		if (child->kind == NODE_RETRY_SEG)
-			plan_list(&scan->call->plan, 0, 0, *child, false);
-		else if (child->kind == NODE_RETRY && collector->retry_records++ < RETRY_RECORDS_MAX)
+	EACH_CHILD (child, reply, NODE_RETRY_SEG)
+		plan_list(&scan->call->plan, 0, 0, *child, false);
+	EACH_CHILD (child, reply, NODE_RETRY) {
+		collector->retry_records++;
+		if (collector->retry_records <= RETRY_RECORDS_MAX)
 			plan_get(&scan->call->plan, 0, 0, *child, REC_RETRY, false);
-		else if (child->kind == NODE_RETRY)
+		else
 			scan->unexamined_attempts++;
 	}
 }
@@ -127,6 +130,7 @@ find_queues(const struct failure_scan *scan, json_t *names)
 
 	if (error != ZKQ_OK)
 		return error;
+
 	EACH_CHILD (child, queues, NODE_QUEUE)
 		if ((!scan->queue || strcmp(child->queue, scan->queue) == 0) &&
 		    call_sees_queue(scan->call, child->queue))
@@ -135,7 +139,9 @@ find_queues(const struct failure_scan *scan, json_t *names)
 		return ZKQ_OK;
 	if (scan->queue)
 		return ZKQ_ENOQUEUE;
-	return call_is_limited(scan->call) ? call_fail_no_visible_queue(scan->call) : ZKQ_OK;
+	if (call_is_limited(scan->call))
+		return call_fail_no_visible_queue(scan->call);
+	return ZKQ_OK;
 }
 
 /* Scans take turns, because concurrent ones would request the same results and share the request budget. */
@@ -149,6 +155,7 @@ search_in_turn(struct result_search *search)
 		error = call_wait_turn(search->call);
 	if (error != ZKQ_OK)
 		return error;
+
 	handle->reading_results = true;
 	error = search_results(search);
 	handle->reading_results = false;
@@ -158,7 +165,8 @@ search_in_turn(struct result_search *search)
 int
 failure_scan_run(struct failure_scan *scan)
 {
-	json_auto_t *queues = json_array(), *unreadable = json_object();
+	json_auto_t *queues = json_array();
+	json_auto_t *unreadable = json_object();
 	struct filter filter = filter_parse(NULL, SELECT_ALL);
 	struct collector collector = { .scan = scan };
 	struct result_search search = { .call = scan->call,
@@ -177,19 +185,14 @@ failure_scan_run(struct failure_scan *scan)
 		error = search_in_turn(&search);
 	if (error != ZKQ_OK)
 		return error;
+
 	scan->examined = search.examined;
 	scan->unexamined = search.unexamined + (int64_t)json_object_size(unreadable);
 	/* The retry records come last, so that the attempts of a task that ends meanwhile do not count twice. */
 	EACH_ITEM (queue, queues)
 		plan_list(&scan->call->plan, 0, 0, node_of_queue(NODE_RETRY_ALL, json_string_value(queue)), false);
 	error = call_read(scan->call, on_retries, &collector);
-	return error == ZKQ_OK && (search.denied || collector.denied) ? ZKQ_ENOAUTH : error;
-}
-
-void
-failure_scan_each(const struct failure_scan *scan, void (*each)(void *context, const struct failure *failure),
-    void *context)
-{
-	for (int i = 0; i < scan->count; i++)
-		each(context, &scan->failures[i]);
+	if (error == ZKQ_OK && (search.denied || collector.denied))
+		return ZKQ_ENOAUTH;
+	return error;
 }

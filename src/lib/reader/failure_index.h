@@ -48,5 +48,3 @@ struct failure_scan {
  * continues. Returns an error of call_read(), ZKQ_ENOTREE, ZKQ_ENOQUEUE or ZKQ_ENOAUTH.
  */
 int failure_scan_run(struct failure_scan *scan);
-void failure_scan_each(const struct failure_scan *scan, void (*each)(void *context, const struct failure *failure),
-    void *context);

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * filter.c: parses the conditions of a selector, and matches tasks against them.
+ *
+ * A set of states is a bit mask. Reading a task costs a request, so a filter is applied in two steps: first to what a
+ * listing shows, which rules out most tasks without a read, and then to the facts of the task.
  */
 #include "config.h"
 
@@ -34,7 +37,7 @@ enum {
 	ANY_LIVE = ANY_WAITING | RUNNING | STOPPING | RUNNING_JOB,
 	ANY_FAILURE = FAILED | TIMEOUT | EXPIRED | LOST | UNREADABLE,
 	ANY_STATE = (RUNNING_JOB << 1) - 1,
-	UNLABELLED = DONE | CANCELLED,
+	UNLABELLED = DONE | CANCELLED, /* the states that a result can have if no label names its state */
 	NEVER_OF_JOB = TIMEOUT | LOST,
 };
 
@@ -56,13 +59,23 @@ static const struct {
 };
 /* clang-format on */
 
+/* Returns the set of states that a word stands for. It is empty if word is unknown or NULL. */
 static unsigned
 parse_state(const char *word)
 {
-	for (size_t i = 0; word && i < sizeof words / sizeof *words; i++)
+	if (!word)
+		return 0;
+	for (size_t i = 0; i < sizeof words / sizeof *words; i++)
 		if (strcasecmp(words[i].word, word) == 0)
 			return words[i].states;
 	return 0;
+}
+
+/* Returns whether a job can be in one of the states. */
+static bool
+has_job_state(unsigned states)
+{
+	return (states & ~(unsigned)NEVER_OF_JOB) != 0;
 }
 
 const char *
@@ -119,14 +132,19 @@ filter_parse(const json_t *request, enum select_scope scope)
 		.until_ms = get_time(request, "until"),
 	};
 
-	EACH_ITEM (state, states)
-		filter.states |= parse_state(json_string_value(state));
-	filter.member_states = states ? filter.states : scopes[scope].states;
-	if (!states)
+	if (states) {
+		EACH_ITEM (state, states)
+			filter.states |= parse_state(json_string_value(state));
+		filter.member_states = filter.states;
+	} else {
 		filter.states = json_object_get(request, "ids") ? ANY_STATE : scopes[scope].states;
+		filter.member_states = scopes[scope].states;
+	}
+
 	/* A condition that a job as a whole can never meet, such as a worker, selects the members of jobs instead. */
-	filter.members = get_bool(request, "members") || filter.worker || filter.error ||
-	    !(filter.member_states & ~(unsigned)NEVER_OF_JOB);
+	const bool excludes_jobs = filter.worker || filter.error || !has_job_state(filter.member_states);
+
+	filter.members = get_bool(request, "members") || excludes_jobs;
 	filter.since_submitted = scope == SELECT_WAITING || scope == SELECT_LIVE || !filter_allows_ended(&filter);
 	filter.given = states || filter.queue || filter.name || filter.worker || filter.submitter || filter.since_ms ||
 	    filter.until_ms || filter.schedule || filter.error;
@@ -138,8 +156,14 @@ filter_narrow_scope(struct filter *filter, const json_t *request, const char *co
 {
 	if (!*states || json_object_get(request, "states"))
 		return;
-	for (filter->member_states = 0; *states; states++)
-		filter->member_states |= strcmp(*states, RUNNING_JOB_STATE) == 0 ? RUNNING_JOB : parse_state(*states);
+	filter->member_states = 0;
+	for (; *states; states++) {
+		if (strcmp(*states, RUNNING_JOB_STATE) == 0)
+			filter->member_states |= RUNNING_JOB;
+		else
+			filter->member_states |= parse_state(*states);
+	}
+
 	if (!json_object_get(request, "ids"))
 		filter->states = filter->member_states;
 }
@@ -184,26 +208,45 @@ filter_allows_id(const struct filter *filter, const char *queue, uint32_t seg, c
 	if (!filter->id_prefix)
 		return true;
 	snprintf(id, sizeof id, "%s.%u.%s", queue, (unsigned)seg, token ? token : "");
-	return has_prefix(id, filter->id_prefix) || (!token && strncmp(id, filter->id_prefix, strlen(id)) == 0);
+	return has_prefix(id, filter->id_prefix) || (!token && has_prefix(filter->id_prefix, id));
+}
+
+/* Returns the states that a result with this label can have. */
+static unsigned
+states_of_label(uint32_t label)
+{
+	if (label == LABEL_NONE || label == LABEL_RECOVERED)
+		return UNLABELLED;
+	return parse_state(task_state_word(label));
+}
+
+/* Returns whether the filter has a condition that the name and the state of a result do not decide. */
+static bool
+needs_more_than_name(const struct filter *filter)
+{
+	return filter_needs_definition(filter) || filter->since_ms || filter->worker || filter->not_retried ||
+	    filter->not_dismissed;
 }
 
 enum name_match
 filter_evaluate_name(const struct filter *filter, const struct node *result, uint32_t label)
 {
-	const unsigned possible =
-	    label == LABEL_NONE || label == LABEL_RECOVERED ? UNLABELLED : parse_state(task_state_word(label));
+	const unsigned possible = states_of_label(label);
+	const unsigned allowed = possible & filter->states;
 	const char *token = result->task.token;
 	/* Any record may be invalid, but a search for failures does not read the successes to find out. */
 	const bool wants_invalid = filter->states & UNREADABLE && (filter->states & ANY_FAILURE) != ANY_FAILURE;
 
-	if ((!(filter->states & possible) && !wants_invalid) ||
-	    (!filter->members && token_is_member(token, NULL, NULL)) ||
-	    !filter_allows_id(filter, result->queue, result->seg, token))
+	if (!allowed && !wants_invalid)
 		return MATCH_NO;
-	if (possible & ~filter->states || filter_needs_definition(filter) || filter->since_ms || filter->worker ||
-	    filter->not_retried || filter->not_dismissed)
+	if (!filter->members && token_is_member(token, NULL, NULL))
+		return MATCH_NO;
+	if (!filter_allows_id(filter, result->queue, result->seg, token))
+		return MATCH_NO;
+
+	if (allowed != possible || needs_more_than_name(filter))
 		return MATCH_MAYBE;
-	const bool may_be_job = strlen(token) == TOKEN_LEN && possible & ~(unsigned)NEVER_OF_JOB;
+	const bool may_be_job = strlen(token) == TOKEN_LEN && has_job_state(possible);
 
 	return filter->members && may_be_job ? MATCH_MAYBE : MATCH_YES;
 }
@@ -227,9 +270,12 @@ matches_submitter(const char *wanted, const char *by)
 static bool
 matches_time(const struct filter *filter, int64_t time_ms, bool live)
 {
-	if (filter->until_ms && (time_ms >= filter->until_ms || (live && !time_ms)))
+	const bool submission_unknown = live && !time_ms;
+	const bool since_applies = filter->since_ms && (!live || filter->since_submitted);
+
+	if (filter->until_ms && (time_ms >= filter->until_ms || submission_unknown))
 		return false;
-	return !filter->since_ms || time_ms >= filter->since_ms || (live && !filter->since_submitted);
+	return !since_applies || time_ms >= filter->since_ms;
 }
 
 static bool
@@ -245,7 +291,9 @@ filter_matches_facts(const struct filter *filter, const struct task_facts *task)
 
 	if (task->is_job && state == RUNNING)
 		state |= RUNNING_JOB;
-	if ((filter->states != ANY_STATE && !(filter->states & state)) || (filter->members && task->is_job))
+	if (filter->states != ANY_STATE && !(filter->states & state))
+		return false;
+	if (filter->members && task->is_job)
 		return false;
 	if (!matches_text(filter->worker, task->worker) || !matches_text(filter->schedule, task->schedule))
 		return false;

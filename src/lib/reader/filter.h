@@ -65,6 +65,7 @@ enum name_match {
 	MATCH_YES
 };
 
+/* For the member "check" of a struct param. They return NULL if the text is valid, or else what is expected. */
 const char *check_state(const char *text);
 const char *check_error_hash(const char *text);
 /* Returns the scope that the member "scope" of a request names, or absent. */
@@ -88,4 +89,5 @@ enum name_match filter_evaluate_name(const struct filter *filter, const struct n
 bool filter_needs_definition(const struct filter *filter);
 /* Applies all conditions except queue, not_retried and not_dismissed. */
 bool filter_matches_facts(const struct filter *filter, const struct task_facts *task);
+/* Applies the same conditions, and also queue and not_retried, to an object of describe.h. */
 bool filter_matches(const struct filter *filter, const json_t *task);

@@ -5,11 +5,15 @@
  * A task moves from an inbox to a segment, and from there to its result. The reads follow the same
  * order, so that they cannot miss it. A task can still be absent if our server lags, or if it moves while its details
  * are read. Such tasks are looked up a second time, after a sync.
+ *
+ * The ids are handled in chunks. A round takes all lookups of a chunk through the steps of run_round(), so that each
+ * step costs the same round trips for any number of tasks. Between rounds, a lookup is PLACE_FINAL or PLACE_UNKNOWN.
  */
 #include "config.h"
 
 #include "lib/reader/get.h"
 
+#include <assert.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -17,7 +21,6 @@
 #include "core/model/retry.h"
 #include "core/tree/awaited.h"
 #include "core/tree/claim.h"
-#include "core/tree/class.h"
 #include "core/tree/condition.h"
 #include "core/tree/job.h"
 #include "core/tree/request.h"
@@ -30,20 +33,19 @@
 #include "lib/reader/describe.h"
 #include "lib/reader/locate.h"
 #include "lib/reader/members.h"
-#include "lib/reader/position.h"
 #include "lib/reader/retry_key.h"
+#include "lib/reader/stuck.h"
 
 /* Tasks that are read together. This bounds the memory, and the cost of matching replies with tasks. */
 #define CHUNK_SIZE 500
 /* This many leading segments of each queue are read, to predict which tasks start next. */
 #define HEAD_SEGMENTS 4
-/* This many direct and indirect dependencies of a task are searched for one that is stuck. */
-#define DEPENDENCIES_MAX 1000
 /* Lookups of a task that moves while it is read. It does so only when it ends or its priority changes. */
 #define ROUNDS_MAX 5
 
+/* What has been found out about one id. */
 struct lookup {
-	const char *text;
+	const char *text;                     /* the id as the caller gave it */
 	struct task_id id;                    /* the token is empty while only a name in an inbox is known */
 	char inbox_queue[QUEUE_NAME_MAX + 1]; /* the queue in which that name was found */
 	enum {
@@ -54,8 +56,8 @@ struct lookup {
 		PLACE_FINAL, /* found.object is complete */
 	} place;
 	struct found_task found;
-	struct task_name name;
-	const char *definition;
+	struct task_name name;  /* of its znode, if this round has found it in its segment */
+	const char *definition; /* JSON text, in the arena of the chunk */
 	size_t definition_len;
 	int64_t created_ms;
 	int64_t delayed_until_ms; /* by its retry record */
@@ -109,6 +111,7 @@ keep_definition(struct chunk *chunk, struct lookup *lookup, const char *json, si
 
 /* ---- inboxes ---- */
 
+/* Returns whether the text is no id, but may be the name of a znode in an inbox. */
 static bool
 needs_inbox(const struct lookup *lookup)
 {
@@ -153,11 +156,16 @@ on_inbox(void *context, const struct zk_reply *reply)
 	chunk->denied |= reply->rc == RC_NOAUTH;
 	if (!has_record(reply))
 		return;
-	for (int i = 0; i < reply->child_count; i++)
-		if (reply->children[i].kind == NODE_QUEUE && call_sees_queue(chunk->call, reply->children[i].queue))
-			search_inbox(chunk, reply->children[i].queue);
-	if (reply->node.kind == NODE_QUEUES || lookup->place == PLACE_FINAL)
+	if (reply->node.kind == NODE_QUEUES) {
+		EACH_CHILD (child, reply, NODE_QUEUE)
+			if (call_sees_queue(chunk->call, child->queue))
+				search_inbox(chunk, child->queue);
 		return;
+	}
+
+	if (lookup->place == PLACE_FINAL)
+		return;
+
 	if (lookup->inbox_queue[0] && strcmp(lookup->inbox_queue, reply->node.queue) != 0) {
 		reject_ambiguous_name(chunk, lookup, reply->node.queue);
 	} else if (reply->node.kind == NODE_MOVED_TASK) {
@@ -169,6 +177,7 @@ on_inbox(void *context, const struct zk_reply *reply)
 		lookup->created_ms = reply->stat.ctime_ms;
 		keep_definition(chunk, lookup, record->bytes.data, record->bytes.len);
 	}
+
 	strcpy(lookup->inbox_queue, reply->node.queue);
 }
 
@@ -184,8 +193,9 @@ read_inboxes(struct chunk *chunk)
 static void
 describe_inbox_task(struct chunk *chunk, struct lookup *lookup)
 {
-	json_t *object = lookup->found.object = json_object();
+	json_t *object = json_object();
 
+	lookup->found.object = object;
 	lookup->found.reason = waiting_in_inbox(tree_snapshot_tree(chunk->snapshot));
 	put_string(object, "id", lookup->text);
 	put_string(object, "queue", lookup->found.node.queue);
@@ -232,6 +242,7 @@ read_places(struct chunk *chunk)
 
 	if (error != ZKQ_OK)
 		return error;
+
 	for (int i = 0; i < chunk->count; i++) {
 		struct lookup *lookup = &chunk->lookups[i];
 
@@ -258,6 +269,7 @@ is_in_batch(const struct lookup *lookup, const struct node *batch, uint32_t *ind
 	    token_is_batch(lookup->id.token, token, index) && strcmp(token, batch->batch) == 0;
 }
 
+/* Requests the batch, unless an earlier lookup has done so. */
 static void
 fetch_batch(struct chunk *chunk, const struct lookup *lookup, struct node batch)
 {
@@ -273,10 +285,12 @@ keep_batch(struct chunk *chunk, const struct node *node, const struct rec_batch 
 {
 	uint32_t index;
 
-	EACH_LOOKUP (lookup, chunk)
-		if (!lookup->definition && is_in_batch(lookup, node, &index) && index < (uint32_t)batch->count &&
-		    batch->tasks[index].text)
+	EACH_LOOKUP (lookup, chunk) {
+		if (lookup->definition || !is_in_batch(lookup, node, &index))
+			continue;
+		if (index < (uint32_t)batch->count && batch->tasks[index].text)
 			keep_definition(chunk, lookup, batch->tasks[index].text, batch->tasks[index].len);
+	}
 }
 
 static void
@@ -338,9 +352,10 @@ read_definitions(struct chunk *chunk)
 
 		if (lookup->place != PLACE_SEGMENT)
 			continue;
-		if (lookup->name.job || is_first_of_job(chunk, lookup, job))
-			fetch(chunk, lookup, node_job(NODE_JOB, id->queue, lookup->name.job ? id->token : job),
-			    REC_JOB);
+		if (lookup->name.job)
+			fetch(chunk, lookup, node_job(NODE_JOB, id->queue, id->token), REC_JOB);
+		else if (is_first_of_job(chunk, lookup, job))
+			fetch(chunk, lookup, node_job(NODE_JOB, id->queue, job), REC_JOB);
 		fetch(chunk, lookup, node_task(id->queue, id->seg, &lookup->name), REC_BYTES);
 		if (token_is_batch(id->token, batch, NULL))
 			fetch_batch(chunk, lookup, node_batch(id->queue, id->seg, batch));
@@ -380,92 +395,6 @@ fetch_claim_and_hold(struct chunk *chunk, const struct lookup *lookup)
 		fetch(chunk, lookup, claim_node(task->aux.claim), REC_STARTED);
 }
 
-/* Returns whether the workers that could run the task have services, and no task that ends. */
-static bool
-waits_for_services(const struct tree *tree, const struct task *task)
-{
-	int services = 0;
-
-	for (const struct worker *worker = tree->workers; worker; worker = worker->hh.next)
-		for (const struct claim *claim = position_eligible(task, worker) ? worker->claims : NULL; claim;
-		     claim = claim->hh.next, services++)
-			if (!claim->task->class->service)
-				return false;
-	return services > 0;
-}
-
-/*
- * Returns whether the task is unlikely to start unless a user acts. A hold or a start time does not count, because the
- * user has asked for it. A task that depends on a single worker counts whenever that worker does not take it.
- */
-static bool
-is_stuck(const struct task *task, enum reason reason)
-{
-	if (reason == REASON_NO_LEADER || reason == REASON_UNREADABLE || reason == REASON_QUEUE_PAUSED ||
-	    reason == REASON_STORE_DOWN || reason == REASON_FAILING ||
-	    (reason >= REASON_CLASS_UNKNOWN && reason <= REASON_UNHEALTHY))
-		return true;
-	return reason > REASON_LIMIT && reason < REASON_RATE && condition_pins(task);
-}
-
-/*
- * Returns the member that explains best why the job waits, or NULL. That is the first one that is stuck, or else ready
- * to start, or else not assigned to a worker, or else prefetched.
- */
-static struct task *
-find_next_member(const struct tree_snapshot *snapshot, const struct job *job)
-{
-	struct task *ready = NULL, *unassigned = NULL, *prefetched = NULL;
-
-	for (uint32_t number = 0; number < job->block_count * MULTI_TASKS_MAX; number++) {
-		struct task *member = job_member(job, number);
-
-		if (!member)
-			continue;
-		const enum reason reason = tree_snapshot_reason(snapshot, member);
-		if (is_stuck(member, reason))
-			return member;
-		if (!ready && waiting_state(member) == STATE_WAITING)
-			ready = member;
-		if (!unassigned && member->phase != TASK_CLAIMED)
-			unassigned = member;
-		if (!prefetched && reason == REASON_NOT_STARTED)
-			prefetched = member;
-	}
-	if (ready)
-		return ready;
-	return unassigned ? unassigned : prefetched;
-}
-
-/* Sets found->stuck, by a breadth-first search of the task and its dependencies. */
-static void
-find_stuck_task(const struct tree_snapshot *snapshot, struct found_task *found)
-{
-	struct task *tasks[DEPENDENCIES_MAX] = { found->task };
-
-	for (int i = 0, count = 1; i < count; i++) {
-		struct task *const member =
-		    tasks[i]->is_job && tasks[i]->job ? find_next_member(snapshot, tasks[i]->job) : NULL;
-		struct task *const task = member ? member : tasks[i];
-		const enum reason reason = tree_snapshot_reason(snapshot, task);
-		const bool needs_room = !task->is_job && reason > REASON_LIMIT && reason < REASON_RATE;
-
-		if (is_stuck(task, reason) || (needs_room && waits_for_services(tree_snapshot_tree(snapshot), task))) {
-			found->stuck = task;
-			found->stuck_reason = reason;
-			return;
-		}
-		for (const struct condition_znode *znode = tasks[i]->conditions ? tasks[i]->conditions->znodes : NULL;
-		     znode && count < DEPENDENCIES_MAX; znode = znode->next) {
-			if (!condition_is_dependency(&znode->value))
-				continue;
-			const struct task_id id = task_id_from_text(znode->value.text);
-			tasks[count] = tree_snapshot_task(snapshot, &id);
-			count += tasks[count] != NULL;
-		}
-	}
-}
-
 /* Returns an earlier lookup of the same live task, or NULL. */
 static const struct lookup *
 find_duplicate(const struct chunk *chunk, const struct lookup *lookup)
@@ -474,6 +403,26 @@ find_duplicate(const struct chunk *chunk, const struct lookup *lookup)
 		if (other->place == PLACE_SEGMENT && other->found.task == lookup->found.task)
 			return other;
 	return NULL;
+}
+
+/* Sets the members of lookup->found that name another task as the reason why this one waits. */
+static void
+find_causes(const struct chunk *chunk, struct lookup *lookup)
+{
+	struct found_task *found = &lookup->found;
+	const struct lookup *duplicate = find_duplicate(chunk, lookup);
+
+	/* The searches below can visit a million members, so a request must not multiply them. */
+	if (duplicate) {
+		*found = duplicate->found;
+		return;
+	}
+
+	found->next_member = stuck_find_next_member(chunk->snapshot, found->task);
+	if (found->next_member)
+		found->next_reason = tree_snapshot_reason(chunk->snapshot, found->next_member);
+	if (get_bool(chunk->call->request, "brief"))
+		found->stuck = stuck_find_task(chunk->snapshot, found->task, &found->stuck_reason);
 }
 
 /* The snapshot can be newer than the listing of the segment, so a task can be missing from it. */
@@ -488,22 +437,13 @@ find_in_snapshot(void *context)
 		if (lookup->place != PLACE_SEGMENT)
 			continue;
 		found->task = tree_snapshot_task(chunk->snapshot, &lookup->id);
-		if (found->task)
-			found->reason = tree_snapshot_reason(chunk->snapshot, found->task);
-		else
+		if (!found->task) {
 			lookup->place = PLACE_UNKNOWN;
-		/* The searches below can visit a million members, so a request must not multiply them. */
-		const struct lookup *duplicate = chunk->inspect ? find_duplicate(chunk, lookup) : NULL;
-		if (duplicate) {
-			*found = duplicate->found;
 			continue;
 		}
-		if (chunk->inspect && found->task && found->task->is_job && found->task->job)
-			found->next_member = find_next_member(chunk->snapshot, found->task->job);
-		if (found->next_member)
-			found->next_reason = tree_snapshot_reason(chunk->snapshot, found->next_member);
-		if (chunk->inspect && found->task && get_bool(chunk->call->request, "brief"))
-			find_stuck_task(chunk->snapshot, found);
+		found->reason = tree_snapshot_reason(chunk->snapshot, found->task);
+		if (chunk->inspect)
+			find_causes(chunk, lookup);
 	}
 }
 
@@ -522,6 +462,7 @@ on_claim_or_hold(void *context, const struct zk_reply *reply)
 	} else {
 		lookup->hold.at_wall_ms = reply->stat.ctime_ms;
 	}
+
 	if (record->kind == REC_STARTED) {
 		put_string(lookup->found.object, "message", record->started.message);
 		describe_limit_change(lookup->found.object, &record->started.limit);
@@ -564,10 +505,15 @@ read_cluster(struct chunk *chunk)
 		.segments_max = chunk->inspect ? 0 : HEAD_SEGMENTS,
 		.wants = wants_segment,
 		.context = chunk };
-	const int error = chunk->snapshot->observer ? ZKQ_OK : tree_snapshot_load(chunk->call, chunk->snapshot);
-	if (error != ZKQ_OK)
-		return error;
+	if (!chunk->snapshot->observer) {
+		const int error = tree_snapshot_load(chunk->call, chunk->snapshot);
+
+		if (error != ZKQ_OK)
+			return error;
+	}
+
 	observer_evaluate(chunk->snapshot->observer, find_in_snapshot, chunk);
+
 	/*
 	 * Describe the tasks only after the evaluation, during which those that would start next appear to be claimed.
 	 */
@@ -580,20 +526,47 @@ read_cluster(struct chunk *chunk)
 	return call_read(chunk->call, on_claim_or_hold, chunk);
 }
 
+/* Adds "to", the worker to which the task is being migrated. The latest request that is still pending counts. */
+static void
+describe_migration(const struct found_task *found)
+{
+	const char *worker = condition_bound_worker(found->task);
+
+	for (const struct request_item *item = found->task->requests; item; item = item->later) {
+		const char *wanted = item->request->wanted.worker;
+
+		if (wanted)
+			worker = *wanted ? wanted : NULL;
+	}
+
+	if (!condition_pins(found->task))
+		put_string(found->object, "to", worker);
+}
+
+static void
+put_hold(json_t *task, const struct rec_remark *hold)
+{
+	json_t *object = put_value(task, "held", json_object());
+
+	put_string(object, "by", hold->by);
+	put_string(object, "reason", hold->reason);
+	put_time(object, "since", hold->at_wall_ms);
+}
+
 /*
- * Adds "held" and "to". They follow from the conditions of the task, and from the requests that the leader has not
- * applied yet, of which the latest counts.
+ * Adds "held", and sets found->invalid. They follow from the conditions of the task, and from the requests that the
+ * leader has not applied yet, of which the latest counts. An invalid condition or request is shown as a hold.
  */
 static void
-describe_requests(struct chunk *chunk, struct lookup *lookup)
+describe_hold(struct chunk *chunk, struct lookup *lookup)
 {
 	struct found_task *found = &lookup->found;
 	const struct task *task = found->task;
 	const struct condition *unknown = condition_find(task->conditions, CONDITION_UNKNOWN);
-	const bool is_held = waiting_state(task) == STATE_HELD;
-	bool held = is_held || found->retry.hold || condition_find(task->conditions, CONDITION_HOLD);
-	struct rec_remark hold = lookup->hold, invalid = lookup->hold;
-	const char *to = condition_bound_worker(task);
+	const bool in_held_state = waiting_state(task) == STATE_HELD;
+	bool held = in_held_state || found->retry.hold || condition_find(task->conditions, CONDITION_HOLD);
+	struct rec_remark hold = lookup->hold;
+	struct rec_remark invalid = lookup->hold;
 
 	if (unknown)
 		found->invalid = arena_printf(&chunk->arena, "unknown condition \"%s\"", unknown->text);
@@ -608,23 +581,17 @@ describe_requests(struct chunk *chunk, struct lookup *lookup)
 			found->invalid = arena_printf(&chunk->arena, "a request is not valid: %s", wanted->invalid);
 		}
 		if (wanted->hold >= 0 && !item->request->own) {
-			held = wanted->hold || is_held;
+			held = wanted->hold || in_held_state;
 			hold = remark;
 		}
-		if (wanted->worker)
-			to = *wanted->worker ? wanted->worker : NULL;
 	}
-	put_string(found->object, "to", condition_pins(task) ? NULL : to);
+
 	if (found->invalid) {
-		hold = invalid;
-		hold.reason = found->invalid;
-	} else if (!held) {
-		return;
+		invalid.reason = found->invalid;
+		put_hold(found->object, &invalid);
+	} else if (held) {
+		put_hold(found->object, &hold);
 	}
-	json_t *object = put_value(found->object, "held", json_object());
-	put_string(object, "by", hold.by);
-	put_string(object, "reason", hold.reason);
-	put_time(object, "since", hold.at_wall_ms);
 }
 
 static void
@@ -632,7 +599,9 @@ describe_live_task(struct chunk *chunk, struct lookup *lookup)
 {
 	const struct found_task *found = &lookup->found;
 
-	describe_requests(chunk, lookup);
+	assert(found->task && found->object);
+	describe_migration(found);
+	describe_hold(chunk, lookup);
 	describe_attempts(found->object, found->retry.attempts, found->retry.attempt_count);
 	describe_definition(found->object, lookup->definition, lookup->definition_len, lookup->created_ms);
 	if (lookup->job && lookup->name.job)
@@ -641,17 +610,35 @@ describe_live_task(struct chunk *chunk, struct lookup *lookup)
 		return;
 	if (found->retry.runs > 0)
 		put_int(found->object, "attempt", found->retry.runs);
-	put_time(found->object, "delayed_until",
-	    lookup->delayed_until_ms ? lookup->delayed_until_ms
-				     : condition_start_ms(tree_snapshot_tree(chunk->snapshot), found->task));
+	int64_t start_ms = lookup->delayed_until_ms;
+	if (!start_ms)
+		start_ms = condition_start_ms(tree_snapshot_tree(chunk->snapshot), found->task);
+	put_time(found->object, "delayed_until", start_ms);
 }
 
 /* ---- removed results ---- */
 
+/* Returns a borrowed array of [first segment, last segment, limit] for the removed results of a queue, or NULL. */
+static const json_t *
+read_removals(struct zkq_call *call, const char *queue, json_t *cache)
+{
+	if (!json_object_get(cache, queue)) {
+		const struct zk_reply *done = call_get(call, node_of_queue(NODE_DONE_ALL, queue), REC_BYTES);
+
+		/* After an error the reply is empty, which only makes the message less specific. */
+		call_await(call);
+		json_t *record = parse_json_bytes(done->record.bytes.data, done->record.bytes.len, 0, NULL);
+		put_value(cache, queue, record ? record : json_null());
+	}
+	return json_object_get(json_object_get(cache, queue), "removed");
+}
+
 const char *
 describe_absence(struct zkq_call *call, const char *text, const char *usual, json_t *cache)
 {
-	static const char *const limits[][2] = {
+	static const struct {
+		const char *name, *text;
+	} limits[] = {
 		{ "age", "the queue's time limit; to keep results longer, use 'zkq queue set --keep'" },
 		{ "count", "the queue's limit on the number of results; 'zkq queue set --keep' lifts it" },
 		{ "bytes", "the queue's limit on the size of all results; 'zkq queue set --keep' lifts it" },
@@ -662,38 +649,35 @@ describe_absence(struct zkq_call *call, const char *text, const char *usual, jso
 
 	if (!id_parse(text, &id))
 		return usual;
-	if (!json_object_get(known, id.queue)) {
-		const struct zk_reply *done = call_get(call, node_of_queue(NODE_DONE_ALL, id.queue), REC_BYTES);
-
-		call_await(call);
-		json_t *record = parse_json_bytes(done->record.bytes.data, done->record.bytes.len, 0, NULL);
-		put_value(known, id.queue, record ? record : json_null());
-	}
-	EACH_ITEM (range, json_object_get(json_object_get(known, id.queue), "removed")) {
+	EACH_ITEM (range, read_removals(call, id.queue, known)) {
+		const json_int_t first = json_integer_value(json_array_get(range, 0));
+		const json_int_t last = json_integer_value(json_array_get(range, 1));
 		const char *limit = json_string_value(json_array_get(range, 2));
 
-		if (!limit || id.seg < json_integer_value(json_array_get(range, 0)) ||
-		    id.seg > json_integer_value(json_array_get(range, 1)))
+		if (!limit || id.seg < first || id.seg > last)
 			continue;
 		for (size_t i = 0; i < sizeof limits / sizeof *limits; i++)
-			if (strcmp(limit, limits[i][0]) == 0)
-				return arena_printf(&call->arena, "%s because of %s", usual, limits[i][1]);
+			if (strcmp(limit, limits[i].name) == 0)
+				return arena_printf(&call->arena, "%s because of %s", usual, limits[i].text);
 	}
 	return usual;
 }
 
 /* ---- rounds ---- */
 
+/* Completes the object of a task that this round has found, or else resets the lookup for the next round. */
 static void
-complete(struct chunk *chunk, struct lookup *lookup)
+finish_lookup(struct chunk *chunk, struct lookup *lookup)
 {
 	if (lookup->place == PLACE_FINAL)
 		return;
 	if (lookup->place == PLACE_UNKNOWN) {
-		chunk->moved |= lookup->name.token[0];
+		if (lookup->name.token[0])
+			chunk->moved = true;
 		*lookup = (struct lookup){ .text = lookup->text, .id = lookup->id };
 		return;
 	}
+
 	if (lookup->place == PLACE_INBOX)
 		describe_inbox_task(chunk, lookup);
 	else if (lookup->place == PLACE_SEGMENT)
@@ -709,36 +693,74 @@ complete(struct chunk *chunk, struct lookup *lookup)
 static int
 run_round(struct chunk *chunk)
 {
-	static int (*const steps[])(struct chunk *) = { read_inboxes, read_places, read_definitions, read_cluster };
-	int error = ZKQ_OK;
+	int error = read_inboxes(chunk);
 
-	for (size_t i = 0; error == ZKQ_OK && i < sizeof steps / sizeof *steps; i++)
-		error = steps[i](chunk);
-	EACH_LOOKUP (lookup, chunk)
-		if (error == ZKQ_OK && (error = call_yield(chunk->call)) == ZKQ_OK)
-			complete(chunk, lookup);
+	if (error == ZKQ_OK)
+		error = read_places(chunk);
+	if (error == ZKQ_OK)
+		error = read_definitions(chunk);
+	if (error == ZKQ_OK)
+		error = read_cluster(chunk);
+	if (error != ZKQ_OK)
+		return error;
+
+	EACH_LOOKUP (lookup, chunk) {
+		error = call_yield(chunk->call);
+		if (error != ZKQ_OK)
+			return error;
+		finish_lookup(chunk, lookup);
+	}
+
 	/* A task that was not found may be in a part of the tree that we cannot read. */
-	return error == ZKQ_OK && chunk->denied && any_in_place(chunk, PLACE_UNKNOWN) ? ZKQ_ENOAUTH : error;
+	if (chunk->denied && any_in_place(chunk, PLACE_UNKNOWN))
+		return ZKQ_ENOAUTH;
+	return ZKQ_OK;
+}
+
+/* Lets our server catch up, and checks that the tree exists and may be read. */
+static int
+sync_tree(struct zkq_call *call)
+{
+	enum rc rc;
+
+	plan_sync(&call->plan, 0, 0, node_plain(NODE_ROOT));
+	plan_list(&call->plan, 0, 0, node_plain(NODE_QUEUES), false);
+	const int error = call_result(call, &rc);
+
+	if (error != ZKQ_OK)
+		return error;
+	if (rc == RC_NOAUTH)
+		return ZKQ_ENOAUTH;
+	return rc == RC_NONODE ? ZKQ_ENOTREE : ZKQ_OK;
 }
 
 static int
 read_chunk(struct chunk *chunk)
 {
-	enum rc rc;
 	int error = run_round(chunk);
 
 	if (error != ZKQ_OK || !any_in_place(chunk, PLACE_UNKNOWN))
 		return error;
-	plan_sync(&chunk->call->plan, 0, 0, node_plain(NODE_ROOT));
-	plan_list(&chunk->call->plan, 0, 0, node_plain(NODE_QUEUES), false);
-	error = call_result(chunk->call, &rc);
-	if (error == ZKQ_OK && (rc == RC_NOAUTH || rc == RC_NONODE))
-		return rc == RC_NOAUTH ? ZKQ_ENOAUTH : ZKQ_ENOTREE;
-	for (int round = 0; error == ZKQ_OK && round < ROUNDS_MAX && (round == 0 || chunk->moved); round++) {
+
+	error = sync_tree(chunk->call);
+	for (int round = 0; error == ZKQ_OK && round < ROUNDS_MAX; round++) {
 		chunk->moved = false;
 		error = run_round(chunk);
+		if (!chunk->moved)
+			break;
 	}
 	return error;
+}
+
+static void
+create_lookups(struct chunk *chunk, const char *const *ids)
+{
+	chunk->lookups = arena_alloc(&chunk->arena, (size_t)chunk->count * sizeof *chunk->lookups);
+	for (int i = 0; i < chunk->count; i++) {
+		chunk->lookups[i].text = ids[i];
+		if (!id_parse(ids[i], &chunk->lookups[i].id))
+			chunk->lookups[i].id = (struct task_id){ 0 };
+	}
 }
 
 int
@@ -755,24 +777,21 @@ inspect_tasks(struct zkq_call *call, const char *const *ids, int count, inspect_
 			.call = call, .count = size, .snapshot = &snapshot, .inspect = inspect, .context = context
 		};
 
-		chunk.lookups = arena_alloc(&chunk.arena, (size_t)size * sizeof *chunk.lookups);
-		for (int i = 0; i < size; i++) {
-			chunk.lookups[i].text = ids[first + i];
-			if (!id_parse(ids[first + i], &chunk.lookups[i].id))
-				chunk.lookups[i].id = (struct task_id){ 0 };
-		}
+		create_lookups(&chunk, ids + first);
 		error = read_chunk(&chunk);
 		for (int i = 0; i < size; i++) {
 			json_auto_t *task = chunk.lookups[i].found.object;
 
-			if (!task && error == ZKQ_OK)
+			if (error != ZKQ_OK)
+				continue; /* the object is only released */
+			if (!task)
 				task = error_item(call->handle, ids[first + i], ZKQ_ENOENT,
 				    describe_absence(call, ids[first + i], NO_TASK_MESSAGE, removals));
-			if (error == ZKQ_OK)
-				each(context, first + i, task);
+			each(context, first + i, task);
 		}
 		arena_free(&chunk.arena);
 	}
+
 	tree_snapshot_free(&snapshot);
 	return error;
 }
@@ -794,7 +813,9 @@ get_task(struct zkq_call *call, const char *id, json_t **task)
 {
 	*task = NULL;
 	const int error = get_tasks(call, &id, 1, keep_task, task);
-	return error == ZKQ_OK && !*task ? fail_no_task(call, id) : error;
+	if (error == ZKQ_OK && !*task)
+		return fail_no_task(call, id);
+	return error;
 }
 
 int
@@ -815,5 +836,5 @@ get_tasks_of_rows(struct zkq_call *call, json_t *rows, task_fn *each)
 	/* each may replace the member. */
 	EACH_ITEM (row, rows)
 		ids[row_index] = arena_string(&call->arena, get_string(row, "id"));
-	return count ? get_tasks(call, ids, count, each, rows) : ZKQ_OK;
+	return get_tasks(call, ids, count, each, rows);
 }

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * list.c: combines the live and the ended tasks of a list.
+ *
+ * Live tasks come from the snapshot, and results are searched afterwards. A task that ends in between is in both, so
+ * the search leaves out the live tasks that have matched.
  */
 #include "config.h"
 
@@ -30,8 +33,11 @@ wants_segment(const void *context, const char *queue, uint32_t seg)
 {
 	const struct task_list *list = context;
 
-	return needs_live_tasks(list) && (!list->filter.queue || strcmp(queue, list->filter.queue) == 0) &&
-	    (list->all_counts || filter_allows_id(&list->filter, queue, seg, NULL));
+	if (!needs_live_tasks(list))
+		return false;
+	if (list->filter.queue && strcmp(queue, list->filter.queue) != 0)
+		return false;
+	return list->all_counts || filter_allows_id(&list->filter, queue, seg, NULL);
 }
 
 static int
@@ -40,6 +46,7 @@ compare_names(const void *a, const void *b)
 	return strcmp((*(const struct queue *const *)a)->name, (*(const struct queue *const *)b)->name);
 }
 
+/* Stores the selected queues, sorted by name, in an array that has room for all queues. */
 static int
 find_queues(const struct task_list *list, const struct queue **queues)
 {
@@ -56,10 +63,16 @@ find_queues(const struct task_list *list, const struct queue **queues)
 		else
 			queues[count++] = queue;
 	}
+
 	qsort(queues, count, sizeof *queues, compare_names);
-	if (denied && count == 0 && !(only && !call_sees_queue(list->call, only))) /* see explain_missing_queue() */
+	if (count > 0)
+		return ZKQ_OK;
+
+	if (only && !call_sees_queue(list->call, only))
+		return ZKQ_ENOQUEUE; /* see explain_missing_queue() */
+	if (denied)
 		return ZKQ_ENOAUTH;
-	return only && count == 0 ? ZKQ_ENOQUEUE : ZKQ_OK;
+	return only ? ZKQ_ENOQUEUE : ZKQ_OK;
 }
 
 /* Wraps the caller's callback, in order to add "job_id" and "member_name" to the members of jobs. */
@@ -80,6 +93,7 @@ add_job_id(void *context, json_t *task)
 		put_string(task, "job_name", names_find_job_name(namer->call, &id));
 		names_describe(names_find(namer->call, &id), task);
 	}
+
 	namer->each(namer->context, task);
 }
 
@@ -124,19 +138,30 @@ list_ended_tasks(struct task_list *list, const struct queue *const *queues)
 	 * With all_counts, the summary names the unreadable parts. Otherwise fail, so that an incomplete list does not
 	 * look complete.
 	 */
-	return error == ZKQ_OK && search.denied && !list->all_counts ? ZKQ_ENOAUTH : error;
+	if (error == ZKQ_OK && search.denied && !list->all_counts)
+		return ZKQ_ENOAUTH;
+	return error;
 }
 
-int
-list_tasks(struct task_list *list)
+static int
+load_snapshot(struct task_list *list)
 {
 	if (list->filter.queue || list->filter.id_prefix || !needs_live_tasks(list))
 		list->snapshot.conf =
 		    (struct observer_conf){ .segments_max = 1, .wants = wants_segment, .context = list };
 	/* The caller may have loaded the snapshot, with all segments of the selected queues. */
-	int error = list->snapshot.observer ? ZKQ_OK : tree_snapshot_load(list->call, &list->snapshot);
+	if (list->snapshot.observer)
+		return ZKQ_OK;
+	return tree_snapshot_load(list->call, &list->snapshot);
+}
+
+int
+list_tasks(struct task_list *list)
+{
+	int error = load_snapshot(list);
 	if (error != ZKQ_OK)
 		return error;
+
 	const struct queue **queues =
 	    xcalloc(HASH_COUNT(tree_snapshot_tree(&list->snapshot)->queues) + 1, sizeof *queues);
 	/* A task that ends during the listing must not appear twice. */

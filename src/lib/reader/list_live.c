@@ -2,12 +2,17 @@
 /*
  * list_live.c: the live tasks of a list. The snapshot has their states and reasons; definitions and times are read for
  * a page of tasks at a time.
+ *
+ * A candidate is a task that the snapshot alone does not rule out. It counts in list->matching at once, and deliver()
+ * subtracts it again if its details do not match.
  */
 #include "config.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/tree/claim.h"
 #include "core/tree/queue.h"
@@ -32,8 +37,8 @@ struct candidates {
 	struct task_list *list;
 	struct candidate *items;
 	int count, room;
-	int certain; /* how many of them match for certain, unless the filter needs definitions */
-	int page_end;
+	int certain;  /* how many of them match whatever their details are */
+	int page_end; /* the index after the last candidate of the current page */
 };
 
 static bool
@@ -55,7 +60,8 @@ may_match(const struct filter *filter, const struct task *task)
 static int
 compare_segments(const void *a, const void *b)
 {
-	const struct segment *one = *(const struct segment *const *)a, *other = *(const struct segment *const *)b;
+	const struct segment *one = *(const struct segment *const *)a;
+	const struct segment *other = *(const struct segment *const *)b;
 
 	return (one->seg > other->seg) - (one->seg < other->seg);
 }
@@ -78,18 +84,24 @@ static void
 add_candidate(struct candidates *candidates, const struct task *task)
 {
 	struct task_list *list = candidates->list;
+	const bool needs_definition = filter_needs_definition(&list->filter);
+	const bool matches_for_certain = !needs_definition && !task->is_job;
 
-	if (list->max_examined && filter_needs_definition(&list->filter) && !task->is_job) {
+	if (list->max_examined && needs_definition && !task->is_job) {
 		if (list->examined_live == list->max_examined) {
 			list->unexamined++;
 			return;
 		}
 		list->examined_live++;
 	}
+
 	list->matching++;
-	if (list->max && candidates->certain >= list->max && !filter_needs_definition(&list->filter) && !task->is_job)
-		return;
-	candidates->certain += !task->is_job;
+	if (matches_for_certain) {
+		if (list->max && candidates->certain >= list->max)
+			return;
+		candidates->certain++;
+	}
+
 	struct candidate *added = array_add(&candidates->items, &candidates->count, &candidates->room, sizeof *added);
 	added->task = task;
 }
@@ -141,13 +153,15 @@ static void
 add_newest_first(struct candidates *candidates, const struct queue *const *queues)
 {
 	struct queue_cursor *cursors = NULL;
-	int count = 0, room = 0;
+	int count = 0;
+	int room = 0;
 
 	for (; *queues; queues++) {
 		struct queue_cursor *cursor = array_add(&cursors, &count, &room, sizeof *cursors);
 
 		*cursor = (struct queue_cursor){ sorted_segments(*queues), HASH_COUNT((*queues)->segments), 0 };
 	}
+
 	while (count > 0) {
 		int kept = 0;
 
@@ -190,11 +204,12 @@ static void
 take_batch(struct candidates *candidates, int first, const struct zk_reply *reply)
 {
 	const struct record *record = &reply->record;
-	json_t *definitions = record->kind == REC_BYTES
-	    ? parse_json_bytes(record->bytes.data, record->bytes.len, JSON_ALLOW_NUL, NULL)
-	    : NULL;
+	json_t *definitions = NULL;
 	char batch[TOKEN_MAX + 1];
 	uint32_t index;
+
+	if (record->kind == REC_BYTES)
+		definitions = parse_json_bytes(record->bytes.data, record->bytes.len, JSON_ALLOW_NUL, NULL);
 
 	for (int i = first; i < candidates->page_end; i++) {
 		const struct candidate *candidate = &candidates->items[i];
@@ -219,11 +234,13 @@ on_details(void *context, const struct zk_reply *reply)
 	struct candidates *candidates = context;
 	json_t *object = candidates->items[reply->arg].object;
 
+	assert(reply->arg < (uint64_t)candidates->page_end);
 	if (reply->rc != RC_OK)
 		return; /* the task has ended */
 	if (reply->node.kind == NODE_CLAIM) {
 		put_time(object, "claimed", reply->stat.ctime_ms);
-		put_string(object, "message", reply->bad ? NULL : reply->record.started.message);
+		if (!reply->bad)
+			put_string(object, "message", reply->record.started.message);
 	} else if (reply->node.kind == NODE_JOB && !reply->bad) {
 		describe_live_job(object, &reply->record.job);
 	} else if (reply->node.kind == NODE_BATCH && !reply->bad) {
@@ -233,13 +250,33 @@ on_details(void *context, const struct zk_reply *reply)
 	}
 }
 
+/* Requests the znode with the definition of a task. batches is the set of the batches that were requested before. */
+static void
+fetch_definition(struct plan *plan, uint64_t arg, const struct task *task, json_t *batches)
+{
+	const char *queue = task->segment->queue->name;
+	char batch[TOKEN_MAX + 1], key[ID_MAX + 1];
+
+	if (!is_in_batch(task, batch, NULL)) {
+		plan_get(plan, 0, arg, task_node(task), REC_BYTES, false);
+		return;
+	}
+
+	snprintf(key, sizeof key, "%s.%u.%s", queue, task->segment->seg, batch);
+	if (json_object_get(batches, key))
+		return;
+	put_bool(batches, key, true);
+
+	const enum record_kind kind = token_is_member(task->token, NULL, NULL) ? REC_BATCH : REC_BYTES;
+	plan_get(plan, 0, arg, node_batch(queue, task->segment->seg, batch), kind, false);
+}
+
 static int
 read_details(struct candidates *candidates, int first)
 {
 	struct zkq_call *call = candidates->list->call;
 	const bool brief = candidates->list->brief && !filter_needs_definition(&candidates->list->filter);
-	json_t *batches = json_object(); /* a set: each batch is read once */
-	char batch[TOKEN_MAX + 1], key[ID_MAX + 1];
+	json_t *batches = json_object();
 
 	for (int i = first; i < candidates->page_end; i++) {
 		const struct task *task = candidates->items[i].task;
@@ -251,17 +288,7 @@ read_details(struct candidates *candidates, int first)
 			continue;
 		if (task->phase == TASK_CLAIMED)
 			plan_get(&call->plan, 0, (uint64_t)i, claim_node(task->aux.claim), REC_STARTED, false);
-		if (!is_in_batch(task, batch, NULL)) {
-			plan_get(&call->plan, 0, (uint64_t)i, task_node(task), REC_BYTES, false);
-			continue;
-		}
-		snprintf(key, sizeof key, "%s.%u.%s", task->segment->queue->name, task->segment->seg, batch);
-		if (!json_object_get(batches, key)) {
-			put_bool(batches, key, true);
-			plan_get(&call->plan, 0, (uint64_t)i,
-			    node_batch(task->segment->queue->name, task->segment->seg, batch),
-			    token_is_member(task->token, NULL, NULL) ? REC_BATCH : REC_BYTES, false);
-		}
+		fetch_definition(&call->plan, (uint64_t)i, task, batches);
 	}
 	json_decref(batches);
 	return call_read(call, on_details, candidates);
@@ -286,6 +313,7 @@ deliver(struct task_list *list, json_t *task)
 		list->matching--;
 		return;
 	}
+
 	if (list->live_ids)
 		put_bool(list->live_ids, get_string(task, "id"), true);
 	if (list->max && list->listed >= list->max)
@@ -301,7 +329,7 @@ list_page(struct candidates *candidates, int first)
 	struct candidate *items = candidates->items;
 	int error = list->call->cancelled ? ZKQ_ECANCELLED : ZKQ_OK;
 
-	candidates->page_end = candidates->count - first > PAGE_TASKS ? first + PAGE_TASKS : candidates->count;
+	candidates->page_end = MIN(first + PAGE_TASKS, candidates->count);
 	for (int i = first; i < candidates->page_end; i++)
 		items[i].object = describe_candidate(&list->snapshot, &items[i]);
 	if (error == ZKQ_OK)

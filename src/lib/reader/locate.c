@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * locate.c: finds tasks by their ids.
+ *
+ * A task moves from its segment to its result. The last two reads follow that order, so they cannot both miss it.
  */
 #include "config.h"
 
@@ -45,6 +47,7 @@ on_place(void *context, const struct zk_reply *reply)
 	struct location *task = &locator->tasks[reply->arg];
 
 	if (reply->node.kind == NODE_SEGMENT) {
+		/* The segment was listed once, for the first of its tasks. */
 		for (; task < locator->tasks + locator->count; task++)
 			find_in_segment(task, reply);
 	} else if (reply->rc == RC_NOAUTH) {
@@ -85,14 +88,16 @@ int
 locate_tasks(struct zkq_call *call, struct location *tasks, int count, enum record_kind kind, reply_fn *on_result,
     void *context)
 {
-	/* The first read finds most ended tasks. The others follow the order in which a task moves. */
-	static const enum node_kind places[] = { NODE_RESULT, NODE_SEGMENT, NODE_RESULT };
 	struct locator locator = { tasks, count, kind, on_result, context };
 	int error = ZKQ_OK;
 
 	assert(call->plan.count == 0);
-	/* A caller that wants no records expects live tasks. */
-	for (size_t i = on_result ? 0 : 1; error == ZKQ_OK && i < sizeof places / sizeof *places; i++)
-		error = search_place(call, &locator, places[i]);
+	/* The first read finds most ended tasks. A caller that wants no records expects live tasks instead. */
+	if (on_result)
+		error = search_place(call, &locator, NODE_RESULT);
+	if (error == ZKQ_OK)
+		error = search_place(call, &locator, NODE_SEGMENT);
+	if (error == ZKQ_OK)
+		error = search_place(call, &locator, NODE_RESULT);
 	return error;
 }

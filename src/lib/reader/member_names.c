@@ -2,6 +2,9 @@
 /*
  * member_names.c: the names come from the table in the "lineage" of a job's entry. Unlike the stored stages, that table
  * is complete in a retry, in a large job, and after a success.
+ *
+ * call->jobs caches "id", "name" and "stages" under the job_lookup_key() of each job. An empty object there stands for
+ * a job that could not be read, so that its other members do not cause the same reads again.
  */
 #include "config.h"
 
@@ -22,14 +25,21 @@
 
 /* ---- reading the stages ---- */
 
-/* Without a label, a row has the name of its task, which need not be unique or fit the notation, or its numbers. */
+/*
+ * A row without a label is named after its task, or else after its numbers. The name of a task need not be unique, or
+ * fit the notation JOB/STAGE. uses counts the rows for each name.
+ */
 static bool
 has_own_name(const json_t *row, const json_t *uses)
 {
 	const char *name = get_string_or(row, "stage", "");
 
-	return get_bool(row, "labeled") ||
-	    (*name && get_count(uses, name) == 1 && !strpbrk(name, "/[],'") && numbers_count(name) == 0);
+	if (get_bool(row, "labeled"))
+		return true;
+	const bool is_unique = get_count(uses, name) == 1;
+	const bool fits_notation = *name && !strpbrk(name, "/[],'");
+
+	return is_unique && fits_notation && numbers_count(name) == 0;
 }
 
 json_t *
@@ -47,10 +57,11 @@ names_make_stages(const json_t *entry)
 		json_t *stage = add_value(stages, copy_members(json_object(), row, "offset"));
 		const char *numbers = get_string_or(row, "numbers", "");
 
-		put_string(stage, "name", has_own_name(row, uses) ? get_string(row, "stage") : NULL);
+		if (has_own_name(row, uses))
+			put_string(stage, "name", get_string(row, "stage"));
 		put_int(stage, "size", numbers_count(numbers));
 		if (get_count(stage, "size") > 1)
-			add_int(stage, "offset", 0);
+			put_int(stage, "offset", get_int(row, "offset", 0));
 		put_int(stage, "first", atoi(numbers));
 		for (struct number_range range; numbers_read(&numbers, &range);)
 			put_int(stage, "last", range.last);
@@ -77,6 +88,7 @@ read_entry(struct zkq_call *call, const struct task_id *id, json_t **found)
 
 	if (error != ZKQ_OK || entry.place != LOCATION_LIVE)
 		return error;
+
 	plan_get(&call->plan, 0, 0, node_task(id->queue, id->seg, &entry.name), REC_BYTES, false);
 	return call_read(call, on_entry, found);
 }
@@ -113,14 +125,17 @@ names_load(struct zkq_call *call, const struct job_info *job, const json_t **sta
 {
 	json_auto_t *found = NULL;
 
-	if ((*stages = names_find(call, &job->id)))
+	*stages = names_find(call, &job->id);
+	if (*stages)
 		return ZKQ_OK;
 	int error = read_entry(call, &job->id, &found);
 
+	/* An entry moves to its result only once, so the second read finds it. */
 	if (error == ZKQ_OK && !found)
 		error = read_entry(call, &job->id, &found);
 	if (error != ZKQ_OK)
 		return error;
+
 	json_t *known = remember_job(call, &job->id);
 
 	put_string(known, "id", job->name);
@@ -139,7 +154,8 @@ names_load_for_member(struct zkq_call *call, const struct task_id *id)
 
 	if (!token_is_member(id->token, NULL, NULL))
 		return NULL;
-	if (!json_object_get(call->jobs, job_lookup_key(id, key)) && json_object_size(call->jobs) < JOBS_LOADED_MAX) {
+	job_lookup_key(id, key);
+	if (!json_object_get(call->jobs, key) && json_object_size(call->jobs) < JOBS_LOADED_MAX) {
 		remember_job(call, id);
 		if (job_read_of_member(call, id, &job) == ZKQ_OK)
 			names_load(call, &job, &stages);
@@ -179,11 +195,16 @@ shift_numbers(struct arena *arena, const char *numbers, int64_t shift, int64_t f
 	struct number_list list = { 0 };
 
 	for (struct number_range range; numbers_read(&numbers, &range);) {
-		const int64_t from = MAX(range.first + shift, first), to = MIN(range.last + shift, last);
+		const int64_t from = MAX(range.first + shift, first);
+		const int64_t to = MIN(range.last + shift, last);
 
-		if (range.step == 1 && from <= to)
+		if (from > to)
+			continue;
+		if (range.step == 1) {
 			numbers_add(arena, &list, (uint32_t)from, (uint32_t)to);
-		for (int64_t number = range.first + shift; range.step > 1 && number <= to; number += range.step)
+			continue;
+		}
+		for (int64_t number = range.first + shift; number <= to; number += range.step)
 			if (number >= from)
 				numbers_add(arena, &list, (uint32_t)number, (uint32_t)number);
 	}
@@ -195,10 +216,14 @@ names_format_set(struct arena *arena, const json_t *stages, const char *numbers)
 {
 	const char *text = NULL;
 
-	EACH_ITEM (stage, numbers ? stages : NULL) {
+	if (!numbers)
+		return NULL;
+
+	EACH_ITEM (stage, stages) {
 		const char *name = get_string(stage, "name");
 		const int64_t offset = name ? (uint32_t)get_count(stage, "offset") : 0;
-		const int64_t first = get_count(stage, "first") - offset, last = get_count(stage, "last") - offset;
+		const int64_t first = get_count(stage, "first") - offset;
+		const int64_t last = get_count(stage, "last") - offset;
 		const char *indexes = shift_numbers(arena, numbers, -offset, first, last);
 
 		if (!indexes)
@@ -212,50 +237,73 @@ names_format_set(struct arena *arena, const json_t *stages, const char *numbers)
 	return text ? text : numbers;
 }
 
+/* Replaces the number of the failed member in the reason of a skipped one by its name. */
+static void
+name_failed_member(struct arena *arena, const json_t *stages, json_t *task)
+{
+	const char *reason = get_string_or(task, "reason", "");
+	unsigned failed;
+	int len = 0;
+
+	if (sscanf(reason, SKIPPED_FORMAT, &failed, &len) != 1 || len == 0)
+		return;
+	const char *name = names_format(arena, stages, failed);
+
+	if (name)
+		put_format(task, "reason", "%s%s", name, reason + len);
+}
+
 void
 names_describe(const json_t *stages, json_t *task)
 {
-	const char *reason = get_string_or(task, "reason", ""), *name;
 	struct arena arena = { 0 };
-	unsigned failed;
-	int len = 0;
 
 	if (!stages || !json_object_get(task, "member") || get_string(task, "member_name"))
 		return;
 	put_string(task, "member_name", names_format(&arena, stages, (uint32_t)get_count(task, "member")));
 	put_string(task, "needs", names_format_set(&arena, stages, get_string(task, "needs")));
 	put_string(task, "needs_any", names_format_set(&arena, stages, get_string(task, "needs_any")));
-	if (has_string(task, "state", "skipped") && sscanf(reason, SKIPPED_FORMAT, &failed, &len) == 1 && len &&
-	    (name = names_format(&arena, stages, failed)))
-		put_format(task, "reason", "%s%s", name, reason + len);
+	if (has_string(task, "state", "skipped"))
+		name_failed_member(&arena, stages, task);
 	arena_free(&arena);
 }
 
 /* ---- from names to numbers ---- */
 
+/* Returns the message for a problem, followed by the names that the user can choose from. */
 static const char *
 list_stages(struct arena *arena, const char *problem, const json_t *stages)
 {
+	const char *text = problem;
 	int count = 0;
 
-	EACH_ITEM (stage, stages)
-		if (get_string(stage, "name") && count++ <= STAGES_SHOWN)
-			problem = arena_printf(arena, "%s%s%s", problem, count > 1 ? ", " : "; its stages are ",
-			    count > STAGES_SHOWN ? "..." : get_string(stage, "name"));
-	return count ? problem
-		     : arena_printf(arena, "%s; its stages have no labels, so use the ids of its members", problem);
+	EACH_ITEM (stage, stages) {
+		const char *name = get_string(stage, "name");
+
+		if (!name)
+			continue;
+		if (count == STAGES_SHOWN)
+			return arena_printf(arena, "%s, ...", text);
+		text = arena_printf(arena, "%s%s%s", text, count ? ", " : "; its stages are ", name);
+		count++;
+	}
+
+	if (count == 0)
+		return arena_printf(arena, "%s; its stages have no labels, so use the ids of its members", problem);
+	return text;
 }
 
 /* indexes is NULL for the whole stage. */
 static const char *
 select_in_stage(struct arena *arena, const json_t *stage, const char *indexes, const char **numbers)
 {
-	const long long first = get_count(stage, "first"), last = get_count(stage, "last");
+	const long long first = get_count(stage, "first");
+	const long long last = get_count(stage, "last");
 	const long long offset = (uint32_t)get_count(stage, "offset");
 
 	if (indexes && !json_object_get(stage, "offset"))
 		return "this stage is not an array; leave out the brackets";
-	*numbers = shift_numbers(arena, indexes ? indexes : "0-9999999", offset, first, last);
+	*numbers = shift_numbers(arena, indexes ? indexes : ALL_NUMBERS, offset, first, last);
 	if (*numbers)
 		return NULL;
 	return arena_printf(arena, "the stage has no such member; its indexes are from %lld to %lld", first - offset,
@@ -265,19 +313,27 @@ select_in_stage(struct arena *arena, const json_t *stage, const char *indexes, c
 const char *
 names_parse(struct arena *arena, const json_t *stages, const char *text, const char **numbers)
 {
-	const char *brackets = strchrnul(text, '['), *indexes = NULL;
+	const char *brackets = strchrnul(text, '[');
+	const char *indexes = NULL;
 
 	if (*brackets && strcmp(brackets, "[*]") != 0) {
 		indexes = arena_copy(arena, brackets + 1, strcspn(brackets + 1, "]"));
 		if (strlen(indexes) + strlen("[]") != strlen(brackets) || numbers_count(indexes) == 0)
 			return "invalid members; expected [17], ascending ranges such as [1-3,7], or [*]";
 	}
+
 	*numbers = indexes;
-	if (json_array_size(stages) == 0)
-		return *text == '/' ? "the job is not a pipeline; name its members as JOB[INDEX]" : NULL;
-	if (*text != '/')
-		return indexes ? list_stages(arena, "a member of a pipeline is JOB/STAGE or JOB/STAGE[INDEX]", stages)
-			       : NULL;
+	const bool is_pipeline = json_array_size(stages) > 0;
+
+	if (*text != '/') {
+		if (is_pipeline && indexes)
+			return list_stages(arena, "a member of a pipeline is JOB/STAGE or JOB/STAGE[INDEX]", stages);
+		return NULL;
+	}
+
+	if (!is_pipeline)
+		return "the job is not a pipeline; name its members as JOB[INDEX]";
+
 	const char *name = arena_copy(arena, text + 1, (size_t)(brackets - text - 1));
 
 	EACH_ITEM (stage, stages)

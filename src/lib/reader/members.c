@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * members.c: looks up jobs, and enumerates their members from listings.
+ *
+ * The members of a job lie in its segments in the order of their numbers. A search therefore lists one segment at a
+ * time, and advances through the wanted numbers and the sorted listing together; it never goes back.
  */
 #include "config.h"
 
@@ -16,6 +19,9 @@
 #include "core/util/alloc.h"
 #include "core/util/array.h"
 #include "lib/reader/describe.h"
+
+/* The data version of done/<seg> from which retention may have removed some of its results; see PROTOCOL.md. */
+#define VERSION_REMOVING 2
 
 /* ---- the job ---- */
 
@@ -56,14 +62,15 @@ static int
 read_ended_job(struct zkq_call *call, const struct task_id *id, bool segment_known, struct job_lookup *lookup)
 {
 	if (segment_known) {
-		plan_get(&call->plan, 0, 0, node_of_token(NODE_RESULT, id->queue, id->seg, id->token), REC_RESULT,
-		    false);
+		plan_get(&call->plan, 0, 0, node_result(id), REC_RESULT, false);
 		return call_read(call, on_job_result, lookup);
 	}
+
 	const struct zk_reply *segments = call_list(call, node_of_queue(NODE_DONE_ALL, id->queue));
 	const int error = call_await(call);
 	if (error != ZKQ_OK)
 		return error;
+
 	lookup->denied |= segments->rc == RC_NOAUTH;
 	/* The job's entry in tasks/ is created after all its members, so its result is not in an earlier segment. */
 	EACH_CHILD (child, segments, NODE_DONE_SEG)
@@ -99,8 +106,12 @@ look_up_job(struct zkq_call *call, struct task_id id, bool segment_known, struct
 	} else if (error == ZKQ_OK) {
 		error = read_ended_job(call, &id, segment_known, &lookup);
 	}
+
 	arena_release(&call->arena, mark);
-	if (error == ZKQ_OK && ((!live && !job->summary) || (segment_known && job->id.seg != id.seg)))
+	const bool found = live || job->summary;
+	const bool in_other_segment = segment_known && job->id.seg != id.seg;
+
+	if (error == ZKQ_OK && (!found || in_other_segment))
 		error = lookup.denied ? ZKQ_ENOAUTH : ZKQ_ENOENT;
 	if (error == ZKQ_OK)
 		id_write(&job->id, job->name);
@@ -145,11 +156,11 @@ uint8_t *
 job_member_states(const struct job_info *job)
 {
 	uint8_t *states = xcalloc(MEMBER_NUMBER_MAX + 1, sizeof *states);
-	uint32_t number;
 
-	for (unsigned state = 0; job->summary && state < STATES; state++)
-		for (struct numbers numbers = { .rest = job->summary->members[state] };
-		     numbers.rest && numbers_next(&numbers, &number);)
+	if (!job->summary)
+		return states;
+	for (unsigned state = 0; state < STATES; state++)
+		EACH_NUMBER (number, job->summary->members[state])
 			states[number] = (uint8_t)state;
 	return states;
 }
@@ -205,7 +216,9 @@ on_claims(void *context, const struct zk_reply *reply)
 
 		if (child->kind == NODE_ASSIGNMENT)
 			plan_list(&scan->call->plan, 0, 0, *child, false);
-		for (int place = 0; child->kind == NODE_CLAIM && place < claim_count(child); place++) {
+		if (child->kind != NODE_CLAIM)
+			continue;
+		for (int place = 0; place < claim_count(child); place++) {
 			const struct node claim = claim_at(child, place);
 
 			if (is_of_job(scan, &claim, &number))
@@ -224,19 +237,20 @@ on_listing(void *context, const struct zk_reply *reply)
 	if (reply->node.kind == NODE_JOB)
 		scan->states_known = reply->rc == RC_OK;
 	if (reply->node.kind == NODE_DONE_SEG)
-		scan->removing = reply->rc != RC_OK || reply->stat.version >= 2;
+		scan->removing = reply->rc != RC_OK || reply->stat.version >= VERSION_REMOVING;
 	for (int i = 0; i < reply->child_count; i++) {
 		const struct node *child = &reply->children[i];
 
 		if (!is_of_job(scan, child, &number))
 			continue;
-		if (child->kind == NODE_TASK || child->kind == NODE_RESULT)
-			*(struct sighting *)array_add(&scan->sightings, &scan->count, &scan->room,
-			    sizeof *scan->sightings) = (struct sighting){ number, child->kind };
-		if (child->kind != NODE_MARK || child->state == MARK_ORPHANS)
-			continue;
-		for (; number <= child->last && number <= MEMBER_NUMBER_MAX; number++)
-			scan->states[number] = (uint8_t)child->state;
+		if (child->kind == NODE_TASK || child->kind == NODE_RESULT) {
+			struct sighting *added = array_add(&scan->sightings, &scan->count, &scan->room, sizeof *added);
+
+			*added = (struct sighting){ number, child->kind };
+		} else if (child->kind == NODE_MARK && child->state != MARK_ORPHANS) {
+			for (; number <= child->last && number <= MEMBER_NUMBER_MAX; number++)
+				scan->states[number] = (uint8_t)child->state;
+		}
 	}
 }
 
@@ -264,9 +278,12 @@ list_segment(struct scan *scan, uint32_t seg)
 		plan_list(plan, 0, 0, node_of_segment(NODE_RETRY_SEG, job->id.queue, seg), false);
 		plan_exists(plan, 0, 0, node_job(NODE_JOB, job->id.queue, job->id.token), false);
 	}
+
 	const int error = call_read(scan->call, on_listing, scan);
 
-	return error == ZKQ_OK && scan->denied ? ZKQ_ENOAUTH : error;
+	if (error == ZKQ_OK && scan->denied)
+		return ZKQ_ENOAUTH;
+	return error;
 }
 
 /* Returns whether the result of a member, if it has one, may match the filter. */
@@ -281,17 +298,18 @@ result_may_match(const struct scan *scan, uint32_t number)
 static bool
 may_match(const struct scan *scan, const struct sighting *sighting)
 {
-	if (sighting->kind == NODE_TASK && !scan->allows_live)
+	if (sighting->kind == NODE_RESULT)
+		return result_may_match(scan, sighting->number);
+	if (!scan->allows_live)
 		return false;
-	if (sighting->kind == NODE_TASK)
-		return !scan->only_claimed || scan->states[sighting->number] == STATE_RUNNING;
-	return result_may_match(scan, sighting->number);
+	return !scan->only_claimed || scan->states[sighting->number] == STATE_RUNNING;
 }
 
 static int
 compare_sightings(const void *a, const void *b)
 {
-	const struct sighting *one = a, *other = b;
+	const struct sighting *one = a;
+	const struct sighting *other = b;
 
 	return (one->number > other->number) - (one->number < other->number);
 }
@@ -333,21 +351,31 @@ pass_members(struct scan *scan, uint32_t end)
 {
 	struct member_search *search = scan->search;
 	struct task_id id;
-	int error = ZKQ_OK, at = 0;
+	int error = ZKQ_OK;
+	int at = 0;
 
 	if (scan->count)
 		qsort(scan->sightings, (size_t)scan->count, sizeof *scan->sightings, compare_sightings);
-	for (; error == ZKQ_OK && scan->next < end && (at < scan->count || scan->removing); advance(scan)) {
-		bool seen = false, matches = false;
+	for (; error == ZKQ_OK && scan->next < end; advance(scan)) {
+		bool seen = false;
+		bool matches = false;
 
-		for (; at < scan->count && scan->sightings[at].number <= scan->next; at++) {
-			seen = scan->sightings[at].number == scan->next;
-			matches |= seen && may_match(scan, &scan->sightings[at]);
+		/* Beyond the last sighting, a number matters only if its result may have been removed. */
+		if (at == scan->count && !scan->removing)
+			break;
+		while (at < scan->count && scan->sightings[at].number < scan->next)
+			at++;
+		/* A member that has ended between the listings is in both. */
+		for (; at < scan->count && scan->sightings[at].number == scan->next; at++) {
+			seen = true;
+			matches |= may_match(scan, &scan->sightings[at]);
 		}
 		if (matches && job_member_id(search->job, scan->next, &id))
 			error = search->each(search->context, &id);
-		scan->seen += seen;
-		search->removed |= !seen && is_missed(scan, scan->next);
+		if (seen)
+			scan->seen++;
+		else if (is_missed(scan, scan->next))
+			search->removed = true;
 	}
 	return error;
 }
@@ -356,7 +384,7 @@ int
 job_members(struct zkq_call *call, struct member_search *search)
 {
 	const struct rec_job_data *data = &search->job->data;
-	const char *all = data->numbers ? data->numbers : "0-9999999";
+	const char *all = data->numbers ? data->numbers : ALL_NUMBERS;
 	struct scan scan = { .call = call,
 		.search = search,
 		.wanted.rest = search->numbers ? search->numbers : all,
@@ -378,13 +406,15 @@ job_members(struct zkq_call *call, struct member_search *search)
 
 		while (scan.next < data->parts[i].first)
 			advance(&scan);
-		if (scan.next < end)
-			error = list_segment(&scan, data->parts[i].seg);
-		if (scan.next < end && error == ZKQ_OK)
+		if (scan.next >= end)
+			continue;
+		error = list_segment(&scan, data->parts[i].seg);
+		if (error == ZKQ_OK)
 			error = pass_members(&scan, end);
 	}
+
 	/*
-	 * The job's member numbers are not stored, but if as many members were found as the job has, retention has
+	 * The job's member numbers may not be stored, but if as many members were found as the job has, retention has
 	 * removed none.
 	 */
 	if (scan.seen == search->job->size)
@@ -401,31 +431,43 @@ keep_first_member(void *first, const struct task_id *id)
 	return MEMBERS_STOP;
 }
 
-void
-job_add_error(struct zkq_call *call, json_t *task)
+/* Adds the error of a member to the object of its job. */
+static void
+add_member_error(struct zkq_call *call, json_t *task, const struct task_id *member)
 {
-	const struct filter filter = filter_parse(NULL, SELECT_FAILED);
-	struct job_info job = { 0 };
-	struct task_id id;
-	struct member_search search = { .job = &job, .filter = &filter, .each = keep_first_member, .context = &id };
+	const struct zk_reply *reply = call_get(call, node_result(member), REC_RESULT);
+	const struct rec_result *result = &reply->record.result;
 	char hash[ERROR_HASH_SIZE];
 
-	if (!json_object_get(task, "job") || !has_string(task, "state", "failed") ||
-	    !id_parse(get_string(task, "id"), &id))
+	if (call_await(call) != ZKQ_OK || !has_record(reply))
 		return;
-	if (job_read(call, &id, &job) == ZKQ_OK && job_members(call, &search) == MEMBERS_STOP) {
-		const struct zk_reply *reply =
-		    call_get(call, node_of_token(NODE_RESULT, id.queue, id.seg, id.token), REC_RESULT);
-		const char *line = call_await(call) == ZKQ_OK && has_record(reply)
-		    ? result_error_line(&call->arena, &reply->record.result)
-		    : NULL;
-		json_auto_t *definition =
-		    line && reply->record.result.task ? parse_json(reply->record.result.task, 0, NULL) : NULL;
+	const char *line = result_error_line(&call->arena, result);
+	if (!line)
+		return;
+
+	if (result->task) {
+		json_auto_t *definition = parse_json(result->task, 0, NULL);
 
 		put_string(json_object_get(task, "job"), "failed_stage",
 		    describe_stage_member(&call->arena, definition));
-		put_string(task, "error_line", line);
-		put_string(task, "error_hash", line ? error_hash(line, hash) : NULL);
 	}
+
+	put_string(task, "error_line", line);
+	put_string(task, "error_hash", error_hash(line, hash));
+}
+
+void
+job_add_error(struct zkq_call *call, json_t *task)
+{
+	const bool is_failed_job = json_object_get(task, "job") && has_string(task, "state", "failed");
+	const struct filter filter = filter_parse(NULL, SELECT_FAILED);
+	struct job_info job = { 0 };
+	struct task_id id, member;
+	struct member_search search = { .job = &job, .filter = &filter, .each = keep_first_member, .context = &member };
+
+	if (!is_failed_job || !id_parse(get_string(task, "id"), &id))
+		return;
+	if (job_read(call, &id, &job) == ZKQ_OK && job_members(call, &search) == MEMBERS_STOP)
+		add_member_error(call, task, &member);
 	job_info_free(&job);
 }

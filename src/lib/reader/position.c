@@ -27,8 +27,11 @@ worker_accepts(const struct worker *worker, const struct class *class, enum work
 {
 	const struct place_worker *place = &worker->place;
 
-	return !place->lost && (scope == WORKERS_REGISTERED || (!place->draining && !place->unhealthy)) &&
-	    place_match(&class->round.place, place, NULL) == REFUSAL_NONE;
+	if (place->lost)
+		return false;
+	if (scope != WORKERS_REGISTERED && (place->draining || place->unhealthy))
+		return false;
+	return place_match(&class->round.place, place, NULL) == REFUSAL_NONE;
 }
 
 bool
@@ -44,6 +47,12 @@ share_a_worker(const struct tree *tree, const struct class *class, const struct 
 		if (worker_accepts(worker, class, scope) && worker_accepts(worker, other, scope))
 			return true;
 	return false;
+}
+
+static bool
+has_worker(const struct tree *tree, const struct class *class, enum worker_scope scope)
+{
+	return share_a_worker(tree, class, class, scope);
 }
 
 static bool
@@ -68,9 +77,12 @@ static bool
 competes_in_queue(const struct tree *tree, const struct class *class, const struct class *other,
     enum worker_scope scope)
 {
-	return other == class || scope == WORKERS_NONE || competes_for_workers(tree, class, other, scope) ||
-	    (other->round.known && share_a_limit(&class->round.place.placing, &other->round.place.placing) &&
-		share_a_worker(tree, other, other, scope));
+	if (other == class || scope == WORKERS_NONE)
+		return true;
+	if (competes_for_workers(tree, class, other, scope))
+		return true;
+	return other->round.known && share_a_limit(&class->round.place.placing, &other->round.place.placing) &&
+	    has_worker(tree, other, scope);
 }
 
 static void
@@ -114,8 +126,26 @@ count_queue(const struct tree *tree, const struct task *task, const struct queue
 		if (!own)
 			position->in_other_queues += other->round.waiting[task->priority];
 	}
+
 	if (own || position->in_other_queues > others_before)
 		position->total_weight += queue->round.weight;
+}
+
+/* A task that is pinned or being migrated competes only with those of the same kind for the same worker. */
+static struct position
+position_on_worker(const struct tree *tree, const struct task *task)
+{
+	const struct conditions *list = condition_pins(task) ? tree->pinned : tree->moves;
+	const struct conditions *other;
+	struct position position = { 0 };
+
+	DL_FOREACH (list, other) {
+		if (!other->task || other->task->phase != TASK_BOUND)
+			continue;
+		if (strcmp(condition_bound_worker(other->task), condition_bound_worker(task)) == 0)
+			count_in_order(task, other->task, &position);
+	}
+	return position;
 }
 
 struct position
@@ -123,16 +153,11 @@ position_of(const struct tree *tree, const struct task *task)
 {
 	enum worker_scope scope = WORKERS_ACCEPTING;
 	struct position position = { 0 };
-	const struct conditions *move;
 
-	if (task->phase == TASK_BOUND) {
-		DL_FOREACH (condition_pins(task) ? tree->pinned : tree->moves, move)
-			if (move->task && move->task->phase == TASK_BOUND &&
-			    strcmp(condition_bound_worker(move->task), condition_bound_worker(task)) == 0)
-				count_in_order(task, move->task, &position);
-		return position;
-	}
-	while (scope != WORKERS_NONE && !share_a_worker(tree, task->class, task->class, scope))
+	if (task->phase == TASK_BOUND)
+		return position_on_worker(tree, task);
+
+	while (scope != WORKERS_NONE && !has_worker(tree, task->class, scope))
 		scope++;
 	position.fits = scope == WORKERS_ACCEPTING;
 	for (const struct queue *queue = tree->queues; queue; queue = queue->hh.next)

@@ -19,16 +19,17 @@ format_bytes(struct arena *arena, int64_t amount)
 
 	for (; tenths >= 10240 && unit < 4; unit++)
 		tenths /= 1024;
-	return tenths % 10
-	    ? arena_printf(arena, "%lld.%d %s", (long long)(tenths / 10), (int)(tenths % 10), units[unit])
-	    : arena_printf(arena, "%lld %s", (long long)(tenths / 10), units[unit]);
+	if (tenths % 10)
+		return arena_printf(arena, "%lld.%d %s", (long long)(tenths / 10), (int)(tenths % 10), units[unit]);
+	return arena_printf(arena, "%lld %s", (long long)(tenths / 10), units[unit]);
 }
 
 /* Formats an amount of a resource, e.g. "8 GiB" or "0.5". */
 static const char *
 format_amount(struct arena *arena, const char *name, int64_t amount)
 {
-	int digits = 3, part = (int)(amount % UNIT);
+	int digits = 3;
+	int part = (int)(amount % UNIT);
 
 	if (amount <= 0)
 		return "0";
@@ -51,22 +52,48 @@ queues_of(struct arena *arena, const struct place_worker *worker)
 	return worker->queue_count ? text : NULL;
 }
 
-/* Compares the slots or resource that a task needs with what the worker has or, with taken, has free. */
-static const char *
-describe_capacity(struct arena *arena, const struct place_worker *worker, const struct need *need, const char *name,
-    bool taken)
+/* name is that of a resource, or "cpus" for the slots. */
+static int64_t
+capacity_of(const struct place_worker *worker, const char *name)
 {
-	bool cpus = strcmp(name, "cpus") == 0;
-	int64_t all = cpus ? worker->load.slots : amount_of(worker->all, name);
-	int64_t left = cpus ? worker->load.free : all - amount_of(&worker->taken, name);
-	const char *has = format_amount(arena, name, all), *free = format_amount(arena, name, left);
-	const char *needs = format_amount(arena, name, cpus ? need->slots : amount_of(&need->resources, name));
+	if (strcmp(name, "cpus") == 0)
+		return worker->load.slots;
+	return amount_of(worker->all, name);
+}
 
-	if (taken && !cpus && left >= amount_of(&need->resources, name))
+static int64_t
+need_of(const struct need *need, const char *name)
+{
+	if (strcmp(name, "cpus") == 0)
+		return need->slots;
+	return amount_of(&need->resources, name);
+}
+
+/* Compares what a task needs with all that the worker has. */
+static const char *
+describe_capacity(struct arena *arena, const struct place_worker *worker, const struct need *need, const char *name)
+{
+	const char *has = format_amount(arena, name, capacity_of(worker, name));
+	const char *needs = format_amount(arena, name, need_of(need, name));
+
+	return arena_printf(arena, "%s: has %s, needs %s", name, has, needs);
+}
+
+/* Compares what a task needs with what the worker has free. */
+static const char *
+describe_shortage(struct arena *arena, const struct place_worker *worker, const struct need *need, const char *name)
+{
+	const bool is_slots = strcmp(name, "cpus") == 0;
+	const int64_t all = capacity_of(worker, name);
+	const int64_t left = is_slots ? worker->load.free : all - amount_of(&worker->taken, name);
+	const char *has = format_amount(arena, name, all);
+	const char *unused = format_amount(arena, name, left);
+	const char *needs = format_amount(arena, name, need_of(need, name));
+
+	if (!is_slots && left >= need_of(need, name))
 		return arena_printf(arena, "%s: %s of %s free, but split across partly used units; the task needs %s",
-		    name, free, has, needs);
-	return taken ? arena_printf(arena, "%s: %s of %s free, needs %s", name, free, has, needs)
-		     : arena_printf(arena, "%s: has %s, needs %s", name, has, needs);
+		    name, unused, has, needs);
+	return arena_printf(arena, "%s: %s of %s free, needs %s", name, unused, has, needs);
 }
 
 static const char *
@@ -85,9 +112,9 @@ first_secret(struct arena *arena, const char *features)
 {
 	const size_t len = strlen(FEATURE_SECRET);
 
-	return strncmp(features, FEATURE_SECRET, len) == 0
-	    ? arena_copy(arena, features + len, strcspn(features + len, ","))
-	    : NULL;
+	if (strncmp(features, FEATURE_SECRET, len) == 0)
+		return arena_copy(arena, features + len, strcspn(features + len, ","));
+	return NULL;
 }
 
 static const char *
@@ -95,8 +122,9 @@ describe_feature(struct arena *arena, const char *queue, const char *features)
 {
 	const char *secret = first_secret(arena, features);
 
-	return secret ? arena_printf(arena, "has no secret %s for queue %s", secret, queue)
-		      : "cannot run containers: it has no image-command";
+	if (secret)
+		return arena_printf(arena, "has no secret %s for queue %s", secret, queue);
+	return "cannot run containers: it has no image-command";
 }
 
 const char *
@@ -115,11 +143,11 @@ refusal_text(struct arena *arena, const struct place_worker *worker, const struc
 	case REFUSAL_FEATURE:
 		return describe_feature(arena, class->queue, about);
 	case REFUSAL_TOO_SMALL:
-		return describe_capacity(arena, worker, &placing->need, about, false);
+		return describe_capacity(arena, worker, &placing->need, about);
 	case REFUSAL_RESOURCE:
-		return describe_capacity(arena, worker, &placing->need, about, true);
+		return describe_shortage(arena, worker, &placing->need, about);
 	case REFUSAL_NO_SLOT:
-		return describe_capacity(arena, worker, &placing->need, "cpus", true);
+		return describe_shortage(arena, worker, &placing->need, "cpus");
 	case REFUSAL_SUSPECT:
 		return arena_printf(arena, "has %d other task%s", worker->claims, plural(worker->claims));
 	case REFUSAL_RESERVED:
@@ -135,6 +163,34 @@ refusal_text(struct arena *arena, const struct place_worker *worker, const struc
 
 /* ---- a task that no worker can run ---- */
 
+/* The first few distinct texts that a message offers in place of a misspelt one. */
+struct choices {
+	const char *texts[OTHERS_MAX];
+	int count;
+};
+
+static void
+add_choice(struct choices *choices, const char *text)
+{
+	for (int i = 0; i < choices->count; i++)
+		if (strcmp(choices->texts[i], text) == 0)
+			return;
+	if (choices->count < OTHERS_MAX)
+		choices->texts[choices->count++] = text;
+}
+
+static const char *
+format_choices(struct arena *arena, const struct choices *choices)
+{
+	if (choices->count == 0)
+		return "none";
+	const char *text = choices->texts[0];
+
+	for (int i = 1; i < choices->count; i++)
+		text = arena_printf(arena, "%s, %s", text, choices->texts[i]);
+	return text;
+}
+
 /*
  * Lists the labels of the workers, as in "zone, ssd", or with value, their values of the label name. Returns NULL if
  * the wanted name or value is among them.
@@ -143,27 +199,24 @@ static const char *
 available_labels(struct arena *arena, const struct place_worker *workers, int count, const char *name,
     const char *value)
 {
-	const char *list[OTHERS_MAX], *text = "none";
-	int known = 0;
+	const char *wanted = value ? value : name;
+	struct choices choices = { 0 };
 
-	for (int i = 0; i < count; i++)
-		for (int k = 0; !workers[i].lost && k < workers[i].labels->count; k++) {
+	for (int i = 0; i < count; i++) {
+		if (workers[i].lost)
+			continue;
+		for (int k = 0; k < workers[i].labels->count; k++) {
 			const struct label *label = &workers[i].labels->list[k];
-			const char *one = value ? label->value : label->name;
-			int at = 0;
+			const char *existing = value ? label->value : label->name;
 
 			if (value && strcmp(label->name, name) != 0)
 				continue;
-			if (!strcmp(one, value ? value : name))
+			if (strcmp(existing, wanted) == 0)
 				return NULL;
-			while (at < known && strcmp(list[at], one) != 0)
-				at++;
-			if (at == known && known < OTHERS_MAX)
-				list[known++] = one;
+			add_choice(&choices, existing);
 		}
-	for (int i = 0; i < known; i++)
-		text = i ? arena_printf(arena, "%s, %s", text, list[i]) : list[i];
-	return text;
+	}
+	return format_choices(arena, &choices);
 }
 
 /* If no worker has a label or value, it is probably misspelt, so this lists those that exist. */
@@ -172,17 +225,25 @@ where_remedy(struct arena *arena, const struct place_worker *workers, int count,
 {
 	for (int i = 0; i < class->where.count; i++) {
 		const struct where_term *term = &class->where.terms[i];
-		bool denied = i + 1 < class->where.count && class->where.terms[i + 1].op == WHERE_NOT;
-		const char *name = term->label.name, *value = term->label.value, *there;
+		const bool is_operator = term->op < WHERE_EXISTS;
+		/* The terms are in postfix order. */
+		const bool is_negated = i + 1 < class->where.count && class->where.terms[i + 1].op == WHERE_NOT;
+		const char *name = term->label.name;
+		const char *value = term->label.value;
 
-		if (term->op < WHERE_EXISTS || denied)
+		if (is_operator || is_negated)
 			continue;
-		if ((there = available_labels(arena, workers, count, name, NULL)))
+		const char *names = available_labels(arena, workers, count, name, NULL);
+		if (names)
 			return arena_printf(arena, "a worker must have the label %s; the existing labels are %s", name,
-			    there);
-		if (term->op == WHERE_EQ && (there = available_labels(arena, workers, count, name, value)))
+			    names);
+
+		if (term->op != WHERE_EQ)
+			continue;
+		const char *values = available_labels(arena, workers, count, name, value);
+		if (values)
 			return arena_printf(arena, "a worker must have %s=%s; the existing values are %s", name, value,
-			    there);
+			    values);
 	}
 	return arena_printf(arena, "start a worker that matches: %s", class->placing.where);
 }
@@ -199,12 +260,6 @@ feature_remedy(struct arena *arena, const char *queue, const char *features)
 	    secret, queue);
 }
 
-static int64_t
-capacity_of(const struct place_worker *worker, const char *name)
-{
-	return strcmp(name, "cpus") == 0 ? worker->load.slots : amount_of(worker->all, name);
-}
-
 /* The worker that comes closest to running a class. */
 struct closest {
 	enum refusal refusal;
@@ -219,11 +274,16 @@ find_closest(const struct place_worker *workers, int count, const struct place_c
 
 	for (int i = 0; i < count; i++) {
 		const char *about = NULL;
-		const enum refusal refusal = workers[i].lost ? REFUSAL_QUEUE : place_match(class, &workers[i], &about);
 
-		if (refusal > best.refusal ||
-		    (refusal == REFUSAL_TOO_SMALL && best.refusal == refusal &&
-			capacity_of(&workers[i], best.about) > capacity_of(best.worker, best.about)))
+		if (workers[i].lost)
+			continue;
+		const enum refusal refusal = place_match(class, &workers[i], &about);
+		const bool both_too_small = refusal == REFUSAL_TOO_SMALL && best.refusal == REFUSAL_TOO_SMALL;
+		const bool is_larger =
+		    both_too_small && capacity_of(&workers[i], best.about) > capacity_of(best.worker, best.about);
+
+		/* A higher refusal means that the worker has passed more of the checks. */
+		if (refusal > best.refusal || is_larger)
 			best = (struct closest){ refusal, &workers[i], about };
 	}
 	return best;
@@ -239,8 +299,7 @@ refusal_text_mismatch(struct arena *arena, const struct place_worker *workers, i
 	if (best.refusal != REFUSAL_TOO_SMALL)
 		return refusal_text_remedy(arena, workers, count, class);
 	return arena_printf(arena, "it needs %s=%s, but the largest worker has %s", best.about,
-	    format_amount(arena, best.about,
-		strcmp(best.about, "cpus") == 0 ? need->slots : amount_of(&need->resources, best.about)),
+	    format_amount(arena, best.about, need_of(need, best.about)),
 	    format_amount(arena, best.about, capacity_of(best.worker, best.about)));
 }
 

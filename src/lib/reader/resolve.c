@@ -7,15 +7,17 @@
  */
 #include "config.h"
 
-#include "lib/reader/get.h"
 #include "lib/reader/resolve.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/model/numbers.h"
 #include "core/util/alloc.h"
 #include "core/util/array.h"
+#include "lib/reader/get.h"
 
 #define TOKEN_CHARACTERS "abcdefghijklmnopqrstuvwxyz0123456789_"
 /* A shorter word is more likely a mistake than a prefix. */
@@ -48,7 +50,8 @@ struct search {
 static bool
 parse_prefix(const char *text, struct task_id *prefix)
 {
-	const char *dot = strrchr(text, '.'), *token = dot ? dot + 1 : text;
+	const char *dot = strrchr(text, '.');
+	const char *token = dot ? dot + 1 : text;
 	const size_t len = strlen(token);
 	char complete[ID_MAX + 1];
 
@@ -57,13 +60,14 @@ parse_prefix(const char *text, struct task_id *prefix)
 		return false;
 	if (!dot && len < BARE_PREFIX_MIN)
 		return false;
-	if (dot && len >= TOKEN_LEN)
-		return false;
-	/* Any complete token serves to validate the rest of the id. */
-	if (dot &&
-	    (snprintf(complete, sizeof complete, "%.*s.000000000000", (int)(dot - text), text) > ID_MAX ||
-		!id_parse(complete, prefix)))
-		return false;
+	if (dot) {
+		/* Any complete token serves to validate the rest of the id. */
+		const int id_len = snprintf(complete, sizeof complete, "%.*s.000000000000", (int)(dot - text), text);
+
+		if (len >= TOKEN_LEN || id_len > ID_MAX || !id_parse(complete, prefix))
+			return false;
+	}
+
 	memcpy(prefix->token, token, len + 1);
 	return true;
 }
@@ -75,8 +79,10 @@ match_task(struct search *search, const struct node *node)
 	const size_t len = strlen(search->prefix.token);
 	char text[ID_MAX + 1];
 
+	if (strncmp(id.token, search->prefix.token, len) != 0)
+		return;
 	/* The number at the end of a token must be complete: x1 may be gone, and must not select x10. */
-	if (strncmp(id.token, search->prefix.token, len) != 0 || (len > TOKEN_LEN && id.token[len]))
+	if (len > TOKEN_LEN && id.token[len])
 		return;
 	/* The token of a member begins with that of its job, which is what a prefix means. */
 	if (len <= TOKEN_LEN && token_is_member(id.token, NULL, NULL))
@@ -127,7 +133,8 @@ search_prefix(struct search *search)
 static int
 fail_ambiguous(struct zkq_call *call, const char *text, json_t *matches)
 {
-	const char *names = "", *id;
+	const char *names = "";
+	const char *id;
 	const json_t *unused;
 	int shown = 0;
 
@@ -149,6 +156,7 @@ complete_id(struct zkq_call *call, const char *text, json_t *ids)
 		add_string(ids, text);
 		return ZKQ_OK;
 	}
+
 	search.matches = json_object();
 	int error = search_prefix(&search);
 
@@ -157,11 +165,13 @@ complete_id(struct zkq_call *call, const char *text, json_t *ids)
 		plan_sync(&call->plan, 0, 0, node_plain(NODE_ROOT));
 		error = search_prefix(&search);
 	}
+
 	if (error == ZKQ_OK && json_object_size(search.matches) > 1)
 		error = fail_ambiguous(call, text, search.matches);
-	const char *match = json_object_iter_key(json_object_iter(search.matches));
-
-	add_string(ids, match ? match : text);
+	if (json_object_size(search.matches) > 0)
+		add_string(ids, json_object_iter_key(json_object_iter(search.matches)));
+	else
+		add_string(ids, text);
 	json_decref(search.matches);
 	return error;
 }
@@ -198,7 +208,8 @@ struct resolver {
 	const struct filter *filter;
 	selected_fn *each;
 	void *context;
-	json_t *job_ids;     /* the set of the ids that stand for members by themselves */
+	const json_t *ids;   /* those of the request, as complete_ids() has completed them */
+	json_t *job_ids;     /* the set of those that stand for members by themselves */
 	struct job_info job; /* the one that was read last */
 	bool implied;        /* the job's id was given alone */
 	int64_t members;     /* the number of members found for the current id */
@@ -212,29 +223,29 @@ on_job_probe(void *context, const struct zk_reply *reply)
 	if (reply->kind == REQ_SYNC || reply->rc != RC_OK)
 		return;
 	if (reply->node.kind == NODE_JOB || (!reply->bad && reply->record.result.job))
-		put_bool(resolver->job_ids, (const char *)(uintptr_t)reply->arg, true);
+		put_bool(resolver->job_ids, json_string_value(json_array_get(resolver->ids, reply->arg)), true);
 }
 
 /* The id of a job looks like that of a task that was submitted alone, so only the tree distinguishes them. */
 static int
-find_jobs(struct resolver *resolver, const json_t *given, const json_t *ids)
+find_jobs(struct resolver *resolver, const json_t *given)
 {
 	const struct filter members = { .states = resolver->filter->member_states };
 	struct plan *plan = &resolver->call->plan;
 	struct task_id id;
 
-	EACH_ITEM (item, ids) {
-		const char *text = json_string_value(item);
+	assert(json_array_size(resolver->ids) == json_array_size(given));
+	EACH_ITEM (item, resolver->ids) {
+		const char *given_text = json_string_value(json_array_get(given, item_index));
+		const bool may_be_job = id_parse(json_string_value(item), &id) && strlen(id.token) == TOKEN_LEN;
 
-		if (!id_parse(text, &id) || strlen(id.token) != TOKEN_LEN ||
-		    strpbrk(json_string_value(json_array_get(given, item_index)), MEMBER_SEPARATORS))
+		if (!may_be_job || strpbrk(given_text, MEMBER_SEPARATORS))
 			continue;
 		if (plan->count == 0)
 			plan_sync(plan, 0, 0, node_plain(NODE_ROOT));
-		plan_exists(plan, 0, (uintptr_t)text, node_job(NODE_JOB, id.queue, id.token), false);
+		plan_exists(plan, 0, item_index, node_job(NODE_JOB, id.queue, id.token), false);
 		if (filter_allows_ended(&members))
-			plan_get(plan, 0, (uintptr_t)text, node_of_token(NODE_RESULT, id.queue, id.seg, id.token),
-			    REC_RESULT, false);
+			plan_get(plan, 0, item_index, node_result(&id), REC_RESULT, false);
 	}
 	return call_read(resolver->call, on_job_probe, resolver);
 }
@@ -250,14 +261,18 @@ pass_member_of(struct resolver *resolver, const struct job_info *job, const stru
 {
 	char text[ID_MAX + 1];
 
-	if (++resolver->members > resolver->filter->max_members && resolver->filter->max_members) {
+	resolver->members++;
+	if (resolver->filter->max_members && resolver->members > resolver->filter->max_members) {
 		put_bool(resolver->call->reply, "truncated", true);
 		return MEMBERS_STOP;
 	}
+
 	id_write(id, text);
-	return resolver->each(resolver->context,
-	    &(struct selected){
-		.text = text, .id = *id, .valid = true, .job_id = job->name, .implied = resolver->implied });
+	const struct selected member = {
+		.text = text, .id = *id, .valid = true, .job_id = job->name, .implied = resolver->implied
+	};
+
+	return resolver->each(resolver->context, &member);
 }
 
 static int
@@ -280,9 +295,11 @@ struct chain {
 static bool
 wants_earlier_members(const struct resolver *resolver, const char *numbers)
 {
-	return resolver->job.data.retry_of && !resolver->filter->own_members &&
-	    (numbers || get_bool(resolver->call->request, "earlier_members")) &&
-	    filter_allows_state(resolver->filter, "done");
+	const bool requested = numbers || get_bool(resolver->call->request, "earlier_members");
+
+	if (!resolver->job.data.retry_of || resolver->filter->own_members)
+		return false;
+	return requested && filter_allows_state(resolver->filter, "done");
 }
 
 static int
@@ -294,7 +311,7 @@ on_chain_member(void *context, const struct task_id *id)
 	if (token_is_member(id->token, NULL, &number) && !chain->owners[number]) {
 		chain->owners[number] = (uint16_t)chain->count;
 		chain->found++;
-		chain->highest = number > chain->highest ? number : chain->highest;
+		chain->highest = MAX(chain->highest, number);
 	}
 	return ZKQ_OK;
 }
@@ -322,10 +339,11 @@ read_chain(const struct resolver *resolver, const char *numbers, struct chain *c
 			.each = on_chain_member,
 			.is_superseded = has_owner,
 			.context = chain };
+		const json_t *stages; /* only loaded, for names_find() */
 		int error = job_read(resolver->call, &id, job);
 
 		if (error == ZKQ_OK)
-			error = names_load(resolver->call, job, &(const json_t *){ NULL });
+			error = names_load(resolver->call, job, &stages);
 		if (error == ZKQ_OK)
 			error = job_members(resolver->call, &search);
 		if (error != ZKQ_OK || (numbers && chain->found == numbers_count(numbers)))
@@ -352,11 +370,14 @@ pass_chain(struct resolver *resolver, struct member_search *search)
 	if (search->removed)
 		error = ZKQ_OK;
 	for (uint32_t number = 0; error == ZKQ_OK && number <= chain.highest; number++) {
-		const struct job_info *job = chain.owners[number] ? &chain.jobs[chain.owners[number] - 1] : NULL;
+		if (!chain.owners[number])
+			continue;
+		const struct job_info *job = &chain.jobs[chain.owners[number] - 1];
 
-		if (job && job_member_id(job, number, &id))
+		if (job_member_id(job, number, &id))
 			error = pass_member_of(resolver, job, &id);
 	}
+
 	for (int i = 0; i < chain.count; i++)
 		job_info_free(&chain.jobs[i]);
 	free(chain.jobs);
@@ -372,12 +393,15 @@ pass_members(struct resolver *resolver, const char *text, const char *numbers)
 	struct member_search search = {
 		.job = &resolver->job, .numbers = numbers, .filter = &filter, .each = pass_member, .context = resolver
 	};
+	int error;
 
 	if (resolver->implied)
 		filter.states = filter.member_states;
 	resolver->members = 0;
-	const int error = wants_earlier_members(resolver, numbers) ? pass_chain(resolver, &search)
-								   : job_members(resolver->call, &search);
+	if (wants_earlier_members(resolver, numbers))
+		error = pass_chain(resolver, &search);
+	else
+		error = job_members(resolver->call, &search);
 
 	if (error != ZKQ_OK)
 		return error == MEMBERS_STOP ? ZKQ_OK : error;
@@ -393,11 +417,21 @@ pass_members(struct resolver *resolver, const char *text, const char *numbers)
 	    numbers ? "the job has no such members" : "the job has no members in a state that allows this operation");
 }
 
+/* Sets *id and returns true if numbers names one member of a job that is no retry. That needs no listing. */
+static bool
+find_single_member(const struct job_info *job, const char *numbers, struct task_id *id)
+{
+	if (!numbers || numbers_count(numbers) != 1 || job->data.retry_of)
+		return false;
+	return job_member_id(job, (uint32_t)atoi(numbers), id);
+}
+
 /* text is the id as the request has it, and job_id the complete id of its job. */
 static int
 resolve_members(struct resolver *resolver, const char *text, const char *job_id)
 {
-	const char *members = text + strcspn(text, MEMBER_SEPARATORS), *numbers;
+	const char *members = text + strcspn(text, MEMBER_SEPARATORS);
+	const char *numbers;
 	struct job_info *job = &resolver->job;
 	struct arena arena = { 0 };
 	const json_t *stages;
@@ -411,16 +445,18 @@ resolve_members(struct resolver *resolver, const char *text, const char *job_id)
 		error = job_read(resolver->call, &id, job);
 	if (error == ZKQ_ENOENT)
 		return pass_problem(resolver, text, describe_absence(resolver->call, job_id, NO_JOB_MESSAGE, NULL));
-	if (error != ZKQ_OK || (error = names_load(resolver->call, job, &stages)) != ZKQ_OK)
+	if (error == ZKQ_OK)
+		error = names_load(resolver->call, job, &stages);
+	if (error != ZKQ_OK)
 		return error;
+
 	const char *problem = names_parse(&arena, stages, members, &numbers);
 
 	resolver->implied = !*members;
 	resolver->members = 0;
 	if (problem)
 		error = pass_problem(resolver, text, problem);
-	else if (numbers && numbers_count(numbers) == 1 && !job->data.retry_of &&
-	    job_member_id(job, (uint32_t)atoi(numbers), &id))
+	else if (find_single_member(job, numbers, &id))
 		error = pass_member(resolver, &id);
 	else
 		error = pass_members(resolver, text, numbers);
@@ -431,13 +467,15 @@ resolve_members(struct resolver *resolver, const char *text, const char *job_id)
 int
 resolve_ids(struct zkq_call *call, const struct filter *filter, selected_fn *each, void *context)
 {
-	struct resolver resolver = { call, filter, each, context, .job_ids = json_object() };
 	const json_t *given = json_object_get(call->request, "ids");
 	json_auto_t *ids = json_array();
+	struct resolver resolver = {
+		.call = call, .filter = filter, .each = each, .context = context, .ids = ids, .job_ids = json_object()
+	};
 	int error = complete_ids(call, given, ids);
 
 	if (error == ZKQ_OK && filter->members)
-		error = find_jobs(&resolver, given, ids);
+		error = find_jobs(&resolver, given);
 	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(ids); i++) {
 		const char *text = json_string_value(json_array_get(given, i));
 		struct selected task = { .text = json_string_value(json_array_get(ids, i)) };
@@ -450,6 +488,7 @@ resolve_ids(struct zkq_call *call, const struct filter *filter, selected_fn *eac
 		if (error == ZKQ_OK)
 			error = call_yield(call);
 	}
+
 	job_info_free(&resolver.job);
 	json_decref(resolver.job_ids);
 	return error;
@@ -476,9 +515,10 @@ int
 resolve_member_ids(struct zkq_call *call, const char *text, size_t max, json_t *ids)
 {
 	const struct filter filter = filter_parse(NULL, SELECT_ALL);
-	struct resolver resolver = { call, &filter, add_member_id, .context = &(struct id_list){ call, ids, max } };
-	const int error =
-	    resolve_members(&resolver, text, arena_copy(&call->arena, text, strcspn(text, MEMBER_SEPARATORS)));
+	struct id_list list = { .call = call, .ids = ids, .max = max };
+	struct resolver resolver = { .call = call, .filter = &filter, .each = add_member_id, .context = &list };
+	const char *job_id = arena_copy(&call->arena, text, strcspn(text, MEMBER_SEPARATORS));
+	const int error = resolve_members(&resolver, text, job_id);
 
 	job_info_free(&resolver.job);
 	return error;
@@ -496,6 +536,7 @@ resolve_prefix(struct zkq_call *call, const char *text, struct task_id *id)
 		json_array_clear(ids);
 		error = resolve_member_ids(call, text, 1, ids);
 	}
+
 	if (error != ZKQ_OK)
 		return error;
 	if (json_array_size(ids) > 1)

@@ -5,6 +5,10 @@
  * Tasks of any segment can end at any time, so segment numbers do not order the results. However, no child of a znode
  * is newer than its pzxid. A search for the newest results therefore reads the parents in that order, and holds each
  * match back until the unread parents can only have older ones.
+ *
+ * A search lists the parents, done/<seg>, and takes the results whose names allow a match as candidates. For a batch of
+ * parents at a time, it reads the candidates that have no summary yet, and applies the filter to the summaries. The
+ * matches are then sorted, completed and passed on in pages.
  */
 #include "config.h"
 
@@ -124,6 +128,7 @@ use_set(struct scan *scan, const struct zk_reply *listing)
 		strcpy(set->key, key);
 		HASH_ADD_STR(*scan->sets, key, set);
 	}
+
 	set->users++;
 	set->used_ms = link_now_ms();
 	return set;
@@ -174,6 +179,7 @@ add_summary(struct summary_set *set, const struct zk_reply *reply)
 		facts->state = "unknown";
 		return;
 	}
+
 	json_auto_t *definition = result->task ? parse_json(result->task, 0, NULL) : NULL;
 
 	summary->state = result->outcome.state;
@@ -229,16 +235,20 @@ evaluate_name(const struct result_search *search, const struct node *node, uint3
 static void
 add_candidates(struct scan *scan, const struct zk_reply *reply)
 {
-	json_auto_t *labels = json_object(), *retries = json_object();
+	json_auto_t *labels = json_object();
+	json_auto_t *retries = json_object();
 	json_t *dismissals = json_object_get(scan->dismissals, reply->node.queue);
 	const int first = scan->candidate_count;
 
 	EACH_CHILD (child, reply, NODE_LABEL) {
 		if (child->state == LABEL_RETRIED)
 			put_bool(retries, child->task.token, true);
+		else if (child->state == LABEL_DISMISSED)
+			put_int(dismissals, child->task.token, child->state);
 		else
-			put_int(child->state == LABEL_DISMISSED ? dismissals : labels, child->task.token, child->state);
+			put_int(labels, child->task.token, child->state);
 	}
+
 	EACH_CHILD (child, reply, NODE_RESULT) {
 		const int64_t label = get_int(labels, child->task.token, LABEL_NONE);
 		const enum name_match match = evaluate_name(scan->search, child, (uint32_t)label);
@@ -251,12 +261,18 @@ add_candidates(struct scan *scan, const struct zk_reply *reply)
 		added->retried = get_bool(retries, child->task.token);
 		added->certain = match == MATCH_YES && !(added->retried && scan->search->filter->latest_tries);
 	}
+
 	learn_time(scan, reply->stat.mzxid, reply->stat.mtime_ms);
 	if (scan->candidate_count == first)
 		return;
 	struct parent *parent = array_add(&scan->parents, &scan->parent_count, &scan->parent_room, sizeof *parent);
-	*parent = (struct parent){ reply->node, reply->stat.pzxid, first, scan->candidate_count - first,
-		use_set(scan, reply) };
+	*parent = (struct parent){
+		.node = reply->node,
+		.changed_zxid = reply->stat.pzxid,
+		.first = first,
+		.count = scan->candidate_count - first,
+		.set = use_set(scan, reply),
+	};
 }
 
 static void
@@ -272,6 +288,7 @@ on_listing(void *context, const struct zk_reply *reply)
 			skip_denied(search, &reply->node);
 		return;
 	}
+
 	search->denied |= reply->rc == RC_NOAUTH;
 	for (int i = 0; i < reply->child_count; i++) {
 		const struct node *child = &reply->children[i];
@@ -284,7 +301,8 @@ on_listing(void *context, const struct zk_reply *reply)
 static int
 compare_parents(const void *a, const void *b, void *context)
 {
-	const struct parent *one = a, *other = b;
+	const struct parent *one = a;
+	const struct parent *other = b;
 	const struct result_search *search = context;
 	const int by_queue = strcmp(one->node.queue, other->node.queue);
 
@@ -305,6 +323,7 @@ list_parents(struct scan *scan)
 		put_value(scan->dismissals, json_string_value(queue), json_object());
 		plan_list(&search->call->plan, 0, 0, node_of_queue(NODE_DONE_ALL, json_string_value(queue)), false);
 	}
+
 	const int error = call_read(search->call, on_listing, scan);
 
 	if (scan->parent_count)
@@ -327,10 +346,7 @@ result_of(const struct candidate *candidate)
 static void
 fetch_result(struct zkq_call *call, int index, const struct found_result *result)
 {
-	const struct task_id *id = &result->id;
-
-	plan_get(&call->plan, 0, (uint64_t)index, node_of_token(NODE_RESULT, id->queue, id->seg, id->token), REC_RESULT,
-	    false);
+	plan_get(&call->plan, 0, (uint64_t)index, node_result(&result->id), REC_RESULT, false);
 }
 
 /* The dismissal of a job covers its members, which may be in other segments. */
@@ -381,8 +397,8 @@ examine(struct scan *scan, struct found_result result, const struct zk_reply *re
 		return;
 	if (reply && search->kind != SEARCH_FAILURES)
 		result.task = describe_early(scan, reply);
-	*(struct found_result *)array_add(&scan->matches, &scan->match_count, &scan->match_room, sizeof result) =
-	    result;
+	struct found_result *match = array_add(&scan->matches, &scan->match_count, &scan->match_room, sizeof *match);
+	*match = result;
 }
 
 static void
@@ -395,6 +411,7 @@ on_result(void *context, const struct zk_reply *reply)
 		skip_denied(scan->search, &reply->node);
 		scan->search->budget++; /* it gets no summary, and must not keep later searches from advancing */
 	}
+
 	if (reply->rc != RC_OK)
 		return;
 	if (!find_summary(candidate))
@@ -459,27 +476,45 @@ read_details(struct scan *scan, int count)
 	scan->definition_bytes = 0;
 	if (error != ZKQ_OK)
 		return error;
+
 	for (int i = 0; i < count; i++)
 		if (matches[i].task && matches[i].retried)
 			retry_label_fetch(&call->plan, (uint64_t)i, &matches[i].id);
 	return call_read(call, on_detail, scan);
 }
 
+/* The results of one transaction have the same zxid. */
 static int
-compare_matches(const void *a, const void *b, void *context)
+compare_creation(const struct found_result *one, const struct found_result *other)
 {
-	const struct found_result *one = a, *other = b;
-	const bool newest_first = ((const struct result_search *)context)->kind == SEARCH_NEWEST_FIRST;
-	int order = newest_first ? COMPARE(one->summary->facts.time_ms, other->summary->facts.time_ms)
-				 : strcmp(one->id.queue, other->id.queue);
+	if (one->summary->created_zxid != other->summary->created_zxid)
+		return COMPARE(one->summary->created_zxid, other->summary->created_zxid);
+	return strverscmp(one->id.token, other->id.token);
+}
 
-	if (!order && !newest_first)
-		order = COMPARE(one->id.seg, other->id.seg);
-	if (!order)
-		order = COMPARE(one->summary->created_zxid, other->summary->created_zxid);
-	if (!order)
-		order = strverscmp(one->id.token, other->id.token);
-	return newest_first ? -order : order;
+static int
+compare_newest_first(const void *a, const void *b)
+{
+	const struct found_result *one = a;
+	const struct found_result *other = b;
+
+	if (one->summary->facts.time_ms != other->summary->facts.time_ms)
+		return COMPARE(other->summary->facts.time_ms, one->summary->facts.time_ms);
+	return compare_creation(other, one);
+}
+
+static int
+compare_as_stored(const void *a, const void *b)
+{
+	const struct found_result *one = a;
+	const struct found_result *other = b;
+	const int by_queue = strcmp(one->id.queue, other->id.queue);
+
+	if (by_queue)
+		return by_queue;
+	if (one->id.seg != other->id.seg)
+		return COMPARE(one->id.seg, other->id.seg);
+	return compare_creation(one, other);
 }
 
 /* Passes on the first count matches, and removes them. */
@@ -488,14 +523,20 @@ pass_page(struct scan *scan, int count)
 {
 	struct result_search *search = scan->search;
 	const bool with_objects = search->kind != SEARCH_FAILURES;
-	const int error = with_objects ? read_details(scan, count) : ZKQ_OK;
 
 	assert(count <= scan->match_count && count <= search->wanted);
-	if (error != ZKQ_OK)
-		return error;
+	if (with_objects) {
+		const int error = read_details(scan, count);
+
+		if (error != ZKQ_OK)
+			return error;
+	}
+
 	for (const struct found_result *match = scan->matches; match < scan->matches + count; match++) {
-		if ((with_objects && !match->task) ||
-		    (search->filter->not_retried && get_string(match->task, "retried_as"))) {
+		const bool is_removed = with_objects && !match->task;
+		const bool is_excluded = search->filter->not_retried && get_string(match->task, "retried_as");
+
+		if (is_removed || is_excluded) {
 			search->matching--;
 		} else {
 			search->wanted--;
@@ -503,6 +544,7 @@ pass_page(struct scan *scan, int count)
 		}
 		json_decref(match->task);
 	}
+
 	scan->match_count -= count;
 	memmove(scan->matches, scan->matches + count, (size_t)scan->match_count * sizeof *scan->matches);
 	return ZKQ_OK;
@@ -512,12 +554,16 @@ pass_page(struct scan *scan, int count)
 static int
 pass_matches(struct scan *scan, int64_t since_ms)
 {
-	int error = ZKQ_OK, ready = 0;
+	int error = ZKQ_OK;
+	int ready = 0;
 
 	for (int i = 0; i < scan->match_count; i++)
 		ready += scan->matches[i].summary->facts.time_ms >= since_ms;
-	if (ready && scan->search->wanted)
-		qsort_r(scan->matches, (size_t)scan->match_count, sizeof *scan->matches, compare_matches, scan->search);
+	if (ready == 0 || scan->search->wanted == 0)
+		return ZKQ_OK;
+
+	qsort(scan->matches, (size_t)scan->match_count, sizeof *scan->matches,
+	    scan->search->kind == SEARCH_NEWEST_FIRST ? compare_newest_first : compare_as_stored);
 	while (error == ZKQ_OK && ready && scan->search->wanted) {
 		const int count = (int)MIN(MIN(ready, PAGE_MAX), scan->search->wanted);
 
@@ -551,42 +597,64 @@ search_batch(struct scan *scan, int *next, int size)
 	return pass_matches(scan, holds_back ? scan->unread_ms : INT64_MIN);
 }
 
+static int
+search_parents(struct scan *scan)
+{
+	const struct result_search *search = scan->search;
+	int64_t progress_ms = link_now_ms() + PROGRESS_MS;
+	int size = BATCH_MIN;
+	int next = 0;
+	int error = list_parents(scan);
+
+	while (error == ZKQ_OK && next < scan->parent_count) {
+		if (search->shows_progress && link_now_ms() >= progress_ms) {
+			call_emit(search->call,
+			    json_pack("{s{sI si}}", "progress", "znodes", (json_int_t)search->examined, "total",
+				scan->candidate_count));
+			progress_ms = link_now_ms() + PROGRESS_MS;
+		}
+		error = search_batch(scan, &next, size);
+		size = MIN(2 * size, BATCH_MAX);
+	}
+	return error;
+}
+
+static void
+free_scan(struct scan *scan)
+{
+	for (int i = 0; i < scan->match_count; i++)
+		json_decref(scan->matches[i].task);
+	for (int i = 0; i < scan->parent_count; i++) {
+		assert(scan->parents[i].set->users > 0);
+		scan->parents[i].set->users--;
+	}
+	json_decref(scan->dismissals);
+	free(scan->matches);
+	free(scan->candidates);
+	free(scan->parents);
+}
+
 int
 search_results(struct result_search *search)
 {
 	struct zkq_call *call = search->call;
+	const bool uses_cache = call->source != READ_DIRECT;
 	struct summary_set *private_sets = NULL;
 	struct scan scan = { .search = search,
-		.sets = call->source != READ_DIRECT ? &call->handle->summaries : &private_sets,
+		.sets = uses_cache ? &call->handle->summaries : &private_sets,
 		.dismissals = json_object(),
 		.unread_zxid = INT64_MAX,
 		.unread_ms = NEVER };
-	int64_t progress_ms = search->shows_progress ? link_now_ms() + PROGRESS_MS : NEVER;
 
 	assert(search->wanted >= 0 && search->budget >= 0);
 	call->handle->free_summaries = free_summaries;
-	int error = list_parents(&scan);
+	const int error = search_parents(&scan);
 
-	for (int next = 0, size = BATCH_MIN; error == ZKQ_OK && next < scan.parent_count;
-	     size = MIN(2 * size, BATCH_MAX)) {
-		if (link_now_ms() >= progress_ms) {
-			call_emit(call,
-			    json_pack("{s{sI si}}", "progress", "znodes", (json_int_t)search->examined, "total",
-				scan.candidate_count));
-			progress_ms = link_now_ms() + PROGRESS_MS;
-		}
-		error = search_batch(&scan, &next, size);
-	}
 	/* The next round of a watch continues the search. */
-	call->watch_fired |= search->budget == 0 && search->unexamined > 0;
-	for (int i = 0; i < scan.match_count; i++)
-		json_decref(scan.matches[i].task);
-	for (int i = 0; i < scan.parent_count; i++)
-		scan.parents[i].set->users--;
-	free_unused_sets(scan.sets, call->source != READ_DIRECT ? link_now_ms() - SUMMARIES_KEPT_MS : NEVER);
-	json_decref(scan.dismissals);
-	free(scan.matches);
-	free(scan.candidates);
-	free(scan.parents);
+	if (search->budget == 0 && search->unexamined > 0)
+		call->watch_fired = true;
+
+	free_scan(&scan);
+	free_unused_sets(scan.sets, uses_cache ? link_now_ms() - SUMMARIES_KEPT_MS : NEVER);
 	return error;
 }

@@ -1,15 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * select.c: applies selectors, and implements the method task.select.
+ * select.c: applies selectors.
+ *
+ * Ids alone are only resolved. With ids and conditions, the tasks are also read, a page at a time, and then filtered.
+ * Conditions alone select from a list of all tasks.
  */
 #include "config.h"
 
-#include "base/words.h"
 #include "lib/reader/select.h"
 
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/words.h"
 #include "core/util/alloc.h"
 #include "core/util/array.h"
 #include "lib/reader/describe.h"
@@ -22,8 +25,9 @@ struct pager {
 	void *context;
 	struct selection page;
 	struct arena arena; /* holds the strings of the page */
-	int room, members;
-	int error;
+	int room;           /* of page.tasks */
+	int members;        /* how many tasks of the page are members of jobs */
+	int error;          /* the first one; no page is passed on after it */
 };
 
 static void
@@ -72,6 +76,7 @@ describe_selected(const struct zkq_call *call, json_t *item, const struct select
 		names_describe(names_find(call, &task->id), item);
 		put_string(item, "job_name", names_find_job_name(call, &task->id));
 	}
+
 	put_string(item, "job_id", task->job_id);
 }
 
@@ -88,21 +93,26 @@ on_page_task(void *context, int index, json_t *task)
 	const struct page_reader *reader = context;
 	const struct selected *selected = &reader->page->tasks[index];
 	json_auto_t *stages = names_make_stages(json_object_get(task, "task"));
+	json_t *job = json_object_get(task, "job");
+	json_t *error = json_object_get(task, "error");
 
-	if (json_array_size(stages))
-		json_object_set(json_object_get(task, "job"), "stages", stages);
-	if (selected->valid && !json_object_get(task, "error"))
+	if (job && json_array_size(stages))
+		json_object_set(job, "stages", stages);
+	if (selected->valid && !error)
 		names_load_for_member(reader->call, &selected->id);
 	describe_selected(reader->call, task, selected);
+
 	if (selected->problem) {
 		put_string(task, "id", selected->text);
-		put_string(json_object_get(task, "error"), "message", selected->problem);
-	} else if (selected->job_id && json_object_get(task, "error")) {
-		const char *message = get_string(json_object_get(task, "error"), "message");
+		put_string(error, "message", selected->problem);
+	} else if (selected->job_id && error) {
+		/* Keep the limit that describe_absence() has appended. */
+		const char *message = get_string(error, "message");
+		const char *limit = has_prefix(message, NO_TASK_MESSAGE) ? message + strlen(NO_TASK_MESSAGE) : "";
 
-		put_format(json_object_get(task, "error"), "message", NO_MEMBER_MESSAGE "%s",
-		    has_prefix(message, NO_TASK_MESSAGE) ? message + strlen(NO_TASK_MESSAGE) : "");
+		put_format(error, "message", NO_MEMBER_MESSAGE "%s", limit);
 	}
+
 	reader->each(reader->context, task);
 }
 
@@ -151,11 +161,15 @@ match_page(void *context, const struct selection *page)
 int
 select_objects(struct zkq_call *call, const struct filter *filter, bool brief, listed_fn *each, void *context)
 {
-	struct task_list list = { .call = call, .filter = *filter, .brief = brief, .each = each, .context = context };
-	struct pager pager = { .each = match_page, .context = &(struct matcher){ call, filter, each, context } };
+	if (json_object_get(call->request, "ids")) {
+		struct matcher matcher = { .call = call, .filter = filter, .each = each, .context = context };
+		struct pager pager = { .each = match_page, .context = &matcher };
+		const int error = resolve_ids(call, filter, add_to_page, &pager);
 
-	if (json_object_get(call->request, "ids"))
-		return close_pager(&pager, resolve_ids(call, filter, add_to_page, &pager));
+		return close_pager(&pager, error);
+	}
+
+	struct task_list list = { .call = call, .filter = *filter, .brief = brief, .each = each, .context = context };
 	const int error = list_tasks(&list);
 
 	tree_snapshot_free(&list.snapshot);
@@ -186,13 +200,15 @@ int
 select_tasks(struct zkq_call *call, const struct filter *filter, page_fn *each, void *context)
 {
 	struct pager pager = { .each = each, .context = context };
-	const int error = select_check(call, filter);
+	int error = select_check(call, filter);
 
 	if (error != ZKQ_OK)
 		return error;
 	if (filter->given)
-		return close_pager(&pager, select_objects(call, filter, true, add_object_to_page, &pager));
-	return close_pager(&pager, resolve_ids(call, filter, add_to_page, &pager));
+		error = select_objects(call, filter, true, add_object_to_page, &pager);
+	else
+		error = resolve_ids(call, filter, add_to_page, &pager);
+	return close_pager(&pager, error);
 }
 
 void

@@ -24,10 +24,30 @@ enum mark {
 	MARK_FOUND
 };
 
-struct selection {
+/* The members that are searched along a chain of retries. */
+struct wanted_members {
+	bool all;        /* every member is wanted, so none is MARK_WANTED */
 	uint8_t *marks;  /* an enum mark for each member number */
-	int64_t missing; /* how many are MARK_WANTED; negative = every member is wanted */
+	int64_t missing; /* how many are MARK_WANTED */
 };
+
+static bool
+wants_more(const struct wanted_members *wanted)
+{
+	return wanted->all || wanted->missing > 0;
+}
+
+/* Marks a member as found. Returns false instead if it is not wanted, or was found before. */
+static bool
+mark_found(struct wanted_members *wanted, uint32_t number)
+{
+	if (wanted->marks[number] == MARK_WANTED)
+		wanted->missing--;
+	else if (wanted->marks[number] == MARK_FOUND || !wanted->all)
+		return false;
+	wanted->marks[number] = MARK_FOUND;
+	return true;
+}
 
 static int
 append_source(struct sources *sources, const struct task_id *id)
@@ -41,7 +61,7 @@ append_source(struct sources *sources, const struct task_id *id)
 
 /* Appends the selected members of one job, unless a newer job has replaced them. */
 static int
-take_members(struct sources *sources, const struct job_info *job, struct selection *selection)
+take_members(struct sources *sources, const struct job_info *job, struct wanted_members *wanted)
 {
 	struct numbers numbers = { .rest = job->data.numbers };
 	struct task_id id;
@@ -54,11 +74,9 @@ take_members(struct sources *sources, const struct job_info *job, struct selecti
 		    job->name);
 	if (sources->on_job)
 		sources->on_job(sources->context, job);
-	while (error == ZKQ_OK && selection->missing != 0 && numbers_next(&numbers, &number)) {
-		if (selection->marks[number] != (selection->missing < 0 ? MARK_NONE : MARK_WANTED))
+	while (error == ZKQ_OK && wants_more(wanted) && numbers_next(&numbers, &number)) {
+		if (!mark_found(wanted, number))
 			continue;
-		selection->marks[number] = MARK_FOUND;
-		selection->missing--;
 		job_member_id(job, number, &id);
 		error = append_source(sources, &id);
 	}
@@ -84,32 +102,41 @@ read_earlier_job(const struct sources *sources, struct job_info *job)
 
 	if (error == ZKQ_OK)
 		error = job_read(sources->call, &id, job);
-	return error == ZKQ_ENOENT ? call_fail(sources->call, error, EXPIRED_MESSAGE, name) : error;
+	if (error == ZKQ_ENOENT)
+		return call_fail(sources->call, error, EXPIRED_MESSAGE, name);
+	return error;
 }
 
+/* Appends the members with these numbers (NULL = all), each from the newest job that has it. Overwrites *job. */
 static int
 follow_chain(struct sources *sources, struct job_info *job, const char *name, const char *numbers)
 {
-	struct selection selection = { xcalloc(MEMBER_NUMBER_MAX + 1, 1), numbers ? 0 : -1 };
-	uint32_t number;
+	struct wanted_members wanted = { .all = !numbers, .marks = xcalloc(MEMBER_NUMBER_MAX + 1, 1) };
 
-	for (struct numbers each = { .rest = numbers }; numbers && numbers_next(&each, &number); selection.missing++)
-		selection.marks[number] = MARK_WANTED;
-	int error = take_members(sources, job, &selection);
-	for (int length = 1; error == ZKQ_OK && selection.missing != 0 && job->data.retry_of; length++) {
+	EACH_NUMBER (number, numbers) {
+		wanted.marks[number] = MARK_WANTED;
+		wanted.missing++;
+	}
+
+	int error = take_members(sources, job, &wanted);
+	for (int length = 1; error == ZKQ_OK && wants_more(&wanted) && job->data.retry_of; length++) {
 		if (length == RETRY_CHAIN_MAX)
 			error = call_fail(sources->call, ZKQ_EINVAL,
 			    "receive: %s has too many retries; submit it again", name);
 		else
 			error = read_earlier_job(sources, job);
 		if (error == ZKQ_OK)
-			error = take_members(sources, job, &selection);
+			error = take_members(sources, job, &wanted);
 	}
-	if (error == ZKQ_OK && selection.missing > 0)
+
+	if (error == ZKQ_OK && wanted.missing > 0) {
+		const uint8_t *first_missing = memchr(wanted.marks, MARK_WANTED, MEMBER_NUMBER_MAX + 1);
+
 		error = call_fail(sources->call, ZKQ_EINVAL,
 		    "receive_each: %s has no member %td; both arrays must have the same indexes", name,
-		    (uint8_t *)memchr(selection.marks, MARK_WANTED, MEMBER_NUMBER_MAX + 1) - selection.marks);
-	free(selection.marks);
+		    first_missing - wanted.marks);
+	}
+	free(wanted.marks);
 	return error;
 }
 
@@ -127,7 +154,7 @@ sources_add(struct sources *sources, const char *text, const char *numbers)
 	else if (error == ZKQ_ENOENT && numbers)
 		call_fail(sources->call, error, "receive: %s: " NO_JOB_MESSAGE, text);
 	else if (error == ZKQ_ENOENT)
-		error = append_source(sources, &id);
+		error = append_source(sources, &id); /* no job has this id, so it is that of a single task */
 	job_info_free(&job);
 	return error;
 }
@@ -156,7 +183,7 @@ on_result(void *context, const struct zk_reply *reply)
 	memcpy(source->sha256, result->outcome.files_sha256, sizeof source->sha256);
 }
 
-/* Reads the znodes of one kind for the missing sources from position first on, a slice at a time to bound memory. */
+/* Reads the results of the missing sources from position first on, a slice at a time to bound memory. */
 static int
 read_results(struct sources *sources, int first)
 {
@@ -167,8 +194,7 @@ read_results(struct sources *sources, int first)
 		const struct task_id *id = &sources->list[i].id;
 
 		if (sources->list[i].state == SOURCE_MISSING)
-			plan_get(plan, 0, (uint64_t)i, node_of_token(NODE_RESULT, id->queue, id->seg, id->token),
-			    REC_RESULT, false);
+			plan_get(plan, 0, (uint64_t)i, node_result(id), REC_RESULT, false);
 		if (plan->count == REQUESTS_MAX || i + 1 == sources->count)
 			error = call_read(sources->call, on_result, sources);
 	}
@@ -193,13 +219,15 @@ check_source(struct zkq_call *call, const struct source *source, bool optional)
 int
 sources_read(struct sources *sources, int first, const char *name, bool optional)
 {
-	int error = read_results(sources, first), count = first;
+	int error = read_results(sources, first);
+	int count = first;
 
 	for (int i = first; error == ZKQ_OK && i < sources->count; i++) {
 		error = check_source(sources->call, &sources->list[i], optional);
 		if (sources->list[i].bytes)
 			sources->list[count++] = sources->list[i];
 	}
+
 	sources->count = count;
 	if (error == ZKQ_OK && count == first && !optional)
 		return call_fail(sources->call, ZKQ_EINVAL, "receive: %s " NO_FILES_MESSAGE, name);
@@ -211,9 +239,12 @@ sources_read(struct sources *sources, int first, const char *name, bool optional
 static int
 find_in(struct sources *sources, const char *id, const char *numbers, bool optional)
 {
-	const int first = sources->count, error = sources_add(sources, id, numbers);
+	const int first = sources->count;
+	const int error = sources_add(sources, id, numbers);
 
-	return error == ZKQ_OK ? sources_read(sources, first, id, optional) : error;
+	if (error != ZKQ_OK)
+		return error;
+	return sources_read(sources, first, id, optional);
 }
 
 /* Returns the number of the member that corresponds to the task's index, as text in the arena of the call. */
@@ -226,7 +257,8 @@ format_counterpart(struct zkq_call *call, const json_t *task, int64_t offset)
 static int
 compare_sources(const void *a, const void *b)
 {
-	const struct task_id *one = &((const struct source *)a)->id, *other = &((const struct source *)b)->id;
+	const struct task_id *one = &((const struct source *)a)->id;
+	const struct task_id *other = &((const struct source *)b)->id;
 
 	if (one->seg != other->seg)
 		return one->seg < other->seg ? -1 : 1;
@@ -272,6 +304,7 @@ sources_find(struct sources *sources, const char *receive)
 			error = find_in(sources, get_string_or(task, "job_id", "its job"), numbers,
 			    get_bool(stage, "optional"));
 	}
+
 	remove_duplicates(sources);
 	return error;
 }

@@ -49,7 +49,9 @@ add_member(void *context, const struct task_id *id)
 	struct totals *totals = context;
 
 	totals->page[totals->page_count++] = (struct location){ .id = *id };
-	return totals->page_count == REQUESTS_MAX ? read_page(totals) : ZKQ_OK;
+	if (totals->page_count == REQUESTS_MAX)
+		return read_page(totals);
+	return ZKQ_OK;
 }
 
 void
@@ -59,8 +61,9 @@ add_job_totals(struct zkq_call *call, json_t *task)
 	struct job_info job = { 0 };
 	struct task_id id;
 
-	if (!object || get_count(object, "size") > get_int(call->request, "totals_up_to", -1) ||
-	    !id_parse(get_string(task, "id"), &id) || job_read(call, &id, &job) != ZKQ_OK)
+	if (!object || get_count(object, "size") > get_int(call->request, "totals_up_to", -1))
+		return;
+	if (!id_parse(get_string(task, "id"), &id) || job_read(call, &id, &job) != ZKQ_OK)
 		return;
 	const struct filter all = filter_parse(NULL, SELECT_ALL);
 	struct totals totals = { .call = call, .page = xcalloc(REQUESTS_MAX, sizeof *totals.page) };
