@@ -40,6 +40,16 @@ add_worker(json_t *row, const json_t *worker)
 		put_int(row, "count", (int64_t)json_array_size(names));
 }
 
+/* rows are those of one queue. */
+static json_t *
+find_or_add_row(json_t *rows, const json_t *queue, const char *user)
+{
+	EACH_ITEM (row, rows)
+		if (has_string(row, "user", user))
+			return row;
+	return add_value(rows, new_row(queue, user));
+}
+
 /*
  * Returns a new array with a row for each queue and user that its tasks run as. The user is "" for the worker's own
  * user, and null if no worker serves the queue.
@@ -47,29 +57,23 @@ add_worker(json_t *row, const json_t *worker)
 static json_t *
 describe_access(const struct facts *facts)
 {
-	json_t *rows = json_array();
+	json_t *all = json_array();
 
 	EACH_ITEM (queue, facts->queues) {
 		const char *name = get_string(queue, "name");
-		const size_t first = json_array_size(rows);
+		json_auto_t *rows = json_array();
 
 		EACH_ITEM (worker, facts->workers) {
-			const char *named = get_string(json_object_get(worker, "users"), name),
-				   *user = named ? named : "";
-			size_t at = first;
+			const char *user = get_string_or(json_object_get(worker, "users"), name, "");
 
-			if (!contains_string(json_object_get(worker, "queues"), name))
-				continue;
-			while (at < json_array_size(rows) && !has_string(json_array_get(rows, at), "user", user))
-				at++;
-			if (at == json_array_size(rows))
-				add_value(rows, new_row(queue, user));
-			add_worker(json_array_get(rows, at), worker);
+			if (contains_string(json_object_get(worker, "queues"), name))
+				add_worker(find_or_add_row(rows, queue, user), worker);
 		}
-		if (json_array_size(rows) == first)
+		if (json_array_size(rows) == 0)
 			add_value(rows, new_row(queue, NULL));
+		json_array_extend(all, rows);
 	}
-	return rows;
+	return all;
 }
 
 void
@@ -82,11 +86,15 @@ check_access(const struct checker *checker)
 		    get_bool(key, "yours") ? "{rights}; you have it" : "{rights}", NULL, key);
 	EACH_ITEM (row, rows) {
 		const char *user = get_string(row, "user");
-		const char *text = user && *user ? "its tasks run as {user} " ON_WORKERS
-						 : "its tasks run as the worker's own user " ON_WORKERS;
+		const char *text;
 
-		REPORT(checker, LEVEL_OK, "Access", "queue {queue}", user ? text : "no worker serves it", NULL, row,
-		    { ACCESS(row) });
+		if (!user)
+			text = "no worker serves it";
+		else if (*user)
+			text = "its tasks run as {user} " ON_WORKERS;
+		else
+			text = "its tasks run as the worker's own user " ON_WORKERS;
+		REPORT(checker, LEVEL_OK, "Access", "queue {queue}", text, NULL, row, { ACCESS(row) });
 	}
 }
 
@@ -129,6 +137,13 @@ check_trust(const struct checker *checker)
 		REPORT(checker, LEVEL_WARNING, "SecureUnfinished", "{path}",
 		    "is treated as unprotected, because zkq admin secure has not finished",
 		    "run zkq admin secure again", .values = { TEXT("path", facts->root) });
+}
+
+static void
+check_acls(const struct checker *checker)
+{
+	const struct facts *facts = checker->facts;
+
 	if (facts->untrusted.count)
 		REPORT(checker, LEVEL_ERROR, "UntrustedZnodes", "{path}",
 		    "a client without the access key can change it, or may have done so ({count} such "
@@ -174,12 +189,13 @@ has_newest_key(const struct facts *facts, const json_t *daemon)
 static void
 count_keyless(const struct checker *checker, json_t *daemons, const char *kind, int *count, const char **first)
 {
-	const char *key = checker->facts->key;
-
-	EACH_ITEM (daemon, daemons)
-		if (key && !has_string(daemon, "state", "lost") && !has_newest_key(checker->facts, daemon) &&
-		    ++*count == 1)
+	EACH_ITEM (daemon, daemons) {
+		if (has_string(daemon, "state", "lost") || has_newest_key(checker->facts, daemon))
+			continue;
+		if (*count == 0)
 			*first = arena_printf(checker->arena, "%s %s", kind, get_string(daemon, "name"));
+		(*count)++;
+	}
 }
 
 /* Reports workers that use the admin key, unless it is the only key of the tree, as in zkq dev. */
@@ -190,10 +206,18 @@ check_worker_keys(const struct checker *checker)
 	const char *first = NULL;
 	int count = 0;
 
-	EACH_ITEM (worker, facts->workers)
-		if (json_array_size(facts->keys) > 1 && !has_string(worker, "state", "lost") &&
-		    contains_string(json_object_get(worker, "keys"), facts->key) && ++count == 1)
+	if (json_array_size(facts->keys) <= 1)
+		return;
+
+	EACH_ITEM (worker, facts->workers) {
+		if (has_string(worker, "state", "lost") ||
+		    !contains_string(json_object_get(worker, "keys"), facts->key))
+			continue;
+		if (count == 0)
 			first = get_string(worker, "name");
+		count++;
+	}
+
 	if (count)
 		REPORT(checker, LEVEL_NOTE, "WorkerHasAdminKey", "worker {worker}",
 		    "uses the admin key, so root on its machine controls all queues<; so do {others} more>",
@@ -222,14 +246,15 @@ check_key_files(const struct checker *checker)
 		    .values = { NUMBER("count", facts->ignored_keys), NUMBER("limit", CREDENTIAL_KEYS_MAX) });
 }
 
-void
-check_open(const struct checker *checker)
+static void
+check_daemon_keys(const struct checker *checker)
 {
 	const char *first = NULL;
 	int keyless = 0;
 
-	check_trust(checker);
-	check_key_files(checker);
+	if (!checker->facts->key)
+		return;
+
 	count_keyless(checker, checker->facts->dispatchers, "dispatcher", &keyless, &first);
 	count_keyless(checker, checker->facts->workers, "worker", &keyless, &first);
 	count_keyless(checker, checker->facts->stores, "store", &keyless, &first);
@@ -238,6 +263,15 @@ check_open(const struct checker *checker)
 		    "{daemon} does not have the newest key<, and {others} more>",
 		    "copy the key file there, and reload the daemons; zkq admin key lists the daemons that lack it",
 		    .values = { TEXT("daemon", first), NUMBER("others", keyless - 1) });
+}
+
+void
+check_open(const struct checker *checker)
+{
+	check_trust(checker);
+	check_acls(checker);
+	check_key_files(checker);
+	check_daemon_keys(checker);
 	check_worker_keys(checker);
 	check_task_users(checker);
 }

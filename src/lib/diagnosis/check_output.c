@@ -21,12 +21,13 @@
 static const char *
 host_of(const struct checker *checker, const char *address)
 {
-	const char *colon = address ? strrchr(address, ':') : NULL;
-
-	if (!colon)
+	if (!address || !strchr(address, ':'))
 		return "";
-	const int bracket = address[0] == '[' && colon > address + 1;
-	return arena_printf(checker->arena, "%.*s", (int)(colon - address) - 2 * bracket, address + bracket);
+	const size_t len = (size_t)(strrchr(address, ':') - address);
+
+	if (address[0] == '[' && len >= strlen("[]"))
+		return arena_copy(checker->arena, address + 1, len - strlen("[]"));
+	return arena_copy(checker->arena, address, len);
 }
 
 static bool
@@ -39,16 +40,20 @@ is_loopback(const char *host)
 static bool
 is_same_host_name(const char *a, const char *b)
 {
-	const size_t len = a ? strcspn(a, ".:") : 0;
+	if (!a || !b)
+		return false;
+	const size_t len = strcspn(a, ".:");
+	const bool is_name = strspn(a, "0123456789") < len; /* neither empty nor the start of an IP address */
 
-	return len > 0 && b && strcspn(b, ".:") == len && strncasecmp(a, b, len) == 0 && strspn(a, "0123456789") < len;
+	return is_name && strcspn(b, ".:") == len && strncasecmp(a, b, len) == 0;
 }
 
 /* Returns true if the worker's output can be fetched from this machine. */
 static bool
 check_output_port(const struct checker *checker, const json_t *worker)
 {
-	const char *address = get_string(worker, "log"), *error = get_string(worker, "output_error");
+	const char *address = get_string(worker, "log");
+	const char *error = get_string(worker, "output_error");
 
 	if (address && get_count(worker, "occupied_port"))
 		REPORT(checker, LEVEL_WARNING, "PortMoved", "worker {name}",
@@ -77,7 +82,8 @@ check_output(const struct checker *checker)
 	int reachable = 0;
 
 	EACH_ITEM (worker, checker->facts->workers)
-		reachable += !has_string(worker, "state", "lost") && check_output_port(checker, worker);
+		if (!has_string(worker, "state", "lost") && check_output_port(checker, worker))
+			reachable++;
 	if (reachable)
 		REPORT(checker, LEVEL_OK, "OutputOk", "output",
 		    "the output port of {workers} {workers|worker|workers} is reachable from here",
@@ -118,6 +124,7 @@ check_store(const struct checker *checker)
 			REPORT(checker, LEVEL_OK, "StoreOk", "store {name}", "serves {location} at {address}", NULL,
 			    store);
 	}
+
 	if (first && !get_bool(first, "shared"))
 		REPORT(checker, LEVEL_NOTE, "StoreSingleCopy", "store {name}",
 		    "there is only one copy of the files, in {location}: they are lost with that disk",
@@ -131,7 +138,8 @@ check_store(const struct checker *checker)
 static bool
 runs_on_server(const struct checker *checker, const json_t *worker, const struct fact_server *server)
 {
-	const char *server_ip = host_of(checker, server->address), *host = get_string(worker, "host");
+	const char *server_ip = host_of(checker, server->address);
+	const char *host = get_string(worker, "host");
 	struct server_name name;
 
 	if (is_loopback(server_ip))
@@ -139,6 +147,16 @@ runs_on_server(const struct checker *checker, const json_t *worker, const struct
 	if (server_ip[0] && strcmp(server_ip, host_of(checker, get_string(worker, "log"))) == 0)
 		return true;
 	return server_name_parse(server->name, strlen(server->name), &name) && is_same_host_name(host, name.host);
+}
+
+/* Returns the server on whose machine the worker runs, or NULL. */
+static const struct fact_server *
+find_server_of(const struct checker *checker, const json_t *worker)
+{
+	for (int i = 0; i < checker->facts->server_count; i++)
+		if (runs_on_server(checker, worker, &checker->facts->servers[i]))
+			return &checker->facts->servers[i];
+	return NULL;
 }
 
 void
@@ -150,15 +168,17 @@ check_colocated(const struct checker *checker)
 	int count = 0;
 
 	EACH_ITEM (worker, facts->workers) {
-		int k = 0;
+		const struct fact_server *shared = find_server_of(checker, worker);
 
-		while (k < facts->server_count && !runs_on_server(checker, worker, &facts->servers[k]))
-			k++;
-		if (k < facts->server_count && !has_string(worker, "state", "lost") && count++ == 0) {
+		if (!shared || has_string(worker, "state", "lost"))
+			continue;
+		if (count == 0) {
 			first = worker;
-			server = facts->servers[k].name;
+			server = shared->name;
 		}
+		count++;
 	}
+
 	if (count)
 		REPORT(checker, LEVEL_NOTE, "WorkerOnServer", "worker {name}< and {others} more>",
 		    "on the machine of a ZooKeeper server ({server}), where tasks can slow the server down "

@@ -27,10 +27,14 @@ static const char *const submitted[] = { "tasks", "inbox", "keys", "classes", "j
 static bool
 has_hard_limit(struct arena *arena, const struct raw_reply *reply)
 {
-	const char *text = reply->rc == RC_OK ? arena_copy(arena, reply->data, reply->len) : "";
+	static const char key[] = "HardLimit=";
 
-	while ((text = strstr(text, "HardLimit=")))
-		if (*(text += strlen("HardLimit=")) != '-')
+	if (reply->rc != RC_OK)
+		return false;
+	const char *text = arena_copy(arena, reply->data, reply->len);
+
+	for (const char *at = strstr(text, key); at; at = strstr(at + 1, key))
+		if (at[strlen(key)] != '-')
 			return true;
 	return false;
 }
@@ -52,9 +56,10 @@ on_quota_acl(void *context, uint64_t arg, const struct raw_request *request, con
 {
 	struct doctor *doctor = context;
 
-	for (int i = 0; reply->rc == RC_OK && i < reply->acl_count; i++)
-		if (strcmp(reply->acl[i].scheme, "world") == 0 && reply->acl[i].perms & ~PERM_READ &&
-		    !doctor->facts.quota_open)
+	if (reply->rc != RC_OK || doctor->facts.quota_open)
+		return;
+	for (int i = 0; i < reply->acl_count; i++)
+		if (strcmp(reply->acl[i].scheme, "world") == 0 && reply->acl[i].perms & ~PERM_READ)
 			doctor->facts.quota_open = arena_string(&doctor->call->arena, request->path);
 }
 
@@ -71,8 +76,9 @@ fetch_quota(struct doctor *doctor, const char *path)
 static const char *
 queue_path(struct arena *arena, const struct facts *facts, const json_t *queue, const char *child)
 {
-	return arena_printf(arena, "%s/queues/%s%s%s", facts->root, get_string(queue, "name"), child ? "/" : "",
-	    child ? child : "");
+	if (!child)
+		return arena_printf(arena, "%s/queues/%s", facts->root, get_string(queue, "name"));
+	return arena_printf(arena, "%s/queues/%s/%s", facts->root, get_string(queue, "name"), child);
 }
 
 int
@@ -111,29 +117,36 @@ find_wide_quota(const struct checker *checker, const json_t *queue)
 	return NULL;
 }
 
-void
-check_quotas(const struct checker *checker)
+static void
+check_queue_quotas(const struct checker *checker)
 {
 	const struct facts *facts = checker->facts;
-	const char *wide = NULL, *missing = NULL;
+	const char *wide = NULL;
+	const char *missing = NULL;
 	int count = 0;
 
-	EACH_ITEM (queue, facts->quotas ? facts->queues : NULL) {
-		wide = wide ? wide : find_wide_quota(checker, queue);
+	EACH_ITEM (queue, facts->queues) {
+		if (!wide)
+			wide = find_wide_quota(checker, queue);
 		for (size_t i = 0; i < SUBMITTED; i++) {
 			const char *path = queue_path(checker->arena, facts, queue, submitted[i]);
 
-			if (!contains_string(facts->quotas, path) && count++ == 0)
+			if (contains_string(facts->quotas, path))
+				continue;
+			if (!missing)
 				missing = path;
+			count++;
 		}
 	}
+
 	/* With one queue, or in an open tree, there are no teams to separate. */
+	const bool has_teams = json_array_size(facts->queues) > 1 && facts->trust == TREE_CLOSED;
 	if (wide)
 		REPORT(checker, LEVEL_WARNING, "QuotaTooWide", "{path}",
 		    "when its ZooKeeper quota is exhausted, workers cannot write results",
 		    "use smaller quotas if you can; see SHARING A CLUSTER in zkq-queue(1)",
 		    .values = { TEXT("path", wide) });
-	else if (missing && json_array_size(facts->queues) > 1 && facts->trust == TREE_CLOSED)
+	else if (missing && has_teams)
 		REPORT(checker, LEVEL_NOTE, "QuotaMissing", "{path}",
 		    "has no hard ZooKeeper quota ({count} such {count|znode|znodes}), so a client that "
 		    "ignores zkq's limits can fill the servers' memory",
@@ -142,6 +155,15 @@ check_quotas(const struct checker *checker)
 	else if (!missing && json_array_size(facts->quotas))
 		REPORT(checker, LEVEL_OK, "QuotasOk", "quotas",
 		    "set for every queue; they take effect if the servers have enforceQuota=true");
+}
+
+void
+check_quotas(const struct checker *checker)
+{
+	const struct facts *facts = checker->facts;
+
+	if (facts->quotas)
+		check_queue_quotas(checker);
 	if (facts->quota_open)
 		REPORT(checker, LEVEL_WARNING, "QuotaUnprotected", "{path}", "any client can raise this quota",
 		    "restrict the ACLs below /zookeeper/quota; see SHARING A CLUSTER in zkq-queue(1)",

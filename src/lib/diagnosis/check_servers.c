@@ -90,13 +90,16 @@ void
 check_ensemble(const struct checker *checker)
 {
 	const struct facts *facts = checker->facts;
-	int leaders = 0, standalone = 0, known = 0;
+	int leaders = 0;
+	int standalone = 0;
+	int known = 0;
 
 	for (int i = 0; i < facts->server_count; i++) {
 		known += facts->servers[i].mode != NULL;
 		leaders += mode_is(&facts->servers[i], "leader");
 		standalone += mode_is(&facts->servers[i], "standalone");
 	}
+
 	if (leaders > 1 || (standalone && known > 1))
 		REPORT(checker, LEVEL_ERROR, "SeveralEnsembles", "ensemble",
 		    "these servers are not one ensemble: {leaders} are leaders, {standalone} are standalone",
@@ -176,7 +179,8 @@ check_versions(const struct checker *checker)
 			    "runs a different version than {other}",
 			    "fine while upgrading; afterwards, use one version",
 			    .values = { SERVER(server), TEXT("other", first->name) });
-		first = first ? first : server;
+		if (!first)
+			first = server;
 		check_known_bugs(checker, server);
 	}
 }
@@ -189,11 +193,16 @@ check_four_letter(const struct checker *checker)
 
 	for (int i = 0; i < checker->facts->server_count; i++) {
 		const struct fact_server *server = &checker->facts->servers[i];
+		const bool has_status = !server->why && server->srvr == ANSWERED;
+		const bool has_details = server->conf == ANSWERED && server->mntr == ANSWERED;
 
-		if (!server->why && server->srvr == ANSWERED &&
-		    (server->conf != ANSWERED || server->mntr != ANSWERED) && count++ == 0)
+		if (!has_status || has_details)
+			continue;
+		if (!first)
 			first = server;
+		count++;
 	}
+
 	if (first)
 		REPORT(checker, LEVEL_NOTE, "ServerDetailsDenied", "{server}< and {others} more>",
 		    "configuration and counters are not available",
@@ -216,7 +225,6 @@ static void
 check_session_timeout(const struct checker *checker)
 {
 	const struct facts *facts = checker->facts;
-	const struct fact_server *conf = first_with_conf(facts);
 
 	if (facts->granted_ms < facts->requested_ms)
 		REPORT(checker, LEVEL_WARNING, "SessionTimeoutLowered", "session timeout",
@@ -235,6 +243,15 @@ check_session_timeout(const struct checker *checker)
 		REPORT(checker, LEVEL_OK, "SessionOk", "session timeout",
 		    "{granted_seconds} as requested<, with {server}>",
 		    .values = { TIMEOUTS(facts), TEXT("server", facts->server) });
+}
+
+/* A partitioned server should stop serving within a quarter of the session timeout. */
+static void
+check_sync_limit(const struct checker *checker)
+{
+	const struct facts *facts = checker->facts;
+	const struct fact_server *conf = first_with_conf(facts);
+
 	if (!conf || conf->sync_limit * conf->tick_ms <= facts->granted_ms / 4)
 		return;
 	const int64_t suggested = facts->granted_ms / 4 / conf->tick_ms;
@@ -250,32 +267,43 @@ check_session(const struct checker *checker)
 {
 	const struct facts *facts = checker->facts;
 
-	if (facts->trust == TREE_NEEDS_SASL)
+	if (facts->trust == TREE_NEEDS_SASL) {
 		REPORT(checker, LEVEL_ERROR, "SaslRequired", "session", "none: " ZK_SASL_MESSAGE,
 		    "see KERBEROS in zkq-install(7)");
-	else if (facts->kerberos_failed)
+	} else if (facts->kerberos_failed) {
 		REPORT(checker, LEVEL_ERROR, "KerberosFailed", "session", "none: {error}",
 		    "see KERBEROS in zkq-install(7)", .values = { TEXT("error", facts->connect_error) });
-	else if (!facts->connected)
+	} else if (!facts->connected) {
 		REPORT(checker, LEVEL_ERROR, "NoSession", "session", "none: {error}",
 		    "check the servers above: more than half of them must be running",
 		    .values = { TEXT("error", facts->connect_error) });
-	else
+	} else {
 		check_session_timeout(checker);
+		check_sync_limit(checker);
+	}
 }
 
-/* Adds the daemons to the counts of their hosts, and returns the largest count so far. */
-static int64_t
-count_hosts(json_t *counts, json_t *daemons, int64_t most)
+static void
+count_by_host(json_t *counts, const json_t *daemons)
 {
-	EACH_ITEM (daemon, daemons) {
-		const char *host = get_string(daemon, "host");
-		const int64_t count = host ? get_count(counts, host) + 1 : 0;
+	EACH_ITEM (daemon, daemons)
+		if (get_string(daemon, "host"))
+			add_int(counts, get_string(daemon, "host"), 1);
+}
 
-		if (host)
-			put_int(counts, host, count);
-		most = MAX(count, most);
-	}
+/* Returns the largest number of dispatchers and workers on one host. */
+static int64_t
+count_most_daemons(const struct facts *facts)
+{
+	json_auto_t *counts = json_object();
+	const char *host;
+	const json_t *count;
+	int64_t most = 0;
+
+	count_by_host(counts, facts->dispatchers);
+	count_by_host(counts, facts->workers);
+	json_object_foreach (counts, host, count)
+		most = MAX(most, json_integer_value(count));
 	return most;
 }
 
@@ -284,8 +312,7 @@ check_connections(const struct checker *checker)
 {
 	const struct facts *facts = checker->facts;
 	const struct fact_server *conf = first_with_conf(facts);
-	json_auto_t *counts = json_object();
-	const int64_t daemons = count_hosts(counts, facts->workers, count_hosts(counts, facts->dispatchers, 0));
+	const int64_t daemons = count_most_daemons(facts);
 
 	if (!conf || conf->max_connections == UNKNOWN)
 		return;
@@ -309,13 +336,17 @@ check_requests(const struct checker *checker)
 	for (int i = 0; i < checker->facts->server_count; i++) {
 		const struct fact_server *server = &checker->facts->servers[i];
 
-		accepting += server->large_known && server->large_ok;
-		if (server->large_known && !server->large_ok)
+		if (!server->large_known)
+			continue;
+		if (server->large_ok)
+			accepting++;
+		else
 			REPORT(checker, LEVEL_ERROR, "MaxBufferLow", "{server}",
 			    "refuses requests of {bytes} bytes: batches will break the connection",
 			    "remove -Djute.maxbuffer from the server's options: its default, 1 MB, is enough",
 			    .values = { SERVER(server), NUMBER("bytes", REQUEST_BYTES_MAX) });
 	}
+
 	if (accepting == checker->facts->server_count)
 		REPORT(checker, LEVEL_OK, "MaxBufferOk", "jute.maxbuffer", "requests of {bytes} bytes are accepted",
 		    .values = { NUMBER("bytes", REQUEST_BYTES_MAX) });
@@ -335,9 +366,7 @@ check_server_load(const struct checker *checker, const struct fact_server *serve
 		REPORT(checker, server->latency_avg_ms >= VERY_SLOW_MS ? LEVEL_WARNING : LEVEL_NOTE, "LatencyHigh",
 		    "{server}", "average latency {latency_ms} ms",
 		    SEPARATE_DISK "; look for long garbage collection pauses",
-		    .values = { SERVER(server),
-			NUMBER("latency_ms",
-			    server->latency_avg_ms < INT32_MAX ? server->latency_avg_ms : INT32_MAX) });
+		    .values = { SERVER(server), NUMBER("latency_ms", MIN(server->latency_avg_ms, INT32_MAX)) });
 	if (server->outstanding >= BUSY)
 		REPORT(checker, LEVEL_WARNING, "RequestsOutstanding", "{server}", "{requests} outstanding requests",
 		    "look for other clients that overload the server; above 1,000 requests, it throttles all clients",

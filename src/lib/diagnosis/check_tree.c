@@ -75,19 +75,24 @@ void
 check_permissions(const struct checker *checker)
 {
 	const struct facts *facts = checker->facts;
-	size_t allowed = 0, full = 0;
+	size_t allowed = 0;
+	bool quota_reported = false;
 
 	/* check_structure() reports missing znodes. One finding is enough for a quota, which covers a whole subtree. */
 	EACH_ITEM (probe, facts->permissions) {
-		allowed += has_string(probe, "result", "allowed");
-		if (has_string(probe, "result", "quota") && full++ == 0)
+		if (has_string(probe, "result", "allowed")) {
+			allowed++;
+		} else if (has_string(probe, "result", "quota") && !quota_reported) {
+			quota_reported = true;
 			REPORT(checker, LEVEL_ERROR, "QuotaExceeded", "{path}",
 			    "no znodes can be created: a ZooKeeper quota is exhausted",
 			    "raise it in zkCli.sh: see listquota and setquota", probe);
-		else if (has_string(probe, "result", "denied"))
+		} else if (has_string(probe, "result", "denied")) {
 			REPORT(checker, LEVEL_WARNING, "PermissionDenied", "{path}", "you are not allowed to {action}",
 			    "if you need this permission: {key_advice}", probe, { KEY_ADVICE(facts) });
+		}
 	}
+
 	if (facts->limited)
 		REPORT(checker, LEVEL_NOTE, "PermissionsNotChecked", "permissions",
 		    "other queues, ACLs, the structure of the tree and the clock were not checked",
@@ -111,6 +116,7 @@ check_structure(const struct checker *checker)
 		REPORT(checker, LEVEL_ERROR, "StructureDamaged", "{path}", "{value}", "{next}", violation,
 		    { TEXT("fsck_code", get_string(violation, "code")) });
 	}
+
 	if (checker->facts->violations && errors == 0)
 		REPORT(checker, LEVEL_OK, "StructureOk", "structure", "all parent znodes and open segments exist");
 }
@@ -183,28 +189,33 @@ check_workers(const struct checker *checker)
 		up += has_string(worker, "state", "up");
 		check_worker(checker, worker);
 	}
+
 	if (up)
 		REPORT(checker, LEVEL_OK, "WorkersOk", "workers", "{up} up", .values = { NUMBER("up", up) });
 }
 
-/*
- * Returns the first item whose member equals value or, if value is NULL, is true or a string. Sets *others to the
- * number of further such items.
- */
-static const json_t *
-find_first(json_t *items, const char *key, const char *value, int *others)
+/* The items of an array that share one finding. */
+struct matches {
+	const json_t *first; /* NULL if there is none */
+	int count;
+};
+
+/* Finds the items whose member equals value or, if value is NULL, is true or a string. */
+static struct matches
+find_matches(const json_t *items, const char *key, const char *value)
 {
-	const json_t *first = NULL;
+	struct matches matches = { 0 };
 
-	*others = -1;
 	EACH_ITEM (item, items) {
-		const bool matches =
-		    value ? has_string(item, key, value) : get_bool(item, key) || get_string(item, key);
+		const bool is_set = get_bool(item, key) || get_string(item, key);
 
-		if (matches && ++*others == 0)
-			first = item;
+		if (!is_set || (value && !has_string(item, key, value)))
+			continue;
+		if (!matches.first)
+			matches.first = item;
+		matches.count++;
 	}
-	return first;
+	return matches;
 }
 
 /* The machines of a cluster are usually alike, so workers with the same limitation share one finding. */
@@ -213,13 +224,16 @@ check_enforcement(const struct checker *checker)
 {
 	EACH_ITEM (worker, checker->facts->workers) {
 		const char *limitation = get_string(worker, "unenforced");
-		int others;
 
-		if (limitation && find_first(checker->facts->workers, "unenforced", limitation, &others) == worker)
+		if (!limitation)
+			continue;
+		const struct matches alike = find_matches(checker->facts->workers, "unenforced", limitation);
+
+		if (alike.first == worker)
 			REPORT(checker, LEVEL_NOTE, "NotEnforced", "worker {name}< and {others} more>", "{unenforced}",
 			    "if you need this, run the worker in a delegated cgroup v2, as zkq-worker.service does; "
 			    "see zkq-worker(8)",
-			    worker, { NUMBER("others", others) });
+			    worker, { NUMBER("others", alike.count - 1) });
 	}
 }
 
@@ -246,13 +260,15 @@ check_queue(const struct checker *checker, const json_t *queue)
 void
 check_queues(const struct checker *checker)
 {
-	int64_t waiting = 0, running = 0;
+	int64_t waiting = 0;
+	int64_t running = 0;
 
 	EACH_ITEM (queue, checker->facts->queues) {
 		check_queue(checker, queue);
 		waiting += get_count(queue, "waiting");
 		running += get_count(queue, "running");
 	}
+
 	REPORT(checker, LEVEL_OK, "QueuesOk", "queues", "{queues}; " TASKS_WAIT ", {running} {running|runs|run}",
 	    .values = { NUMBER("queues", json_array_size(checker->facts->queues)), NUMBER("waiting", waiting),
 		NUMBER("running", running) });
@@ -263,19 +279,18 @@ check_schedules(const struct checker *checker)
 {
 	static const char what[] = "schedule {name}< and {others} more>";
 	json_t *all = checker->facts->schedules;
-	const json_t *schedule;
-	int others;
+	const struct matches differing = find_matches(all, "other_rules", NULL);
+	const struct matches paused = find_matches(all, "paused", NULL);
 
-	if ((schedule = find_first(all, "other_rules", NULL, &others)))
+	if (differing.first)
 		REPORT(checker, LEVEL_WARNING, "ScheduleZoneRulesDiffer", what,
 		    "stores time zone rules for {zone} that differ from this machine's, and may run at the wrong hour",
 		    "update tzdata here; if the warning persists, set the schedule again: zkq cron set -Q {queue} "
 		    "{name} ...",
-		    schedule, { NUMBER("others", others) });
-	find_first(all, "paused", NULL, &others);
+		    differing.first, { NUMBER("others", differing.count - 1) });
 	if (json_array_size(all))
 		REPORT(checker, LEVEL_OK, "SchedulesOk", "schedules", "{schedules}, {paused} of them paused",
-		    .values = { NUMBER("schedules", json_array_size(all)), NUMBER("paused", others + 1) });
+		    .values = { NUMBER("schedules", json_array_size(all)), NUMBER("paused", paused.count) });
 }
 
 void

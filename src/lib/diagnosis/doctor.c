@@ -2,11 +2,15 @@
 /*
  * doctor.c: the method cluster.doctor. It gathers facts, first from the servers without a session and then from the
  * tree, and emits what checks.c finds in them.
+ *
+ * The doctor must work on a broken cluster. A missing session, tree or permission is therefore a fact and not an error,
+ * and the checks that would need more are skipped.
  */
 #include "config.h"
 
 #include "lib/diagnosis/doctor.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -70,7 +74,7 @@ parse_server(struct arena *arena, const struct four_letter_server *response, str
 static void
 query_servers(struct zkq_call *call, struct facts *facts)
 {
-	const int timeout_ms = call->timeout_ms < WORDS_MS ? (int)call->timeout_ms : WORDS_MS;
+	const int timeout_ms = (int)MIN(call->timeout_ms, WORDS_MS);
 	struct four_letter *words = call_probe(call, four_letter_query, facts->hosts, timeout_ms);
 
 	facts->server_count = words->count;
@@ -97,9 +101,12 @@ probe_quorum_ports(struct doctor *doctor)
 		if (port->why)
 			continue;
 		facts->on_server |= port->local;
-		facts->quorum_reached =
-		    arena_printf(&doctor->call->arena, "%s%s%s", before ? before : "", before ? ", " : "", port->name);
+		if (before)
+			facts->quorum_reached = arena_printf(&doctor->call->arena, "%s, %s", before, port->name);
+		else
+			facts->quorum_reached = arena_string(&doctor->call->arena, port->name);
 	}
+
 	four_letter_free(ports);
 }
 
@@ -110,6 +117,15 @@ is_probing(const struct http *probe)
 	return http_open_now(probe) && !probe->transferred;
 }
 
+static bool
+any_is_probing(const struct http *probes, int count)
+{
+	for (int i = 0; i < count; i++)
+		if (is_probing(&probes[i]))
+			return true;
+	return false;
+}
+
 static int
 await_probes(struct zkq_call *call, struct http *probes, int count)
 {
@@ -117,21 +133,31 @@ await_probes(struct zkq_call *call, struct http *probes, int count)
 	struct pollfd fds[PORTS_AT_ONCE];
 	int error = ZKQ_OK;
 
-	for (bool waiting = true; error == ZKQ_OK && waiting && link_now_ms() < until_ms;) {
-		for (int i = 0; i < count; i++)
-			fds[i] =
-			    (struct pollfd){ is_probing(&probes[i]) ? probes[i].fd : -1, http_events(&probes[i]), 0 };
-		error = call_poll(call, fds, count, until_ms);
-		const int64_t busy_since_ms = link_now_ms();
-		waiting = false;
+	assert(count <= PORTS_AT_ONCE);
+	while (error == ZKQ_OK && any_is_probing(probes, count) && link_now_ms() < until_ms) {
 		for (int i = 0; i < count; i++) {
+			const int fd = is_probing(&probes[i]) ? probes[i].fd : -1;
+
+			fds[i] = (struct pollfd){ .fd = fd, .events = http_events(&probes[i]) };
+		}
+		error = call_poll(call, fds, count, until_ms);
+
+		const int64_t busy_since_ms = link_now_ms();
+		for (int i = 0; i < count; i++)
 			if (fds[i].revents)
 				http_work(&probes[i], NULL, NULL);
-			waiting |= is_probing(&probes[i]);
-		}
 		until_ms += link_now_ms() - busy_since_ms; /* the servers are not to blame for this time */
 	}
 	return error;
+}
+
+static const char *
+explain_failed_probe(const struct http *probe)
+{
+	/* It was never started. */
+	if (probe->state == HTTP_CLOSED)
+		return "it has not announced a TLS key; see its log";
+	return is_probing(probe) ? "timed out" : probe->reason;
 }
 
 /* Connects to the address in a member of at most PORTS_AT_ONCE daemons, beginning with first. Sends no token. */
@@ -141,23 +167,17 @@ probe_output_ports(struct zkq_call *call, const json_t *daemons, const char *mem
 	const int count = (int)MIN(json_array_size(daemons) - first, PORTS_AT_ONCE);
 	struct http *probes = xcalloc((size_t)count, sizeof *probes);
 	struct http_endpoint endpoint;
-	bool any = false;
 
-	for (int i = 0; i < count; i++) {
+	for (int i = 0; i < count; i++)
 		if (http_read_endpoint(json_array_get(daemons, first + i), member, &endpoint))
 			http_start(&probes[i], NULL, &endpoint,
 			    &(struct http_message){ .method = "HEAD", .path = "/" });
-		any |= is_probing(&probes[i]);
-	}
-	const int error = any ? await_probes(call, probes, count) : ZKQ_OK;
-	for (int i = 0; i < count; i++) {
-		const char *why = probes[i].reason;
+	const int error = await_probes(call, probes, count);
 
-		if (probes[i].state == HTTP_CLOSED)
-			why = "it has not announced a TLS key; see its log";
-		else if (is_probing(&probes[i]))
-			why = "timed out";
-		put_string(json_array_get(daemons, first + i), "output_error", probes[i].transferred ? NULL : why);
+	for (int i = 0; i < count; i++) {
+		if (!probes[i].transferred)
+			put_string(json_array_get(daemons, first + i), "output_error",
+			    explain_failed_probe(&probes[i]));
 		http_close(&probes[i]);
 	}
 	free(probes);
@@ -178,19 +198,26 @@ probe_daemons(struct zkq_call *call, const json_t *daemons, const char *member)
 
 /* ---- the tree ---- */
 
+/* Returns whether a valid schedule depends on time zone rules that differ from those of this machine. */
 static bool
 has_other_rules(const json_t *schedule)
 {
-	char *text = json_dumps(json_object_get(schedule, "schedule"), JSON_COMPACT), why[CRON_EXPR_WHY_SIZE];
+	char *text = json_dumps(json_object_get(schedule, "schedule"), JSON_COMPACT);
+	char why[CRON_EXPR_WHY_SIZE];
 	struct arena arena = { 0 };
 	struct record record;
 	struct cron_expr times;
 	struct zone zone;
 	const char *error;
+	bool differs = false;
 
-	const bool differs = text && record_decode(&arena, REC_SCHEDULE, text, strlen(text), &record, &error) &&
-	    schedule_calendar(&record.schedule, get_string(schedule, "name"), &times, &zone, why) && !times.every_s &&
-	    zones_differ(get_string(schedule, "zone"), &zone, link_wall_ms() / 1000);
+	if (!text)
+		return false;
+	const bool is_valid = record_decode(&arena, REC_SCHEDULE, text, strlen(text), &record, &error) &&
+	    schedule_calendar(&record.schedule, get_string(schedule, "name"), &times, &zone, why);
+
+	if (is_valid && !times.every_s)
+		differs = zones_differ(get_string(schedule, "zone"), &zone, link_wall_ms() / 1000);
 	arena_free(&arena);
 	free(text);
 	return differs;
@@ -218,6 +245,7 @@ examine_tree(struct doctor *doctor)
 
 		put_ms(dispatcher, "candidate_seconds", MAX(age_ms, 0));
 	}
+
 	EACH_ITEM (schedule, facts->schedules)
 		put_bool(schedule, "other_rules", has_other_rules(schedule));
 	if (error == ZKQ_ENOAUTH)
@@ -228,7 +256,9 @@ examine_tree(struct doctor *doctor)
 		error = read_structure(doctor);
 	if (error == ZKQ_OK)
 		error = doctor_read_quotas(doctor);
-	return error == ZKQ_OK ? doctor_read_znodes(doctor) : error;
+	if (error != ZKQ_OK)
+		return error;
+	return doctor_read_znodes(doctor);
 }
 
 /* The lack of a session is a finding, not an error. */
@@ -247,12 +277,14 @@ examine_cluster(struct doctor *doctor)
 		plan_sync(&call->plan, 0, 0, node_plain(NODE_ROOT));
 		error = call_result(call, &rc);
 	}
+
 	facts->trust = zk_trust(link_zk(handle->link));
 	if (error == ZKQ_EUNREACHABLE || error == ZKQ_ESASL) {
 		facts->connect_error = call_connection_state(call);
 		facts->kerberos_failed = handle->kerberos_failed;
 		return ZKQ_OK;
 	}
+
 	facts->connected = true;
 	facts->requested_ms = handle->requested_timeout_ms;
 	facts->granted_ms = handle->session_timeout_ms;
@@ -272,7 +304,9 @@ static void
 emit_findings(struct zkq_call *call, const struct facts *facts)
 {
 	json_auto_t *findings = checks_run(facts, &call->arena);
-	int errors = 0, warnings = 0, notes = 0;
+	int errors = 0;
+	int warnings = 0;
+	int notes = 0;
 
 	EACH_ITEM (finding, findings) {
 		errors += has_string(finding, "level", "error");
@@ -280,6 +314,7 @@ emit_findings(struct zkq_call *call, const struct facts *facts)
 		notes += has_string(finding, "level", "note");
 		call_emit(call, json_incref(finding));
 	}
+
 	put_int(call->reply, "errors", errors);
 	put_int(call->reply, "warnings", warnings);
 	put_int(call->reply, "notes", notes);

@@ -16,9 +16,15 @@ line_of(const char *text, const char *key)
 {
 	size_t len = strlen(key);
 
-	for (; text && *text; text += strcspn(text, "\n"), text += *text == '\n')
+	if (!text)
+		return NULL;
+	while (*text) {
 		if (strncmp(text, key, len) == 0)
 			return text + len;
+		text += strcspn(text, "\n");
+		if (*text == '\n')
+			text++;
+	}
 	return NULL;
 }
 
@@ -47,13 +53,14 @@ read_version(struct fact_server *server, const char *text)
 void
 facts_read_srvr(struct fact_server *server, const char *text, struct arena *arena)
 {
-	const char *latency = line_of(text, "Latency min/avg/max: "), *mode = line_of(text, "Mode: ");
+	const char *latency = line_of(text, "Latency min/avg/max: ");
+	const char *mode = line_of(text, "Mode: ");
 
 	server->idle = strstr(text, "not currently serving requests") != NULL;
 	server->keeper = line_of(text, KEEPER) != NULL;
 	read_version(server, line_of(text, server->keeper ? KEEPER : "Zookeeper version: "));
-	if (latency && (latency = strchr(latency, '/')))
-		server->latency_avg_ms = strtod(latency + 1, NULL);
+	if (latency && strchr(latency, '/'))
+		server->latency_avg_ms = strtod(strchr(latency, '/') + 1, NULL);
 	server->outstanding = number_of(text, "Outstanding: ");
 	if (mode)
 		server->mode = arena_printf(arena, "%.*s", (int)strcspn(mode, "\r\n"), mode);
@@ -78,23 +85,36 @@ facts_read_mntr(struct fact_server *server, const char *text)
 	server->max_files = number_of(text, "zk_max_file_descriptor_count\t");
 }
 
+/* Appends "HOST:2888,HOST:3888" to the list if address begins with "HOST:2888:3888". HOST may be in brackets. */
+static const char *
+append_ports(struct arena *arena, const char *list, const char *address)
+{
+	int host_len = (int)strcspn(address, *address == '[' ? "]\n" : ":\n");
+	int quorum_port, election_port;
+
+	if (address[host_len] == ']')
+		host_len++;
+	if (sscanf(address + host_len, ":%5d:%5d", &quorum_port, &election_port) != 2)
+		return list;
+	return arena_printf(arena, "%s%s%.*s:%d,%.*s:%d", list, *list ? "," : "", host_len, address, quorum_port,
+	    host_len, address, election_port);
+}
+
 /* The lines have the form "server.1=HOST:2888:3888[|HOST:2888:3888]:participant;0.0.0.0:2181". */
 const char *
 facts_read_quorum_ports(const char *config, struct arena *arena)
 {
 	const char *list = "";
+	const char *at = line_of(config, "server.");
 
-	for (const char *at = config; (at = line_of(at, "server.")); at += strcspn(at, "\n")) {
-		for (at += strcspn(at, "=\n"); *at == '=' || *at == '|'; at += strcspn(at, "|;\n")) {
-			const char *host = ++at;
-			const int len = (int)(*host == '[' ? strcspn(host, "]\n") : strcspn(host, ":\n"));
-			const int host_len = len + (host[len] == ']');
-			int ports[2];
-
-			if (sscanf(host + host_len, ":%5d:%5d", &ports[0], &ports[1]) == 2)
-				list = arena_printf(arena, "%s%s%.*s:%d,%.*s:%d", list, *list ? "," : "", host_len,
-				    host, ports[0], host_len, host, ports[1]);
+	while (at) {
+		at += strcspn(at, "=\n");
+		while (*at == '=' || *at == '|') {
+			at++;
+			list = append_ports(arena, list, at);
+			at += strcspn(at, "|;\n");
 		}
+		at = line_of(at + strcspn(at, "\n"), "server.");
 	}
 	return list;
 }
@@ -102,10 +122,9 @@ facts_read_quorum_ports(const char *config, struct arena *arena)
 void
 facts_free(struct facts *facts)
 {
-	json_decref(facts->keys);
-	json_decref(facts->outdated_key_files);
-	json_t *const arrays[] = { facts->dispatchers, facts->workers, facts->queues, facts->schedules, facts->problems,
-		facts->violations, facts->permissions, facts->clocks, facts->parents, facts->quotas, facts->stores };
+	json_t *const arrays[] = { facts->keys, facts->outdated_key_files, facts->dispatchers, facts->workers,
+		facts->queues, facts->schedules, facts->problems, facts->violations, facts->permissions, facts->clocks,
+		facts->parents, facts->quotas, facts->stores };
 
 	for (size_t i = 0; i < sizeof arrays / sizeof *arrays; i++)
 		json_decref(arrays[i]);

@@ -72,7 +72,7 @@ struct facts {
 	bool on_server;             /* a server of the ensemble runs on this machine */
 
 	bool connected;
-	bool kerberos_failed;             /* the reason is in trouble */
+	bool kerberos_failed;             /* the reason is in connect_error */
 	const char *connect_error;        /* why there is no session */
 	const char *server;               /* the server that the session is connected to */
 	int64_t requested_ms, granted_ms; /* the requested and the negotiated session timeout */

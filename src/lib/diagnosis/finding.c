@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * finding.c: expands the templates of a finding into its JSON item.
+ *
+ * Templates are constants of check_*.c, so their syntax is not validated. Values are printed, and never expanded.
  */
 #include "config.h"
 
@@ -15,12 +17,13 @@
 json_t *
 finding_text(const char *text)
 {
-	json_auto_t *array = json_array();
+	if (!text)
+		return json_null();
 
-	if (text)
-		add_string(array, text);
-	json_t *value = text ? json_incref(json_array_get(array, 0)) : json_null();
-	return value;
+	/* Unlike json_string(), add_string() accepts text that is not UTF-8. */
+	json_auto_t *array = json_array();
+	add_string(array, text);
+	return json_incref(json_array_get(array, 0));
 }
 
 static void
@@ -42,19 +45,26 @@ look_up(json_t *values, const json_t *subject, const char *placeholder)
 {
 	const char *name = placeholder + 1;
 	const size_t len = strcspn(name, "|}");
+	json_t *value = json_object_getn(values, name, len);
 
-	if (!json_object_getn(values, name, len))
-		json_object_setn(values, name, len, json_object_getn(subject, name, len));
-	return json_object_getn(values, name, len);
+	if (value)
+		return value;
+	value = json_object_getn(subject, name, len);
+	if (value)
+		json_object_setn(values, name, len, value);
+	return value;
 }
 
 static void
 print_placeholder(FILE *out, const json_t *value, const char *placeholder)
 {
-	const char *end = strpbrk(placeholder, "|}"), *unit = strstr(placeholder, "_seconds}");
+	const char *end = strpbrk(placeholder, "|}");
+	const char *unit = strstr(placeholder, "_seconds}");
 
 	if (*end == '|') {
-		const char *word = json_number_value(value) == 1 ? end + 1 : strchr(end + 1, '|') + 1;
+		const char *singular = end + 1;
+		const char *plural = strchr(singular, '|') + 1;
+		const char *word = json_number_value(value) == 1 ? singular : plural;
 
 		fprintf(out, "%.*s", (int)strcspn(word, "|}"), word);
 	} else if (unit && unit < end) {
@@ -74,17 +84,19 @@ put_template(json_t *item, const char *key, const char *template, json_t *values
 	FILE *out = xcheck(open_memstream(&text, &size));
 
 	for (const char *at = template; *at; at++) {
-		const json_t *value = *at == '{' || *at == '<' ? look_up(values, subject, strchr(at, '{')) : NULL;
-
 		if (*at == '{') {
-			print_placeholder(out, value, at);
+			print_placeholder(out, look_up(values, subject, at), at);
 			at = strchr(at, '}');
-		} else if (*at == '<' && !json_is_string(value) && json_number_value(value) == 0) {
-			at = strchr(at, '>');
-		} else if (*at != '<' && *at != '>') {
+		} else if (*at == '<') {
+			const json_t *first = look_up(values, subject, strchr(at, '{'));
+
+			if (!json_is_string(first) && json_number_value(first) == 0)
+				at = strchr(at, '>');
+		} else if (*at != '>') {
 			fputc(*at, out);
 		}
 	}
+
 	fclose(out);
 	put_format(item, key, "%s", text);
 	free(text);
@@ -94,7 +106,8 @@ void
 finding_report(const struct checker *checker, const struct finding *finding)
 {
 	static const char *const levels[] = { "ok", "note", "warning", "error" };
-	json_t *item = add_value(checker->findings, json_object()), *values = json_object();
+	json_t *item = add_value(checker->findings, json_object());
+	json_t *values = json_object();
 
 	for (size_t i = 0; i < sizeof finding->values / sizeof *finding->values && finding->values[i].name; i++)
 		put_value(values, finding->values[i].name, finding->values[i].value);

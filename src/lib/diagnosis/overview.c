@@ -2,6 +2,9 @@
 /*
  * overview.c: the method cluster.overview. All of its figures come from one snapshot, through the functions that
  * task.list, queue.list and worker.list use.
+ *
+ * The slow checks of cluster.doctor are the exception. A watch starts them as a call of their own, and later overviews
+ * show the findings that this call leaves in the handle.
  */
 #include "config.h"
 
@@ -48,7 +51,7 @@ struct overview {
 	struct waiting waiting[REASONS];
 	const struct task *running[RUNNING_MAX]; /* the largest first */
 	int running_count;                       /* including those that are not kept */
-	json_t *manual;
+	json_t *manual; /* rows for what users have set by hand: holds, pauses, limits and drains */
 };
 
 static struct task_id
@@ -70,6 +73,7 @@ running_rank(const struct task *task)
 	return job->started_ms ? job->record.size : job->record.size - JOB_SIZE_MAX - 1;
 }
 
+/* Inserts the task into the sorted array, from which the lowest rank drops out when it is full. */
 static void
 add_running(struct overview *overview, const struct task *task)
 {
@@ -119,9 +123,13 @@ add_holds(struct overview *overview, const struct task *first, int64_t holds, in
 	    REC_REMARK, false);
 	json_t *row = add_manual(overview, "Held", id.queue);
 	put_int(row, "count", count);
-	PUT_COMMAND(row, "zkq", "release", holds == 1 ? text : "-Q", holds == 1 ? NULL : id.queue);
-	put_action(row, "task.release",
-	    holds == 1 ? json_pack("{s[s]}", "ids", text) : json_pack("{ss}", "queue", id.queue), count);
+	if (holds == 1) {
+		PUT_COMMAND(row, "zkq", "release", text);
+		put_action(row, "task.release", json_pack("{s[s]}", "ids", text), count);
+	} else {
+		PUT_COMMAND(row, "zkq", "release", "-Q", id.queue);
+		put_action(row, "task.release", json_pack("{ss}", "queue", id.queue), count);
+	}
 }
 
 static void
@@ -140,22 +148,28 @@ static void
 examine_queue(struct overview *overview, const struct queue *queue)
 {
 	const struct task *first_held = NULL;
-	int64_t holds = 0, held = 0;
+	int64_t holds = 0;
+	int64_t held = 0;
 
 	for (const struct segment *segment = queue->segments; segment; segment = segment->hh.next)
 		for (uint32_t i = 0; i < segment->task_count; i++) {
 			const struct task *task = segment->tasks[i];
 			const enum task_state state = waiting_state(task);
+			const bool is_member = task->job && !task->is_job;
+			const bool runs = state == STATE_RUNNING || state == STATE_STOPPING;
 
-			if (!task->is_job && state != STATE_RUNNING && state != STATE_STOPPING)
+			/* Waiting members count one by one, but running ones appear only as their job. */
+			if (!task->is_job && !runs)
 				add_waiting(overview, task);
-			else if (task->is_job || !task->job)
+			else if (!is_member)
 				add_running(overview, task);
-			if (state != STATE_HELD || !condition_holds(task) || (task->job && !task->is_job))
+
+			if (state != STATE_HELD || !condition_holds(task) || is_member)
 				continue;
-			held += task->job ? task->job->live - task->job->claimed : 1;
-			if (holds++ == 0)
+			if (!first_held)
 				first_held = task;
+			holds++;
+			held += task->job ? task->job->live - task->job->claimed : 1;
 		}
 	if (holds)
 		add_holds(overview, first_held, holds, held);
@@ -190,10 +204,14 @@ put_running(struct overview *overview)
 
 		copy_members(row, json_object_get(task, "job"), "max_running");
 		put_time(row, "started", get_time(task, "claimed"));
+		if (error != ZKQ_OK)
+			continue;
+		error = put_progress(call, row, task, &job);
 		/* A job that has just ended keeps its row until the next reading. */
-		if (error == ZKQ_OK && (error = put_progress(call, row, task, &job)) == ZKQ_ENOENT)
+		if (error == ZKQ_ENOENT)
 			error = ZKQ_OK;
 	}
+
 	put_int(call->reply, "running_more", overview->running_count - count);
 	job_info_free(&job);
 	return error;
@@ -220,11 +238,14 @@ put_waiting(struct overview *overview, int64_t inbox)
 		const struct task_id id = id_of(waiting->first);
 		const struct round_queue *queue = &waiting->first->segment->queue->round;
 		put_id(row, "id", &id);
-		put_string(row, "queue", waiting->several_queues ? NULL : id.queue);
-		if (reason == REASON_LIMIT && !waiting->several_queues && queue->limit &&
-		    !waiting->first->class->round.place.placing.limit_count)
+		if (waiting->several_queues)
+			continue;
+		put_string(row, "queue", id.queue);
+		/* A task with named limits may be waiting for one of those instead. */
+		if (reason == REASON_LIMIT && queue->limit && !waiting->first->class->round.place.placing.limit_count)
 			put_int(row, "limit", queue->limit);
 	}
+
 	sort_rows(rows, "count");
 }
 
@@ -240,7 +261,8 @@ put_pause(json_t *row, const json_t *paused)
 static void
 put_queues(struct overview *overview)
 {
-	json_t *rows = json_array(), *row;
+	json_t *rows = json_array();
+	json_t *row;
 
 	EACH_ITEM (queue, overview->facts.parts.queues) {
 		const char *name = get_string(queue, "name");
@@ -261,6 +283,7 @@ put_queues(struct overview *overview)
 			put_action(row, "queue.set", json_pack("{ss si}", "queue", name, "max_running", 0), 0);
 		}
 	}
+
 	sort_rows(rows, "running");
 	sort_rows(rows, "waiting");
 	put_rows(overview->call->reply, "queues", rows, ROWS_MAX);
@@ -286,16 +309,37 @@ put_manual(struct overview *overview)
 		PUT_COMMAND(row, "zkq", "limit", "remove", limit->name);
 		put_action(row, "limit.remove", json_pack("{ss}", "name", limit->name), 0);
 	}
+
 	EACH_ITEM (worker, overview->facts.all_workers)
 		if (json_object_get(worker, "drain")) {
 			row = add_manual(overview, "Drain", get_string(worker, "name"));
 			put_int(row, "count", get_count(worker, "claims"));
-			put_worker_step(copy_members(row, json_object_get(worker, "drain"), "by reason since"), worker);
+			copy_members(row, json_object_get(worker, "drain"), "by reason since");
+			put_worker_step(row, worker);
 		}
 	put_rows(overview->call->reply, "manual", json_incref(overview->manual), ROWS_MAX);
 }
 
 /* ---- problems ---- */
+
+/* Returns a new row like that of describe_problem(). A warning about the setup gets the level "advice". */
+static json_t *
+describe_finding(const json_t *finding)
+{
+	const bool is_error = has_string(finding, "level", "error");
+	const int ranks_like = is_error ? PROBLEM_NO_WORKER : PROBLEM_INCOMPLETE;
+	json_t *row = json_pack("{ss}", "kind", "cluster");
+
+	copy_members(row, finding, "code level check");
+	put_int(row, "severity", PROBLEM_CODES - ranks_like);
+	put_string(row, "subject", get_string(finding, "object"));
+	put_format(row, "title", "Problem with %s", get_string(finding, "object"));
+	put_format(row, "detail", "%s; %s", get_string(finding, "value"), get_string(finding, "next"));
+	PUT_COMMAND(row, "zkq", "doctor");
+	if (!is_error && get_bool(finding, "setup"))
+		put_string(row, "level", "advice");
+	return row;
+}
 
 /* Keeps one row for each code of an error or a warning. */
 static void
@@ -308,28 +352,19 @@ on_doctor_ended(void *context, int error, json_t *reply)
 	json_decref(handle->findings);
 	handle->findings = json_array();
 	EACH_ITEM (finding, json_object_get(reply, "items")) {
-		const bool is_error = has_string(finding, "level", "error");
+		const char *code = get_string(finding, "code");
 
 		if (has_string(finding, "check", "problems"))
 			continue; /* each overview has a newer list */
-		if ((!is_error && !has_string(finding, "level", "warning")) ||
-		    get_bool(codes, get_string(finding, "code")))
+		if (!has_any(finding, "level", "error warning") || get_bool(codes, code))
 			continue;
-		put_bool(codes, get_string(finding, "code"), true);
-		json_t *row = add_value(handle->findings,
-		    copy_members(json_pack("{ss}", "kind", "cluster"), finding, "code level check"));
+		put_bool(codes, code, true);
 
-		put_int(row, "severity",
-		    is_error ? PROBLEM_CODES - PROBLEM_NO_WORKER : PROBLEM_CODES - PROBLEM_INCOMPLETE);
-		put_string(row, "subject", get_string(finding, "object"));
-		put_format(row, "title", "Problem with %s", get_string(finding, "object"));
-		put_format(row, "detail", "%s; %s", get_string(finding, "value"), get_string(finding, "next"));
-		PUT_COMMAND(row, "zkq", "doctor");
-		if (!is_error && get_bool(finding, "setup"))
-			put_string(row, "level", "advice");
-		else
+		const json_t *row = add_value(handle->findings, describe_finding(finding));
+		if (!has_string(row, "level", "advice"))
 			interval_ms = DOCTOR_RECHECK_MS;
 	}
+
 	handle->doctor_due_ms = link_now_ms() + interval_ms;
 	loop_notify_watchers(handle);
 }
@@ -377,6 +412,7 @@ describe_totals(const struct diagnosis *facts)
 		slots += get_count(worker, "slots");
 		used += get_real(worker, "slots_used");
 	}
+
 	put_int(summary, "slots", slots);
 	put_real(summary, "slots_used", used);
 	json_object_set(summary, "failed", json_object_get(facts->failures.reply, "tasks"));
@@ -396,6 +432,7 @@ describe_cluster(struct overview *overview)
 		error = put_running(overview);
 	if (error != ZKQ_OK)
 		return error;
+
 	put_waiting(overview, get_count(summary, "inbox"));
 	put_queues(overview);
 	put_manual(overview);

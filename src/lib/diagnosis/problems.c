@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * problems.c: gathers the facts for the list of problems.
+ *
+ * The rules of the core see only the snapshot, so this file then adds the names and causes that cost a read. That
+ * happens before schedules and failures join the list, while every id in it is that of a task in the snapshot.
  */
 #include "config.h"
 
@@ -34,6 +37,7 @@ ignore_denial(struct zkq_call *call, int error)
 {
 	if (error != ZKQ_ENOAUTH)
 		return error;
+
 	json_object_clear(call->error);
 	return ZKQ_OK;
 }
@@ -60,6 +64,7 @@ read_facts(struct zkq_call *call, int schedules_max, struct diagnosis *diagnosis
 	int error = failures_load_with_snapshot(call, &diagnosis->failures, snapshot);
 	if (error != ZKQ_OK)
 		return error;
+
 	query.tree = tree_snapshot_tree(snapshot);
 	parts->workers = describe_workers(snapshot);
 	diagnosis->all_workers = json_copy(parts->workers);
@@ -72,7 +77,9 @@ read_facts(struct zkq_call *call, int schedules_max, struct diagnosis *diagnosis
 		error = ignore_denial(call, describe_schedules(call, query, &parts->schedules));
 	if (error == ZKQ_OK)
 		error = ignore_denial(call, worker_add_down(call, diagnosis->all_workers));
-	return error == ZKQ_OK ? ignore_denial(call, worker_add_drains(call, diagnosis->all_workers)) : error;
+	if (error != ZKQ_OK)
+		return error;
+	return ignore_denial(call, worker_add_drains(call, diagnosis->all_workers));
 }
 
 /* ---- names and causes, which the tree does not have ---- */
@@ -97,6 +104,7 @@ read_last_error(struct zkq_call *call, const struct task *task, struct problem *
 
 	if (!has_record(reply) || !retry->attempt_count)
 		return error;
+
 	const struct rec_attempt *last = &retry->attempts[retry->attempt_count - 1];
 
 	if (attempt_error_line(last))
@@ -142,11 +150,24 @@ explain_failing_worker(struct arena *arena, json_t *groups, struct problem *prob
 	}
 }
 
+/* A worker that has restarted can be listed twice under one name, once as lost. */
+static void
+explain_lost_or_unhealthy(const json_t *workers, struct problem *problem)
+{
+	const bool lost = problem->code == PROBLEM_WORKER_LOST;
+
+	EACH_ITEM (worker, workers) {
+		if (!has_string(worker, "name", problem->subject) || has_string(worker, "state", "lost") != lost)
+			continue;
+		problem->cause = get_string(worker, "unhealthy_reason");
+		problem->since_ms = lost ? get_time(worker, "reported") : 0;
+	}
+}
+
 static void
 explain_object(const struct diagnosis *diagnosis, struct problem *problem)
 {
 	struct zkq_call *call = diagnosis->list.call;
-	const bool lost = problem->code == PROBLEM_WORKER_LOST;
 
 	if (problem->code == PROBLEM_QUEUE_UNREADABLE) {
 		problem->cause = arena_printf(&call->arena, "%s (%s)", problem->cause, call->handle->key_advice);
@@ -157,14 +178,26 @@ explain_object(const struct diagnosis *diagnosis, struct problem *problem)
 	} else if (problem->code == PROBLEM_WORKER_FAILING) {
 		explain_failing_worker(&call->arena, json_object_get(diagnosis->failures.reply, "retried"), problem);
 		explain_failing_worker(&call->arena, json_object_get(diagnosis->failures.reply, "groups"), problem);
-	} else if (problem->code == PROBLEM_WORKER_UNHEALTHY || lost) {
-		EACH_ITEM (worker, diagnosis->parts.workers)
-			if (has_string(worker, "name", problem->subject) &&
-			    has_string(worker, "state", "lost") == lost) {
-				problem->cause = get_string(worker, "unhealthy_reason");
-				problem->since_ms = lost ? get_time(worker, "reported") : 0;
-			}
+	} else if (problem->code == PROBLEM_WORKER_UNHEALTHY || problem->code == PROBLEM_WORKER_LOST) {
+		explain_lost_or_unhealthy(diagnosis->parts.workers, problem);
 	}
+}
+
+static int
+explain_problems(struct diagnosis *diagnosis, struct problem_list *list)
+{
+	int error = ZKQ_OK;
+	int named = 0;
+
+	for (struct problem *problem = list->first; problem && error == ZKQ_OK; problem = problem->next) {
+		if (!problem->id.token[0]) {
+			explain_object(diagnosis, problem);
+		} else if (named < TASKS_NAMED_MAX) {
+			named++;
+			error = explain_task(diagnosis, problem);
+		}
+	}
+	return error;
 }
 
 /* ---- the list ---- */
@@ -192,15 +225,19 @@ diagnose_input(struct problem_list *list, const struct tree_snapshot *snapshot, 
 		.cause = "the file store has lost some of its files",
 		.effect = "its runs will fail; repeat its zkq cron set or zkq cron apply" };
 
-	EACH_ITEM (name, json_object_get(missing, "schedules"))
-		if ((problem.subject = json_string_value(name)))
+	EACH_ITEM (name, json_object_get(missing, "schedules")) {
+		problem.subject = json_string_value(name);
+		if (problem.subject)
 			problem_add(list, problem);
+	}
+
 	problem.code = PROBLEM_INPUT_MISSING;
 	problem.subject = NULL;
 	problem.effect = "it will fail; cancel it, and submit it with its files again";
 	EACH_ITEM (text, json_object_get(missing, "tasks")) {
-		const bool valid = json_is_string(text) && id_parse(json_string_value(text), &problem.id);
-		const struct task *task = valid ? tree_snapshot_task(snapshot, &problem.id) : NULL;
+		if (!json_is_string(text) || !id_parse(json_string_value(text), &problem.id))
+			continue;
+		const struct task *task = tree_snapshot_task(snapshot, &problem.id);
 
 		if (task && task->phase != TASK_CLAIMED)
 			problem_add(list, problem);
@@ -211,7 +248,6 @@ static int
 check_snapshot(struct diagnosis *diagnosis, struct problem_list *list)
 {
 	const struct tree *tree = tree_snapshot_tree(&diagnosis->list.snapshot);
-	int error = ZKQ_OK, named = 0;
 
 	diagnose_daemons(list, tree);
 	diagnose_stores(list, diagnosis->stores);
@@ -222,15 +258,12 @@ check_snapshot(struct diagnosis *diagnosis, struct problem_list *list)
 		diagnose_input(list, &diagnosis->list.snapshot, queue);
 		problem_check_store_limit(list, get_string(queue, "name"), get_string(queue, "store_problem"));
 	}
+
 	EACH_ITEM (worker, diagnosis->all_workers)
 		if (has_string(worker, "state", "down") && !json_object_get(worker, "drain"))
 			problem_check_down_worker(list, get_string(worker, "name"), get_time(worker, "since"));
-	for (struct problem *problem = list->first; problem && error == ZKQ_OK; problem = problem->next)
-		if (!problem->id.token[0])
-			explain_object(diagnosis, problem);
-		else if (named++ < TASKS_NAMED_MAX)
-			error = explain_task(diagnosis, problem);
-	return error;
+
+	return explain_problems(diagnosis, list);
 }
 
 static void

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * task_list.c: the method task.list and its summary.
+ *
+ * The problems, the live tasks and the summary come from one snapshot, so that they agree with each other.
  */
 #include "config.h"
 
@@ -41,7 +43,8 @@ summarize_dispatchers(json_t *summary, const json_t *dispatchers)
 static void
 summarize_workers(json_t *summary, const json_t *workers, const char *selected)
 {
-	int64_t draining = 0, lost = 0;
+	int64_t draining = 0;
+	int64_t lost = 0;
 	bool known = false;
 
 	EACH_ITEM (worker, workers) {
@@ -49,6 +52,7 @@ summarize_workers(json_t *summary, const json_t *workers, const char *selected)
 		draining += has_string(worker, "state", "draining");
 		lost += has_string(worker, "state", "lost");
 	}
+
 	put_int(summary, "workers", (int64_t)json_array_size(workers) - lost);
 	put_int(summary, "workers_draining", draining);
 	put_int(summary, "workers_lost", lost);
@@ -75,7 +79,8 @@ static void
 summarize_schedules(json_t *summary, const json_t *schedules)
 {
 	EACH_ITEM (schedule, schedules) {
-		const int64_t next_ms = get_time(schedule, "next"), first_ms = get_time(summary, "next_run");
+		const int64_t next_ms = get_time(schedule, "next");
+		const int64_t first_ms = get_time(summary, "next_run");
 		const bool paused = get_bool(schedule, "paused");
 
 		add_int(summary, "schedules", 1);
@@ -124,23 +129,41 @@ struct page {
 	int64_t skip; /* the number of tasks still to be skipped for the request's offset */
 };
 
+/* Returns a new object with the members of the task that the array fields names. */
+static json_t *
+select_fields(const json_t *task, const json_t *fields)
+{
+	json_t *item = json_object();
+
+	EACH_ITEM (field, fields) {
+		json_t *value = json_object_get(task, json_string_value(field));
+
+		if (value)
+			json_object_set(item, json_string_value(field), value);
+	}
+	return item;
+}
+
 static void
 emit_fields(void *context, json_t *task)
 {
 	struct page *page = context;
 	struct zkq_call *call = page->call;
+	const json_t *fields = json_object_get(call->request, "fields");
 
-	if (page->skip-- > 0)
+	if (page->skip > 0) {
+		page->skip--;
 		return;
+	}
+
 	if (!get_bool(call->request, "brief"))
 		job_add_error(call, task);
 	add_job_totals(call, task);
-	json_t *fields = json_object_get(call->request, "fields");
-	json_t *item = json_is_array(fields) && !json_object_get(task, "error") ? json_object() : json_incref(task);
 
-	EACH_ITEM (field, item == task ? NULL : fields)
-		json_object_set(item, json_string_value(field), json_object_get(task, json_string_value(field)));
-	call_emit(call, item);
+	if (json_is_array(fields) && !json_object_get(task, "error"))
+		call_emit(call, select_fields(task, fields));
+	else
+		call_emit(call, json_incref(task));
 }
 
 /* The problems are the first item, so that a client can print them before the tasks. Both use one snapshot. */
@@ -156,10 +179,83 @@ emit_problems(struct task_list *list, struct diagnosis *diagnosis)
 	return error;
 }
 
+static void
+include_recent_failures(struct task_list *list)
+{
+	filter_add_failures(&list->filter, ensemble_clock_now(list->call->handle) - RECENT_MS);
+	list->max_ended = list->max ? RECENT_SHOWN : 0;
+	if (!filter_needs_definition(&list->filter))
+		list->max_examined = RECENT_EXAMINED;
+}
+
+static void
+put_counts(struct task_list *list, bool recent)
+{
+	json_t *reply = list->call->reply;
+
+	/* A znode that one team has made unreadable must not turn the overview of the cluster into an error. */
+	if (recent) {
+		list->unexamined += (int64_t)json_object_size(list->unreadable);
+		json_object_clear(list->unreadable);
+	}
+
+	put_int(reply, "matching", list->matching);
+	put_int(reply, "examined", list->examined + list->examined_live);
+	put_int(reply, "unexamined", list->unexamined);
+	if (recent)
+		put_int(reply, "failed_last_hour", list->matching_ended);
+}
+
+/* parts is empty unless the search for problems has read them. */
+static int
+put_summary(struct task_list *list, struct cluster_parts *parts)
+{
+	json_t *reply = list->call->reply;
+
+	if (!parts->queues) {
+		const int error = read_parts(list, parts);
+
+		if (error != ZKQ_OK)
+			return error;
+	}
+
+	summarize_parts(reply, parts, list->filter.worker);
+	json_object_update_missing(json_object_get(reply, "unreadable"), list->unreadable);
+	return ZKQ_OK;
+}
+
+static int
+list_by_conditions(struct task_list *list)
+{
+	struct zkq_call *call = list->call;
+	const bool recent = has_string(call->request, "scope", "recent");
+	struct diagnosis diagnosis = { 0 };
+	int error = ZKQ_OK;
+
+	if (recent)
+		include_recent_failures(list);
+	list->unreadable = json_object();
+
+	if (get_bool(call->request, "problems"))
+		error = emit_problems(list, &diagnosis);
+	if (error == ZKQ_OK)
+		error = list_tasks(list);
+
+	put_counts(list, recent);
+	if (error == ZKQ_OK && list->all_counts)
+		error = put_summary(list, &diagnosis.parts);
+	if (!list->all_counts && json_object_size(list->unreadable))
+		put_value(call->reply, "unreadable", json_incref(list->unreadable));
+
+	diagnosis_free(&diagnosis);
+	json_decref(list->unreadable);
+	tree_snapshot_free(&list->snapshot);
+	return error;
+}
+
 static int
 run_list(struct zkq_call *call, const json_t *request)
 {
-	const bool recent = has_string(request, "scope", "recent");
 	struct page page = { call, get_int(request, "offset", 0) };
 	struct task_list list = {
 		.call = call,
@@ -178,40 +274,7 @@ run_list(struct zkq_call *call, const json_t *request)
 	list.filter.max_members = list.filter.given ? 0 : list.max;
 	if (json_object_get(request, "ids"))
 		return select_objects(call, &list.filter, list.brief, list.each, list.context);
-	if (recent) {
-		filter_add_failures(&list.filter, ensemble_clock_now(call->handle) - RECENT_MS);
-		list.max_ended = list.max ? RECENT_SHOWN : 0;
-		if (!filter_needs_definition(&list.filter))
-			list.max_examined = RECENT_EXAMINED;
-	}
-	list.unreadable = json_object();
-	struct diagnosis diagnosis = { 0 };
-	int error = get_bool(request, "problems") ? emit_problems(&list, &diagnosis) : ZKQ_OK;
-
-	if (error == ZKQ_OK)
-		error = list_tasks(&list);
-	/* A znode that one team has made unreadable must not turn the overview of the cluster into an error. */
-	if (recent) {
-		list.unexamined += (int64_t)json_object_size(list.unreadable);
-		json_object_clear(list.unreadable);
-	}
-	put_int(call->reply, "matching", list.matching);
-	put_int(call->reply, "examined", list.examined + list.examined_live);
-	put_int(call->reply, "unexamined", list.unexamined);
-	if (recent)
-		put_int(call->reply, "failed_last_hour", list.matching_ended);
-	if (error == ZKQ_OK && list.all_counts && !diagnosis.parts.queues)
-		error = read_parts(&list, &diagnosis.parts);
-	if (error == ZKQ_OK && list.all_counts)
-		summarize_parts(call->reply, &diagnosis.parts, list.filter.worker);
-	diagnosis_free(&diagnosis);
-	if (list.all_counts)
-		json_object_update_missing(json_object_get(call->reply, "unreadable"), list.unreadable);
-	else if (json_object_size(list.unreadable))
-		put_value(call->reply, "unreadable", json_incref(list.unreadable));
-	json_decref(list.unreadable);
-	tree_snapshot_free(&list.snapshot);
-	return error;
+	return list_by_conditions(&list);
 }
 
 const struct method method_task_list = {

@@ -2,8 +2,13 @@
 /*
  * tasks.c: reads the list of problems, and detects a leader that keeps its session but assigns nothing because its
  * process is stopped or has a bug.
+ *
+ * The leader counts as stalled only if all the tasks that it should have assigned next stay ready in every later
+ * snapshot.
  */
 #include "config.h"
+
+#include <assert.h>
 
 #include "core/tree/claim.h"
 #include "core/tree/queue.h"
@@ -57,11 +62,34 @@ evaluate_again(void *context)
 }
 
 static int
+recheck_after(struct zkq_call *call, struct survey *survey, int64_t pause_ms)
+{
+	struct tree_snapshot snapshot = { 0 };
+	int error = call_sleep(call, pause_ms);
+
+	/* Undo the effect of call_sleep() on the timeout, which a large snapshot could otherwise exceed. */
+	call->polling = false;
+	call_progress(call);
+
+	if (error == ZKQ_OK)
+		error = tree_snapshot_load(call, &snapshot);
+	if (error == ZKQ_OK) {
+		survey->snapshot = &snapshot;
+		observer_evaluate(snapshot.observer, evaluate_again, survey);
+		survey->snapshot = NULL;
+	}
+
+	tree_snapshot_free(&snapshot);
+	return error;
+}
+
+static int
 watch_ready_tasks(struct zkq_call *call, struct survey *survey)
 {
 	const int64_t began_ms = link_now_ms();
 	char id[ID_MAX + 1];
 
+	assert(survey->count > 0);
 	for (int64_t pause_ms = PAUSE_FIRST_MS; pause_ms <= PAUSE_MAX_MS; pause_ms *= 2) {
 		/*
 		 * If the next pause would exceed the call's timeout, stop without deciding whether the leader is
@@ -69,20 +97,11 @@ watch_ready_tasks(struct zkq_call *call, struct survey *survey)
 		 */
 		if (link_now_ms() + pause_ms - began_ms >= call->timeout_ms)
 			return ZKQ_OK;
-		struct tree_snapshot snapshot = { 0 };
-		int error = call_sleep(call, pause_ms);
-		call->polling = false;
-		call_progress(call);
-		survey->snapshot = &snapshot;
-		if (error == ZKQ_OK)
-			error = tree_snapshot_load(call, &snapshot);
-		if (error == ZKQ_OK)
-			observer_evaluate(snapshot.observer, evaluate_again, survey);
-		tree_snapshot_free(&snapshot);
-		survey->snapshot = NULL;
+		const int error = recheck_after(call, survey, pause_ms);
 		if (error != ZKQ_OK || survey->moved)
 			return error;
 	}
+
 	id_write(&survey->ready[0], id);
 	survey->facts->stalled = survey->count;
 	survey->facts->stalled_ms = link_now_ms() - began_ms;

@@ -2,6 +2,9 @@
 /*
  * znodes.c: gathers the facts that only cluster.doctor needs: ACLs, clocks, large parents, foreign znodes, and what
  * this client may do.
+ *
+ * It works with raw paths, because it must also see znodes that do not belong in the tree. Callbacks send the requests
+ * for the next level, so one call_drain() waits for a whole walk. The probes leave no znode behind.
  */
 #include "config.h"
 
@@ -59,14 +62,53 @@ decode(struct doctor *doctor, const struct raw_reply *reply, enum record_kind ki
 static void
 count_znode(struct doctor *doctor, struct fact_znodes *znodes, const char *path)
 {
-	if (znodes->count++ == 0)
-		znodes->path = arena_string(&doctor->call->arena, path);
+	struct arena *arena = &doctor->call->arena;
+
+	znodes->count++;
+	if (!znodes->path)
+		znodes->path = arena_string(arena, path);
+	else if (!znodes->more)
+		znodes->more = arena_string(arena, path);
 	else if (znodes->count <= PATHS_MAX)
-		znodes->more =
-		    znodes->more ? join(doctor, znodes->more, join(doctor, ", ", path)) : join(doctor, path, "");
+		znodes->more = arena_printf(arena, "%s, %s", znodes->more, path);
 }
 
 /* ---- the root ---- */
+
+/* Among the access keys of one name, the newer ones come first. */
+static bool
+has_newer_key(const struct keys *keys, int index)
+{
+	for (int i = 0; i < index; i++)
+		if (acl_same_name(keys->list[i].id, keys->list[index].id))
+			return true;
+	return false;
+}
+
+static bool
+has_older_key(const struct keys *keys, int index)
+{
+	for (int i = index + 1; i < keys->count; i++)
+		if (acl_same_name(keys->list[i].id, keys->list[index].id) && !acl_is_placeholder(keys->list[i].id))
+			return true;
+	return false;
+}
+
+static json_t *
+describe_key(struct arena *arena, const struct keys *keys, int index)
+{
+	json_t *key = json_object();
+	char fingerprint[KEY_ID_MAX + 1];
+
+	acl_key_fingerprint(keys->list[index].id, fingerprint, sizeof fingerprint);
+	put_format(key, "name", "%.*s", (int)strcspn(fingerprint, ":"), fingerprint);
+	put_format(key, "key", "%s", fingerprint);
+	put_string(key, "rights", keys_describe_rights(&keys->list[index], arena));
+	put_bool(key, "yours", keys->list[index].ours);
+	if (has_older_key(keys, index))
+		put_bool(key, "has_older", true);
+	return key;
+}
 
 static void
 describe_keys(struct doctor *doctor, const struct rec_root *root)
@@ -74,29 +116,14 @@ describe_keys(struct doctor *doctor, const struct rec_root *root)
 	const struct zkq *handle = doctor->call->handle;
 	struct facts *facts = &doctor->facts;
 	struct keys keys = { 0 };
-	char mark[KEY_ID_MAX + 1];
 
 	acl_load_keys(&keys, root, handle->auth);
 	facts->limited = acl_is_limited(&keys);
 	facts->keys = json_array();
-	for (int i = 0; i < keys.count; i++) {
-		int newer = 0;
+	for (int i = 0; i < keys.count; i++)
+		if (!has_newer_key(&keys, i) && !acl_is_placeholder(keys.list[i].id))
+			add_value(facts->keys, describe_key(&doctor->call->arena, &keys, i));
 
-		while (!acl_same_name(keys.list[newer].id, keys.list[i].id))
-			newer++;
-		if (newer < i || acl_is_placeholder(keys.list[i].id))
-			continue;
-		json_t *key = add_value(facts->keys, json_object());
-		acl_key_fingerprint(keys.list[i].id, mark, sizeof mark);
-		put_format(key, "name", "%.*s", (int)strcspn(mark, ":"), mark);
-		put_format(key, "key", "%s", mark);
-		put_string(key, "rights", keys_describe_rights(&keys.list[i], &doctor->call->arena));
-		put_bool(key, "yours", keys.list[i].ours);
-		for (int older = i + 1; older < keys.count; older++)
-			if (acl_same_name(keys.list[older].id, keys.list[i].id) &&
-			    !acl_is_placeholder(keys.list[older].id))
-				put_bool(key, "has_older", true);
-	}
 	facts->outdated_key_files = json_array();
 	for (int i = 0; i < handle->credential.count; i++) {
 		const char *source = error_outdated_key_source(handle, &keys, i);
@@ -104,6 +131,7 @@ describe_keys(struct doctor *doctor, const struct rec_root *root)
 		if (source && !contains_string(facts->outdated_key_files, source))
 			add_string(facts->outdated_key_files, source);
 	}
+
 	facts->ignored_keys = handle->credential.left_out;
 	facts->key = get_string(json_array_get(facts->keys, 0), "key");
 	acl_free_keys(&keys);
@@ -116,10 +144,12 @@ on_root(void *context, uint64_t arg, const struct raw_request *request, const st
 	struct facts *facts = &doctor->facts;
 	struct record record;
 
-	if (reply->rc == RC_NONODE || reply->rc == RC_NOAUTH)
-		facts->root_state = reply->rc == RC_NONODE ? ROOT_ABSENT : ROOT_DENIED;
+	if (reply->rc == RC_NONODE)
+		facts->root_state = ROOT_ABSENT;
+	else if (reply->rc == RC_NOAUTH)
+		facts->root_state = ROOT_DENIED;
 	else if (reply->rc == RC_OK)
-		facts->root_state = ROOT_FOREIGN;
+		facts->root_state = ROOT_FOREIGN; /* unless it can be decoded */
 	if (!decode(doctor, reply, REC_ROOT, &record))
 		return;
 	facts->root_state = record.root.format ? ROOT_GOOD : ROOT_HALF;
@@ -155,7 +185,9 @@ on_part(void *context, uint64_t arg, const struct raw_request *request, const st
 
 	if (reply->rc == RC_NOAUTH && !doctor->facts.denied)
 		doctor->facts.denied = arena_string(&doctor->call->arena, request->path);
-	for (int i = 0; arg && reply->rc == RC_OK && i < reply->child_count; i++)
+	if (!arg || reply->rc != RC_OK)
+		return;
+	for (int i = 0; i < reply->child_count; i++)
 		fetch(doctor, REQ_LIST, child_path(doctor, request->path, reply->children[i]), on_part, 0);
 }
 
@@ -213,7 +245,9 @@ on_acl(void *context, uint64_t arg, const struct raw_request *request, const str
 	struct doctor *doctor = context;
 	struct facts *facts = &doctor->facts;
 
-	for (int i = 0; reply->rc == RC_OK && i < reply->acl_count; i++) {
+	if (reply->rc != RC_OK)
+		return;
+	for (int i = 0; i < reply->acl_count; i++) {
 		const struct raw_acl *entry = &reply->acl[i];
 		const bool open = !trust_checks_znodes(facts->trust) && strcmp(entry->scheme, "world") == 0 &&
 		    entry->perms & (PERM_WRITE | PERM_CREATE | PERM_DELETE | PERM_ADMIN);
@@ -240,7 +274,9 @@ static void
 on_acl_children(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply,
     bool repeated)
 {
-	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++)
+	if (reply->rc != RC_OK)
+		return;
+	for (int i = 0; i < reply->child_count; i++)
 		fetch(context, REQ_ACL, child_path(context, request->path, reply->children[i]), on_trust, 0);
 }
 
@@ -252,35 +288,51 @@ fetch_child_acls(struct doctor *doctor, const char *path, int children)
 		doctor->facts.unchecked_acls += children;
 		return;
 	}
+
 	doctor->acl_requests += 1 + children;
 	fetch(doctor, REQ_LIST, path, on_acl_children, 0);
+}
+
+/* Returns the facts among which a znode with the ACL in the reply counts, or NULL if that ACL is in order. */
+static struct fact_znodes *
+classify_acl(struct doctor *doctor, const struct node *node, const struct raw_reply *reply)
+{
+	const struct zkq *handle = doctor->call->handle;
+	const struct zk *zk = link_zk(handle->link);
+	const enum znode_trust trust = zk_trust_znode(zk, node, reply);
+	const bool readable = trust_admits_others(node, PERM_READ, zk_keys(zk), handle->auth, reply);
+	const bool only_readable =
+	    readable && !trust_admits_others(node, PERM_CHANGE, zk_keys(zk), handle->auth, reply);
+
+	if (trust == ZNODE_UNTRUSTED)
+		return &doctor->facts.untrusted;
+	if (trust == ZNODE_AS_CREATED && node->kind == NODE_SCHEDULE && !only_readable)
+		return &doctor->facts.open_schedules;
+	if (readable)
+		return &doctor->facts.exposed;
+	if (trust == ZNODE_AS_CREATED)
+		return &doctor->facts.untrusted;
+	return NULL;
 }
 
 static void
 on_trust(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply, bool repeated)
 {
 	struct doctor *doctor = context;
-	const struct zkq *handle = doctor->call->handle;
-	const struct zk *zk = link_zk(handle->link);
-	const char *path = request->path + strlen(handle->chroot);
+	const char *path = request->path + strlen(doctor->call->handle->chroot);
 	struct node node;
 
-	if (!path_parse(doctor->facts.root, request->path, &node) || (reply->rc != RC_OK && reply->rc != RC_NOAUTH))
+	if (!path_parse(doctor->facts.root, request->path, &node))
 		return;
-	const enum znode_trust trust = reply->rc == RC_OK ? zk_trust_znode(zk, &node, reply) : ZNODE_UNTRUSTED;
-	const bool readable =
-	    reply->rc == RC_OK && trust_admits_others(&node, PERM_READ, zk_keys(zk), handle->auth, reply);
-	const bool only_readable =
-	    readable && !trust_admits_others(&node, PERM_CHANGE, zk_keys(zk), handle->auth, reply);
-	if (trust == ZNODE_UNTRUSTED)
+	if (reply->rc == RC_NOAUTH)
 		count_znode(doctor, &doctor->facts.untrusted, path);
-	else if (trust == ZNODE_AS_CREATED && node.kind == NODE_SCHEDULE && !only_readable)
-		count_znode(doctor, &doctor->facts.open_schedules, path);
-	else if (readable)
-		count_znode(doctor, &doctor->facts.exposed, path);
-	else if (trust == ZNODE_AS_CREATED)
-		count_znode(doctor, &doctor->facts.untrusted, path);
-	if (reply->rc == RC_OK && reply->stat.children > 0 && !is_always_listed(node.kind))
+	if (reply->rc != RC_OK)
+		return;
+
+	struct fact_znodes *znodes = classify_acl(doctor, &node, reply);
+	if (znodes)
+		count_znode(doctor, znodes, path);
+	if (reply->stat.children > 0 && !is_always_listed(node.kind))
 		fetch_child_acls(doctor, request->path, reply->stat.children);
 }
 
@@ -365,8 +417,9 @@ static void
 on_inbox_task(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply,
     bool repeated)
 {
-	json_t *queue = json_array_get(((struct doctor *)context)->facts.queues, arg);
-	const int64_t age_ms = ensemble_clock_now(((struct doctor *)context)->call->handle) - reply->stat.ctime_ms;
+	const struct doctor *doctor = context;
+	json_t *queue = json_array_get(doctor->facts.queues, arg);
+	const int64_t age_ms = ensemble_clock_now(doctor->call->handle) - reply->stat.ctime_ms;
 
 	if (reply->rc == RC_OK && age_ms > get_ms(queue, "inbox_age_seconds", 0))
 		put_ms(queue, "inbox_age_seconds", age_ms);
@@ -381,11 +434,12 @@ compare_names(const void *a, const void *b)
 static void
 on_inbox(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply, bool repeated)
 {
-	const size_t count = reply->rc == RC_OK ? (size_t)reply->child_count : 0;
-
-	if (count == 0)
+	if (reply->rc != RC_OK || reply->child_count == 0)
 		return;
-	const char **names = memcpy(xcalloc(count, sizeof *names), reply->children, count * sizeof *names);
+	const size_t count = (size_t)reply->child_count;
+	const char **names = xcalloc(count, sizeof *names);
+
+	memcpy(names, reply->children, count * sizeof *names);
 	qsort(names, count, sizeof *names, compare_names);
 	for (size_t i = 0; i < count && i < INBOX_SAMPLES; i++)
 		fetch(context, REQ_EXISTS, child_path(context, request->path, names[i]), on_inbox_task, arg);
@@ -462,9 +516,11 @@ read_server_clock(struct doctor *doctor)
 	const int64_t after_ms = link_wall_ms();
 	if (error != ZKQ_OK || reply.rc != RC_OK)
 		return error;
+
 	error = send_single(doctor->call, &(struct raw_request){ .kind = REQ_EXISTS, .path = path }, &reply, NULL);
 	if (error != ZKQ_OK)
 		return error;
+
 	doctor->facts.clock_known = reply.rc == RC_OK;
 	doctor->facts.clock_offset_ms = (before_ms + after_ms) / 2 - reply.stat.ctime_ms;
 	doctor->facts.clock_error_ms = (after_ms - before_ms + 1) / 2;
@@ -486,8 +542,13 @@ doctor_read_znodes(struct doctor *doctor)
 	for (size_t i = 0; i < json_array_size(facts->queues); i++)
 		fetch_queue(doctor, i);
 	int error = call_drain(doctor->call, 0);
-	if (error != ZKQ_OK || facts->dry_run || facts->limited || (error = read_server_clock(doctor)) != ZKQ_OK)
+	if (error != ZKQ_OK || facts->dry_run || facts->limited)
 		return error;
+
+	error = read_server_clock(doctor);
+	if (error != ZKQ_OK)
+		return error;
+
 	probe_permission(doctor, "create parts of the tree, as a dispatcher must", facts->root);
 	probe_permission(doctor, "assign tasks, as a dispatcher must", join(doctor, facts->root, "/assign"));
 	probe_permission(doctor, "register, as a worker must", join(doctor, facts->root, "/workers"));
