@@ -221,6 +221,21 @@ START_TEST(schedules_with_one_cause_are_one_problem_until_it_is_dismissed)
 }
 END_TEST
 
+START_TEST(a_damaged_table_has_a_failure_without_a_time)
+{
+	start_daemons();
+	ck_assert_int_eq(invoke("schedule.set", "{'name':'a','times':'@every 1h','task':{'argv':['true']}}"), ZKQ_OK);
+	struct rec_run run = { .id = "default.0.000000000001", .state = STATE_FAILED, .open = true };
+	const struct node node = node_schedule(NODE_CURSOR, "default", "a");
+
+	make_record(&node,
+	    &(struct record){ .kind = REC_CURSOR,
+		.cursor = { .at_ms = link_wall_ms(), .times = "@every 1h", .runs = &run, .run_count = 1 } });
+	make_result(1, "a", STATE_FAILED, 1);
+	ck_assert_str_eq(problems(), "ScheduleFailed:a");
+}
+END_TEST
+
 START_TEST(brief_schedules)
 {
 	make_schedule("a", "dd");
@@ -306,5 +321,5 @@ main(void)
 	return RUN_TESTS("view", daemons_are_missing, waiting_tasks_add_up, a_pause_is_forgotten_if_it_has_no_end,
 	    every_setting_can_be_undone, schedules_are_judged_by_their_last_runs,
 	    schedules_with_one_cause_are_one_problem_until_it_is_dismissed, brief_schedules, future_runs_are_series,
-	    brief_workers, lists_in_pages_and_with_a_bounded_search);
+	    a_damaged_table_has_a_failure_without_a_time, brief_workers, lists_in_pages_and_with_a_bounded_search);
 }

@@ -181,7 +181,7 @@ static void
 count_failures(struct arena *arena, struct schedule_facts *facts, const json_t *schedule, bool failed)
 {
 	EACH_ITEM (run, json_object_get(schedule, "open_failures")) {
-		const char *at = get_string(run, "at"); /* in the zone of the schedule */
+		const char *at = get_string(run, "at"); /* in the zone of the schedule; NULL in a damaged table */
 		const bool dated = has_string(run, "trigger", "dated");
 
 		if (is_failed(run) != failed)
@@ -189,11 +189,11 @@ count_failures(struct arena *arena, struct schedule_facts *facts, const json_t *
 		facts->dated |= dated;
 		facts->since_ms = get_time(run, dated ? "ended" : "at");
 		facts->runs++;
-		if (facts->runs <= TIMES_SHOWN)
+		if (at && facts->runs <= TIMES_SHOWN)
 			facts->times = append_time(arena, facts->times, at);
 	}
 
-	if (facts->runs > TIMES_SHOWN)
+	if (facts->times && facts->runs > TIMES_SHOWN)
 		facts->times = arena_printf(arena, "%s and earlier", facts->times);
 }
 
