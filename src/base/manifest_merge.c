@@ -18,6 +18,7 @@
 struct merged_entry {
 	struct manifest_entry entry;
 	int source;
+	int64_t submitted_ms;
 	UT_hash_handle hh;
 };
 
@@ -48,6 +49,7 @@ add_entry(struct manifest_merge *merge, const struct manifest_entry *entry, int 
 
 	manifest_add(&copy, entry);
 	merged->source = source;
+	merged->submitted_ms = merge->submitted_ms;
 	HASH_ADD_KEYPTR(hh, merge->entries, merged->entry.path, strlen(merged->entry.path), merged);
 	merge->count++;
 	merge->bytes += entry->size;
@@ -155,13 +157,24 @@ manifest_merge_find(const struct manifest_merge *merge, const char *path, int *s
 	return merged ? &merged->entry : NULL;
 }
 
+static enum entry_order
+order_new_entry(const struct manifest_merge *merge, const struct manifest_entry *entry,
+    const struct merged_entry *known)
+{
+	if (!known)
+		return ORDER_NEWER;
+	if (!entry->history && !known->entry.history && !manifest_same(entry, &known->entry))
+		return merge->submitted_ms < known->submitted_ms ? ORDER_OLDER : ORDER_NEWER;
+	return manifest_merge_order(entry, &known->entry);
+}
+
 bool
 manifest_merge_add(struct manifest_merge *merge, const struct manifest *tree, int source,
     struct manifest_report *report)
 {
 	EACH_ENTRY (entry, tree) {
 		struct merged_entry *known = find_entry(merge, entry->path, strlen(entry->path));
-		const enum entry_order order = known ? manifest_merge_order(entry, &known->entry) : ORDER_NEWER;
+		const enum entry_order order = order_new_entry(merge, entry, known);
 
 		if (order == ORDER_CONFLICT)
 			return fail_conflict(merge, known, source, report);

@@ -5,7 +5,8 @@
  * An entry has a history if a task has changed its path. The history begins with a mark for its base, the version that
  * the user has sent, and has a further mark for each of those tasks. An entry supersedes another if its history
  * continues the other's, as when its task has received that version, or the other task has left the path alone.
- * Two entries conflict if they differ and neither supersedes the other.
+ * Two entries conflict if they differ and neither supersedes the other. If neither has a history, the user has sent
+ * two versions, as in a correction, and the one that was submitted later wins.
  *
  * The functions may be called from any thread. Those with a report behave as in manifest.h.
  */
@@ -17,6 +18,7 @@
 
 /* Initialize it with zeros. */
 struct manifest_merge {
+	int64_t submitted_ms;         /* when the next source was submitted; the caller may set it before each one */
 	struct merged_entry *entries; /* private */
 	size_t count;                 /* the number of distinct paths */
 	uint64_t bytes;               /* the total size of the files */

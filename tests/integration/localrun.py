@@ -323,9 +323,9 @@ class Step:
             if old.type != "file" or not old.value or getattr(found.get(name), "type", None) == "file":
                 continue
             deleters = [left for sent, left in self.members if name in sent and getattr(left.get(name), "type", None) != "file"]
-            if all(any(entry[:2] == old[:2] for entry in find_changes(self.before, left).values() if entry) for left in deleters):
-                if not any(entry[:2] == old[:2] for entry in found.values()):
-                    raise Wrong("the only copy of a file was deleted", name)
+            moved = [any(entry and entry[:2] == old[:2] for entry in find_changes(self.before, left).values()) for left in deleters]
+            if moved and all(moved) and not any(entry[:2] == old[:2] for entry in found.values()):
+                raise Wrong("the only copy of a file was deleted", name)
 
     def find_bad_link(self, changes, left):
         for name, entry in changes.items():

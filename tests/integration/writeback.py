@@ -261,6 +261,12 @@ class WriteBack(unittest.TestCase):
         self.assertEqual(sorted(os.listdir(client.path("out"))), ["inner", "x"], messages)
         self.assertEqual([name for name in links if "the link " + name not in messages], ["out/inner"])
 
+    def test_link_does_not_lead_through_one_that_stays(self):
+        client = self.new_client()
+        os.symlink("/etc", client.path("etc"))
+        self.run_forged(client, ["--send=.", "--return=."], [deleted("etc").replace(" c ", " - "), link("x", "etc/passwd")], 125)
+        self.assertEqual(os.listdir(client.directory), ["etc"])
+
     def test_replaced_file_is_not_more_readable(self):
         conditions.require_other_users(54001)
         client = self.new_client("private", "group", "listed")
@@ -399,9 +405,27 @@ stages:
         client.write("sub/p.yaml", "send: d\nreturn: d\nshell: mv d/f d/g; test -e %s\n" % fixed)
         client.write("sub/q.yaml", "send: d\nstages: {a: {shell: touch d/f, return: d}, b: {receive: a, shell: ls d >out, return: out}}")
         before = read_files(client.directory)
-        self.assertIn("cd sub", client.zkq("run", "sub/p.yaml", code=125).stderr)
+        self.assertIn("cd " + client.path("sub"), client.zkq("run", "sub/p.yaml", code=125).stderr)
         client.zkq("submit", "-w", "sub/p.yaml", code=1)
         pathlib.Path(fixed).touch()
         self.assertIn("was sent from the directory of the YAML file", client.zkq("retry", "-f", "last", code=125).stderr)
         self.assertNotIn("warning", client.zkq("run", "sub/q.yaml").stderr)
         self.assertEqual(read_files(client.directory), {**before, "out": "f\n"})
+
+    def test_task_continues_the_work_of_another(self):
+        client = self.new_client("data", "source")
+        client.zkq("run", "--send=.", "--return=.", "--shell", "printf 1 >>data")
+        client.write("source", "edited")
+        client.zkq("run", "--receive=last", "--return=.", "--shell", "printf 2 >>data")
+        self.assertEqual(read_files(client.directory), {"data": "data12", "source": "edited"})
+
+    def test_later_version_of_an_input_wins(self):
+        """Each member returns all of the input, and the kept ones have it without the correction."""
+        for broken in "in/1", "in/3":
+            client = self.new_client("in/1", "in/2", "in/3")
+            client.write(broken, "")
+            client.zkq("run", "--array=1-3", "--send=in", "--return=in", "test", "-s", "in/{}", code=1)
+            client.write(broken, "corrected")
+            job = client.zkq("retry", "--reread", "--keep-results", "--wait", "last").stdout.strip()
+            client.zkq("get", "--directory=got", job)
+            self.assertEqual([client.read("got/" + broken), client.zkq("run", "--receive", job, "cat", broken).stdout], ["corrected"] * 2)

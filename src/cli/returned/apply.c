@@ -496,14 +496,20 @@ sync_parent(struct work *work, const struct change *change)
 	close_if_open(parent);
 }
 
+/* A new directory cannot wait, because files are renamed into it. */
+static bool
+comes_last(const struct change *change)
+{
+	return change_is_deletion(change) && change->entry->type != ENTRY_DIRECTORY;
+}
+
 static void
 apply_all(struct work *work)
 {
 	struct change *changes = work->delivery->changes;
 
 	EACH_CHANGE (change, work->delivery)
-		if (change->decision == DECISION_TOUCH ||
-		    (change->decision == DECISION_WRITE && change->local.type != ENTRY_DIRECTORY))
+		if (change->decision == DECISION_TOUCH || (changes_parent(change) && !comes_last(change)))
 			apply_change(work, change);
 	EACH_CHANGE (change, work->delivery)
 		if (work->has_deletions && change->is_done && change->decision == DECISION_WRITE)
@@ -513,8 +519,7 @@ apply_all(struct work *work)
 	EACH_CHANGE (change, work->delivery)
 		is_complete &= change->decision != DECISION_CONFLICT;
 	for (size_t i = work->delivery->returned.count; is_complete && i-- > 0;)
-		if (changes_parent(&changes[i]) &&
-		    (changes[i].decision == DECISION_DELETE || changes[i].local.type == ENTRY_DIRECTORY))
+		if (comes_last(&changes[i]))
 			apply_change(work, &changes[i]);
 }
 

@@ -50,8 +50,9 @@ struct delivery {
 	/* Otherwise: */
 	struct manifest sent;
 	const json_t *excludes, *shared; /* the arrays of --exclude and --share, or NULL */
-	bool has_received;               /* the task has received the files of others */
-	bool lacks_output;               /* not all of its output has reached the user */
+	bool has_own_bases; /* no other job has given it files, whose changes may have been written back already */
+	bool has_received;  /* the task has received the files of others */
+	bool lacks_output;  /* not all of its output has reached the user */
 
 	/* Returns whether this process has created a directory or, with is_foreign, a file. */
 	bool (*has_created)(const char *path);

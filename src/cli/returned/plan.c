@@ -254,11 +254,11 @@ may_replace(const struct delivery *delivery, const struct versions *versions)
  * whether a sent file has changed since. Other files were never read, so their ctime has to show it.
  */
 static bool
-is_outdated(const struct change *change, const struct manifest_entry *local)
+is_outdated(const struct delivery *delivery, const struct change *change, const struct manifest_entry *local)
 {
 	if (local->type == ENTRY_DELETED || local->type == ENTRY_DIRECTORY)
 		return false;
-	if (history_has_base(change->entry))
+	if (delivery->has_own_bases && history_has_base(change->entry))
 		return !history_is_based_on(change->entry, local);
 	return change->submitted && compare_times(change->seen.st_ctim, *change->submitted) > 0;
 }
@@ -298,7 +298,7 @@ compare(const struct delivery *delivery, struct change *change)
 	const int error = has_parent && !read_local(delivery, change, parent, &local) ? errno : 0;
 
 	versions.is_untouched = snapshot_matches(path, &change->seen, &local);
-	versions.is_outdated = is_outdated(change, &local);
+	versions.is_outdated = is_outdated(delivery, change, &local);
 	change->decision = delivery->is_download ? rule_download(&versions, may_replace(delivery, &versions))
 						 : rule_write_back(&versions);
 	if (change->decision == DECISION_KEEP && is_received_deletion(delivery, &versions))
@@ -455,11 +455,15 @@ will_all_arrive(const struct delivery *delivery)
 	return true;
 }
 
-/* The task may have moved the contents of a deleted file to any other, so the local one may be the only copy. */
-static void
+/*
+ * The task may have moved the contents of a deleted file to any other, so the local one may be the only copy. Returns
+ * whether it has withdrawn a deletion.
+ */
+static bool
 protect_only_copies(struct delivery *delivery)
 {
 	const bool is_complete = will_all_arrive(delivery);
+	bool has_withdrawn = false;
 
 	EACH_CHANGE (change, delivery) {
 		const struct manifest_entry *entry = change->entry;
@@ -472,10 +476,14 @@ protect_only_copies(struct delivery *delivery)
 			change->decision = DECISION_NO_DIRECTORY;
 		else if (!is_complete || !(entry->flags & ENTRY_COMPLETE))
 			change->decision = DECISION_INCOMPLETE;
+		else
+			continue;
+		has_withdrawn = true;
 		/* The file that stays is in the way of its successor. */
-		if (!is_effective(change) && entry->type != ENTRY_DELETED)
+		if (entry->type != ENTRY_DELETED)
 			change->decision = DECISION_OBSTACLE;
 	}
+	return has_withdrawn;
 }
 
 struct emptying {
@@ -573,8 +581,9 @@ delivery_plan(struct delivery *delivery)
 	}
 	limit_links(delivery);
 	limit_hard_links(delivery);
-	if (!delivery->is_download)
-		protect_only_copies(delivery);
+	/* A link that stays changes where others lead. */
+	while (!delivery->is_download && protect_only_copies(delivery))
+		limit_links(delivery);
 	limit_deletions(delivery);
 	return 0;
 }

@@ -34,7 +34,8 @@
 struct kept_member {
 	UT_hash_handle hh;
 	char mark[HISTORY_MARK_LEN + 1];
-	struct timespec submitted; /* zeros if that is unknown, so that every file counts as changed since */
+	struct timespec submitted;
+	bool is_corrected; /* see returned_keep() */
 };
 
 static struct {
@@ -43,6 +44,7 @@ static struct {
 	struct kept_member *kept;     /* by mark */
 	json_t *own_files;          /* the array of the tasks that have "send_each", until those are among the inputs */
 	bool receives_from_outside; /* a task receives files from one that is not part of its job */
+	bool has_foreign_sender;    /* such a task was not submitted from this directory */
 	json_t *files;              /* see find_files() */
 	json_t *created;            /* the set of the paths for delivery.has_created */
 	/* For returned_finish(): */
@@ -170,7 +172,7 @@ print_problem(const struct delivery *delivery, const struct change *change)
 		[DECISION_LINK_UNREQUESTED] = "would lead to a file that was not requested",
 		[DECISION_THROUGH_LINK] = "is below a symbolic link, through which nothing is deleted",
 		[DECISION_INPUT] =
-		    "differs from the input file that the task has returned unchanged, which replaces it only if --return is exactly its name",
+		    "differs from an input file that the task has returned unchanged; to get that version, move yours away, or give its exact name to --return",
 		[DECISION_NO_DIRECTORY] = "stays, because --return names no directory above it",
 		[DECISION_RECEIVER] = "stays, because a task that receives files deletes no local ones",
 		[DECISION_INCOMPLETE] =
@@ -394,13 +396,29 @@ find_files(const json_t *task)
 	return found;
 }
 
+/* Records the tasks outside its job from which a task receives files. Returns whether there are any. */
+static bool
+add_senders(const json_t *task, const char *field)
+{
+	EACH_ITEM (item, json_object_get(task, field)) {
+		const char *text = json_is_string(item) ? json_string_value(item) : "";
+		char *id = xstrndup(text, strcspn(text, "/["));
+
+		state.receives_from_outside = true;
+		state.has_foreign_sender |= permit_get_start(id).tv_sec == 0;
+		free(id);
+	}
+	return get_element(task, field, 0) != NULL;
+}
+
 json_t *
 returned_expect(const json_t *task, const json_t *shared)
 {
 	json_t *files = find_files(get_bool(task, "job_files") ? shared : task);
-	const bool receives_from_outside = get_element(task, "receive", 0) || get_element(task, "receive_each", 0);
+	bool receives = json_object_get(task, "receive_stages") != NULL;
 
-	state.receives_from_outside |= receives_from_outside;
+	receives |= add_senders(task, "receive");
+	receives |= add_senders(task, "receive_each");
 	if (!state.own_files)
 		state.own_files = json_array();
 	add_value(state.own_files, copy_members(json_object(), task, "send_each send_each_base64"));
@@ -419,31 +437,52 @@ returned_expect(const json_t *task, const json_t *shared)
 		free(pattern);
 	}
 	put_value(expected, "files", json_incref(files));
-	put_bool(expected, "receives", receives_from_outside || json_object_get(task, "receive_stages"));
+	put_bool(expected, "receives", receives);
 	return expected;
 }
 
 void
-returned_keep(const json_t *ended, const char *first_id)
+returned_keep(const json_t *ended, bool is_corrected)
 {
 	struct kept_member *member = xcalloc(1, sizeof *member);
 
 	history_mark_task(get_string_or(ended, "id", ""), member->mark);
 	member->submitted = permit_get_start(get_string(ended, "job_id"));
+	/* For a scheduled run, or a retry from another client, only the clock of the cluster is left. */
 	if (member->submitted.tv_sec == 0)
-		member->submitted = permit_get_start(first_id);
+		member->submitted.tv_sec = get_time(ended, "submitted") / 1000;
+	member->is_corrected = is_corrected;
 	HASH_ADD_STR(state.kept, mark, member);
 }
 
-/* A stage that has run again can pass on what a kept one has made. */
-static const struct timespec *
-find_earlier_submission(const struct manifest_entry *entry)
+static const struct kept_member *
+find_kept(const char *mark)
 {
-	const char *mark = history_get_last_mark(entry);
 	struct kept_member *member;
 
 	HASH_FIND_STR(state.kept, mark, member);
-	return member ? &member->submitted : NULL;
+	return member;
+}
+
+/* Finds the entries that an earlier try has made. A stage that has run again can pass those on, too. */
+static void
+mark_kept_entries(struct delivery *delivery)
+{
+	char mark[HISTORY_MARK_LEN + 1];
+
+	history_mark_task(get_string_or(delivery->ended, "id", ""), mark);
+	const struct kept_member *sender = find_kept(mark);
+
+	EACH_ENTRY (entry, &delivery->returned) {
+		const struct kept_member *maker = sender ? sender : find_kept(history_get_last_mark(entry));
+
+		if (!maker)
+			continue;
+		delivery->changes[entry - delivery->returned.entries].submitted = &maker->submitted;
+		/* The correction may be older than this file, which must not hide it from make. */
+		if (maker->is_corrected && entry->history && compare_times(entry->mtime, maker->submitted) > 0)
+			entry->mtime = maker->submitted;
+	}
 }
 
 /* An excluded path is written only if a pattern that is itself excluded, such as build/app or *.o, asks for it. */
@@ -532,8 +571,8 @@ order_change(struct change *change)
 static void
 prepare_changes(struct delivery *delivery)
 {
+	mark_kept_entries(delivery);
 	EACH_CHANGE (change, delivery) {
-		change->submitted = find_earlier_submission(change->entry);
 		if (change->entry->type != ENTRY_DELETED && is_skipped(delivery, change->entry->path)) {
 			change->decision = DECISION_SKIP;
 			change->is_decided = true;
@@ -623,7 +662,8 @@ returned_write_back(const json_t *ended, const json_t *expected, const struct wr
 		.is_download = is_foreign,
 		.is_foreign = is_foreign,
 		.ended = ended,
-		.is_from_here = !is_foreign && !state.receives_from_outside,
+		.is_from_here = !is_foreign && !state.has_foreign_sender,
+		.has_own_bases = !state.receives_from_outside,
 		.has_received = get_bool(expected, "receives"),
 		.lacks_output = options->lacks_output };
 
@@ -726,6 +766,7 @@ returned_finish(const char *queue)
 
 	state.deleted = 0;
 	state.receives_from_outside = false;
+	state.has_foreign_sender = false;
 	path_list_clear(&state.skipped);
 	json_object_clear(state.patterns);
 	json_object_clear(state.sent);
@@ -747,6 +788,7 @@ returned_merge(const json_t *ended)
 	struct manifest_report report = { 0 };
 	struct manifest returned = { 0 };
 
+	state.chosen.submitted_ms = get_time(ended, "submitted");
 	/* returned_download() reports a result that cannot be read. */
 	if (!ended)
 		manifest_merge_finish(&state.chosen, &report);

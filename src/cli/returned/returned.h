@@ -30,8 +30,11 @@ struct write_back {
  * the task returns nothing, or only to later stages.
  */
 json_t *returned_expect(const json_t *task, const json_t *shared);
-/* Records that a retry keeps the result of a member. first_id is that of the first try. Call this before write-back. */
-void returned_keep(const json_t *ended, const char *first_id);
+/*
+ * Records that a retry keeps the result of a member; call this before the write-back. is_corrected says that the member
+ * may have had other files than the definition has now.
+ */
+void returned_keep(const json_t *ended, bool is_corrected);
 /*
  * Applies what a successful task has changed. expected is from returned_expect(). If spares_inputs forbids one of the
  * changes, applies none and returns RETURNED_POSTPONED. If the result cannot be read, prints an error and returns

@@ -379,6 +379,20 @@ follow_begin(const char *id, const char *noun, const struct follow_options *opti
 }
 
 /* Cancelling mirrors a local command, which would die of SIGPIPE at this point, as yes(1) does in "yes | head". */
+static void
+on_late_signal(int signal_number)
+{
+	if (state.interrupted)
+		_exit(EXIT_SIGNAL + signal_number);
+	state.interrupted = signal_number;
+}
+
+void
+follow_record_signals(void)
+{
+	catch_signals(on_late_signal, on_alarm);
+}
+
 void
 follow_check_reader(void)
 {

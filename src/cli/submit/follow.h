@@ -58,6 +58,8 @@ void follow_defer_signals(const char *noun);
 
 /* Installs the signal handlers. noun is "task" or "job", and must stay valid. */
 void follow_begin(const char *id, const char *noun, const struct follow_options *options, const json_t *task);
+/* For work after the end of the job: the first signal then only sets follow_interrupted(). */
+void follow_record_signals(void);
 /* If standard output has lost its reader, cancels the task or job as its owner, and otherwise exits. */
 void follow_check_reader(void);
 /* Returns the signal that caused the task or job to be cancelled, or 0. */

@@ -52,7 +52,7 @@ static struct {
 	bool has_removed_results;      /* retention has removed results of the job that a retry continues */
 	bool lacks_files;              /* the files of a successful member cannot be read */
 	bool lacks_output;             /* likewise its output */
-	const char *first_id;          /* in a retry, the id of the first try */
+	bool has_kept_results;         /* a retry keeps the results of members that had another definition */
 	json_t *repeated;              /* in a retry, the set of the numbers of the members that run again */
 	json_t *declared;              /* from follow_job_declare(), or NULL */
 	json_t *shown_below;           /* by list of predecessors: the number below which all of them have been shown */
@@ -294,29 +294,43 @@ receive_files(const json_t *member, bool has_succeeded)
 		json_object_set_nocheck(state.received, json_string_value(name), json_true());
 }
 
+static void
+write_postponed(void)
+{
+	const size_t files_before = json_object_size(state.received);
+
+	follow_record_signals();
+	EACH_ITEM (member, state.postponed) {
+		if (follow_interrupted())
+			state.incomplete++;
+		else
+			receive_files(member, true);
+	}
+	if (state.incomplete && json_object_size(state.received) > files_before)
+		cli_message("the input of the job has changed here, so a new run would process some files twice; "
+			    "'zkq get --directory=DIR %s' fetches all results",
+		    state.id);
+}
+
 /* If results are missing, the user has to submit the job again, and needs all of the original input for that. */
 static void
 receive_postponed(void)
 {
 	const bool is_done = has_string(state.job, "state", "done");
 	const size_t count = json_array_size(state.postponed);
-	size_t written = 0;
 
-	if (is_done && !state.lacks_files) {
-		while (written < count && !follow_interrupted())
-			receive_files(json_array_get(state.postponed, written++), true);
-	}
-	if (written == count)
+	if (count == 0)
 		return;
+	if (is_done && !state.lacks_files && !follow_interrupted()) {
+		write_postponed();
+		return;
+	}
 	cli_message(
 	    "the files of %zu successful member%s were not written, because they would change the input of the job; "
 	    "they wait in the cluster, and can expire; 'zkq get --directory=DIR %s' fetches them",
-	    count - written, plural((long long)(count - written)), state.id);
+	    count, plural((long long)count), state.id);
 	if (state.job && !is_done)
 		cli_message("they are written here when a retry with --follow completes the job");
-	else if (written > 0)
-		cli_message("the others were written, so do not repeat the job; 'zkq get --force %s' writes the rest",
-		    state.id);
 }
 
 /* Returns whether a member belongs to this try of the job, and has not been shown. */
@@ -439,7 +453,7 @@ add_earlier_member(const json_t *member)
 	}
 	if (get_bool(state.repeated, number))
 		return 0;
-	returned_keep(member, state.first_id);
+	returned_keep(member, state.has_kept_results);
 	/* Without a store, a large job keeps only its last stages. */
 	if (!known) {
 		if (get_count(member, "files_bytes") == 0)
@@ -523,7 +537,7 @@ read_stored_job(const json_t *job)
 	int64_t count;
 
 	state.shared = json_object_get(job, "shared");
-	state.first_id = get_string_or(json_object_get(state.options->stored, "lineage"), "first_try", old_id);
+	state.has_kept_results = json_object_get(json_object_get(job, "lineage"), "kept") != NULL;
 	state.repeated = json_object();
 	int code = expand_stages(json_object_get(job, "stages"), on_repeated_member);
 	if (code || !old_id || !declared_has_patterns(job) ||

@@ -30,6 +30,7 @@ struct source {
 		SOURCE_DONE,
 	} state;
 	/* From the result, if it could be read: */
+	int64_t submitted_ms;
 	uint32_t attempt;
 	char worker[WORKER_NAME_MAX + 1];
 	uint64_t bytes; /* size of the returned files; 0 = none */
