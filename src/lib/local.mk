@@ -78,10 +78,13 @@ libclient_a_SOURCES = \
 	%D%/methods/output/lines.c %D%/methods/output/lines.h \
 	%D%/methods/output/output.c \
 	%D%/methods/output/returned.c %D%/methods/output/returned.h \
+	%D%/methods/retry/actions.c %D%/methods/retry/actions.h \
+	%D%/methods/retry/changed.c %D%/methods/retry/changed.h \
 	%D%/methods/retry/correction.c %D%/methods/retry/correction.h \
 	%D%/methods/retry/job.c %D%/methods/retry/job.h \
 	%D%/methods/retry/lost_files.c %D%/methods/retry/lost_files.h \
 	%D%/methods/retry/order.c %D%/methods/retry/order.h \
+	%D%/methods/retry/rebuild.c %D%/methods/retry/rebuild.h \
 	%D%/methods/retry/retry_set.c %D%/methods/retry/retry_set.h \
 	%D%/methods/retry/selection.c %D%/methods/retry/selection.h \
 	%D%/methods/retry/tasks.c \

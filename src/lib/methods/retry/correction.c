@@ -1,11 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * correction.c: finds the new definition of a retry, and applies the options of this retry and of earlier ones.
+ *
+ * The lineage of a task or job keeps what a later retry needs to repeat the user's choices:
+ *
+ *     "options"      the options with which a job was submitted; they lie below those of a new definition
+ *     "corrections"  the "changes" of all retries so far, without their files; they lie above any definition
+ *     "local"        where the client has read the standard input and the variables in "corrections"
+ *     "origin"       where the client has read the definition
+ *
+ * A stored definition already includes all "corrections", so it only gets the changes of this request. A whole new
+ * definition includes none, and gets them all. In both cases, the options to apply are called the layer.
+ *
+ * One request can correct many tasks. Its values are therefore copied before they are modified.
  */
 #include "config.h"
 
 #include "lib/methods/retry/correction.h"
 
+#include <assert.h>
 #include <string.h>
 
 #include "codec/json.h"
@@ -20,6 +33,21 @@
 /* What the members of a run get from their job. */
 #define RUN_FIELDS "schedule scheduled_time date time_of_day missed"
 
+/* An item is shortened after a whole character, so one that is this close to ITEM_BYTES may be incomplete. */
+#define ITEM_MARGIN_BYTES 8
+
+/* ---- the request ---- */
+
+static bool
+is_changeable(const char *field)
+{
+	const struct field_rules *rules = definition_find_field(field);
+
+	if (!rules)
+		return strcmp(field, "files") == 0;
+	return !rules->fixed;
+}
+
 static int
 check_changes(struct zkq_call *call, json_t *changes)
 {
@@ -27,9 +55,7 @@ check_changes(struct zkq_call *call, json_t *changes)
 	json_t *value;
 
 	json_object_foreach (changes, key, value) {
-		const struct field_rules *rules = definition_find_field(key);
-
-		if (rules ? rules->fixed : strcmp(key, "files") != 0)
+		if (!is_changeable(key))
 			return submit_reject(call,
 			    arena_printf(&call->arena, "%s: a retry cannot change this; submit a new task instead",
 				key));
@@ -41,20 +67,23 @@ int
 correction_check(struct zkq_call *call)
 {
 	const json_t *request = call->request;
+	json_t *definitions = json_object_get(request, "definitions");
 	const char *key;
 	json_t *value;
 
 	if (get_bool(request, "keep_results") && get_bool(request, "rerun_changed"))
 		return call_fail(call, ZKQ_EINVAL, "keep_results: cannot be combined with rerun_changed");
-	json_object_foreach (json_object_get(request, "definitions"), key, value)
+
+	json_object_foreach (definitions, key, value)
 		if (!json_is_object(value))
 			return call_fail(call, ZKQ_EINVAL, "definitions: each member must be an object");
+
 	json_object_foreach (json_object_get(request, "corrections"), key, value) {
-		if (!json_is_object(value) || !json_object_get(json_object_get(request, "definitions"), key))
+		if (!json_is_object(value) || !json_object_get(definitions, key))
 			return call_fail(call, ZKQ_EINVAL,
 			    "corrections: each member must be an object, for an id in definitions");
-		const int error = check_changes(call, value);
 
+		const int error = check_changes(call, value);
 		if (error != ZKQ_OK)
 			return error;
 	}
@@ -67,14 +96,18 @@ correction_affects_results(const struct zkq_call *call)
 	const char *key;
 	json_t *value;
 
-	json_object_foreach (json_object_get(call->request, "changes"), key, value)
-		if (!definition_find_field(key) || !definition_find_field(key)->neutral)
+	json_object_foreach (json_object_get(call->request, "changes"), key, value) {
+		const struct field_rules *rules = definition_find_field(key);
+
+		if (!rules || !rules->neutral)
 			return true;
+	}
 	return false;
 }
 
 /* ---- the whole definition ---- */
 
+/* Returns the borrowed definition that the request gives for this task or job, or NULL. */
 static json_t *
 find_given(const struct zkq_call *call, const struct retry_task *old)
 {
@@ -94,33 +127,45 @@ correction_is_whole(const struct zkq_call *call, const struct retry_task *old)
 	return find_given(call, old) || get_bool(call->request, "reread") || is_done_run;
 }
 
+bool
+correction_exists(const struct zkq_call *call, const struct retry_task *old)
+{
+	const bool has_changes = json_object_size(json_object_get(call->request, "changes")) > 0;
+
+	return correction_is_whole(call, old) || (old->named && has_changes);
+}
+
 /* Sets *definition to the present task or job of the schedule, with the arguments that a manual run has added. */
 static int
 read_schedule(struct zkq_call *call, const struct retry_task *old, json_t *lineage, json_t **definition)
 {
-	const char *name = old->result.schedule, *kind = old->result.job ? "job" : "task";
+	const char *name = old->result.schedule;
+	const char *kind = old->result.job ? "job" : "task";
 
 	if (!name || !worker_name_ok(name))
 		return call_fail(call, ZKQ_EINVAL,
 		    "reread: it is not the run of a schedule; retry it separately, or give its new definition");
+
 	const struct zk_reply *znode = call_get(call, node_schedule(NODE_SCHEDULE, old->id.queue, name), REC_BYTES);
 	int error = call_await(call);
 
 	if (error != ZKQ_OK)
 		return error;
-	json_auto_t *record = znode->rc != RC_OK
-	    ? NULL
-	    : parse_json_bytes(znode->record.bytes.data, znode->record.bytes.len, JSON_ALLOW_NUL, NULL);
 
+	json_auto_t *record = NULL;
+	if (znode->rc == RC_OK)
+		record = parse_json_bytes(znode->record.bytes.data, znode->record.bytes.len, JSON_ALLOW_NUL, NULL);
 	if (!record || get_bool(record, "removed"))
 		return call_fail(call, ZKQ_EINVAL, "its schedule %s no longer exists, so there is no new definition",
 		    name);
 	if (!json_is_object(json_object_get(record, kind)))
 		return call_fail(call, ZKQ_EINVAL,
 		    "its schedule %s no longer starts a %s; use 'zkq cron run --date' for a new run", name, kind);
-	*definition = json_incref(json_object_get(record, kind));
-	json_t *task = old->result.job ? json_object_get(get_element(*definition, "stages", 0), "task") : *definition;
 
+	*definition = json_incref(json_object_get(record, kind));
+	json_t *task = *definition;
+	if (old->result.job)
+		task = json_object_get(get_element(*definition, "stages", 0), "task");
 	return merge_run_arguments(call, name, task, json_object_get(lineage, "args"));
 }
 
@@ -129,16 +174,20 @@ static int
 read_given(struct zkq_call *call, const struct retry_task *old, json_t *lineage, json_t **definition)
 {
 	json_t *given = find_given(call, old);
+	const bool was_job = old->result.job != NULL;
+	const bool is_job = json_object_get(given, "tasks") || json_object_get(given, "stages");
 
+	assert(given);
 	/* The run does not record which of its fields the schedule has added to the file. */
 	if (old->result.schedule)
 		return call_fail(call, ZKQ_EINVAL,
 		    "it is a run of the schedule %s, whose own settings would be lost; correct the schedule with "
 		    "'zkq cron set' or 'zkq cron apply', and then use:\n  zkq retry --reread %s",
 		    old->result.schedule, old->name);
-	if (!old->result.job != !(json_object_get(given, "tasks") || json_object_get(given, "stages")))
+	if (was_job != is_job)
 		return call_fail(call, ZKQ_EINVAL, "it is a %s, but the new definition is not; submit that instead",
-		    old->result.job ? "job" : "single task");
+		    was_job ? "job" : "single task");
+
 	*definition = xcheck(json_copy(given));
 	json_object_del(lineage, "origin");
 	copy_members(lineage, json_object_get(given, "lineage"), "origin options");
@@ -158,15 +207,36 @@ is_of_files(const struct field_rules *rules)
 static void
 remove_withdrawn_variables(const json_t *earlier, json_t *changes)
 {
-	json_t *later = json_object_get(changes, "override_env"), *value;
+	json_t *later = json_object_get(changes, "override_env");
+	json_t *value;
 	const char *name;
 
 	if (!json_is_object(later))
 		return;
+
 	later = put_value(changes, "override_env", json_copy(later));
 	json_object_foreach (json_object_get(earlier, "override_env"), name, value)
 		if (!json_object_get(later, name) && !json_object_get(json_object_get(changes, "env"), name))
 			put_value(later, name, json_null());
+}
+
+/* Replaces a member of the lineage by an object, or removes it if that is empty. */
+static void
+record_unless_empty(json_t *lineage, const char *key, json_t *object)
+{
+	json_object_del(lineage, key);
+	if (json_object_size(object) > 0)
+		json_object_set(lineage, key, object);
+}
+
+/* Adds the members of the object holder[key], if there is one. */
+static void
+add_members_of(json_t *to, const json_t *holder, const char *key)
+{
+	json_t *from = json_object_get(holder, key);
+
+	if (json_is_object(from))
+		json_object_update(to, from);
 }
 
 /* Records where the client has read the changes. */
@@ -175,13 +245,11 @@ record_local(const json_t *request, json_t *lineage)
 {
 	json_auto_t *local = json_object();
 
-	json_object_update(local, json_object_get(lineage, "local"));
+	add_members_of(local, lineage, "local");
 	if (inputs_include(json_object_get(request, "changes"), INPUT_STDIN))
 		json_object_del(local, "stdin");
-	json_object_update(local, json_object_get(request, "local"));
-	json_object_del(lineage, "local");
-	if (json_object_size(local))
-		json_object_set(lineage, "local", local);
+	add_members_of(local, request, "local");
+	record_unless_empty(lineage, "local", local);
 }
 
 /* Removes the earlier corrections. The source of their input and variables stays while the replacement has these. */
@@ -197,54 +265,73 @@ remove_corrections(json_t *lineage, const json_t *replacement)
 		copy_members(local, json_object_get(lineage, "local"), "stdin");
 	if (json_object_get(replacement, "override_env"))
 		copy_members(local, json_object_get(lineage, "local"), "env-file");
-	delete_members(lineage, "corrections local");
-	if (json_object_size(local))
-		json_object_set(lineage, "local", local);
+
+	json_object_del(lineage, "corrections");
+	record_unless_empty(lineage, "local", local);
 }
 
 /*
- * Adds the changes of the request to the corrections in the lineage. Sets *layer to what the definition still lacks:
- * all corrections for a new one, and otherwise the changes.
+ * Returns a new object with the changes that the request has for this task or job. These are its "changes", unless it
+ * has "corrections" for the id, which also take the place of all earlier ones in the lineage.
  */
-static int
-collect_changes(struct zkq_call *call, const struct retry_task *old, json_t *lineage, json_t **layer)
+static json_t *
+read_changes(const json_t *request, const struct retry_task *old, json_t *lineage)
 {
-	json_t *changes = *layer = json_object();
-	json_t *replacement = json_object_get(json_object_get(call->request, "corrections"), old->name);
+	json_t *replacement = json_object_get(json_object_get(request, "corrections"), old->name);
+	json_t *changes = json_object();
 
-	if (replacement)
+	if (replacement) {
 		remove_corrections(lineage, replacement);
-	else
-		record_local(call->request, lineage);
-	json_object_update(changes, replacement ? replacement : json_object_get(call->request, "changes"));
-	const int error = attach_spill(call, old->id.queue, changes, get_bool(call->request, "dry_run"));
-	json_auto_t *all = definition_correct_options(json_object_get(lineage, "corrections"), changes);
+		json_object_update(changes, replacement);
+	} else {
+		record_local(request, lineage);
+		add_members_of(changes, request, "changes");
+	}
+	return changes;
+}
 
-	if (correction_is_whole(call, old))
-		replace_members(changes, json_copy(all));
-	else
-		remove_withdrawn_variables(json_object_get(lineage, "corrections"), changes);
+/* Adds the changes of the request to the corrections in the lineage, and sets *layer to a new reference. */
+static int
+make_layer(struct zkq_call *call, const struct retry_task *old, json_t *lineage, json_t **layer)
+{
+	json_auto_t *changes = read_changes(call->request, old, lineage);
+	const int error = attach_spill(call, old->id.queue, changes, get_bool(call->request, "dry_run"));
+
+	if (error != ZKQ_OK)
+		return error;
+
+	const json_t *earlier = json_object_get(lineage, "corrections");
+	json_auto_t *all = definition_correct_options(earlier, changes);
+	if (correction_is_whole(call, old)) {
+		*layer = xcheck(json_copy(all));
+	} else {
+		remove_withdrawn_variables(earlier, changes);
+		*layer = json_incref(changes);
+	}
+
 	/* The files belong to a definition, so a later one replaces them. */
 	inputs_move(all, INPUT_ARCHIVE, NULL);
 	definition_replace_fields(all, NULL, is_of_files);
-	json_object_del(lineage, "corrections");
-	if (json_object_size(all))
-		json_object_set(lineage, "corrections", all);
-	return error;
+	record_unless_empty(lineage, "corrections", all);
+	return ZKQ_OK;
 }
 
-/* Sets *whole to the new definition, which may be NULL, and *layer as collect_changes() does. */
+/* Sets *layer, and *whole if there is a new definition. The caller releases both, also after an error. */
 static int
 read_correction(struct zkq_call *call, const struct retry_task *old, json_t *lineage, json_t **whole, json_t **layer)
 {
-	const int error = collect_changes(call, old, lineage, layer);
+	assert(old->named && !*whole && !*layer);
 
+	const int error = make_layer(call, old, lineage, layer);
 	if (error != ZKQ_OK || !correction_is_whole(call, old))
 		return error;
-	return (find_given(call, old) ? read_given : read_schedule)(call, old, lineage, whole);
+
+	if (find_given(call, old))
+		return read_given(call, old, lineage, whole);
+	return read_schedule(call, old, lineage, whole);
 }
 
-/* Validates the result, and gives it the form that a submission would. layer may be NULL. */
+/* Merges the layer, which may be NULL, into the task. Validates the result, and gives it its normal form. */
 static int
 apply_layer(struct zkq_call *call, json_t *task, const json_t *layer)
 {
@@ -265,9 +352,10 @@ static int
 check_new_image(struct zkq_call *call, const struct retry_task *old, const json_t *task, const json_t *layer)
 {
 	const bool may_have_inherited = get_string(task, "cwd") && get_string(json_object_get(task, "env"), "PATH");
+	const bool adds_image = !get_string(task, "image") && get_string(layer, "image");
+	const bool gives_path = json_object_get(json_object_get(layer, "env"), "PATH") != NULL;
 
-	if (!may_have_inherited || find_given(call, old) || get_string(task, "image") || !get_string(layer, "image") ||
-	    json_object_get(json_object_get(layer, "env"), "PATH"))
+	if (!may_have_inherited || !adds_image || gives_path || find_given(call, old))
 		return ZKQ_OK;
 	return call_fail(call, ZKQ_EINVAL,
 	    "image: PATH and other variables of the task may come from --here, and would hide those of the image; "
@@ -287,17 +375,22 @@ is_of_identity(const struct field_rules *rules)
 int
 correction_apply_to_task(struct zkq_call *call, const struct retry_task *old, json_t *task)
 {
-	json_auto_t *whole = NULL, *layer = NULL;
+	json_auto_t *whole = NULL;
+	json_auto_t *layer = NULL;
 	int error = read_correction(call, old, lineage_edit(task), &whole, &layer);
 
 	if (error == ZKQ_OK)
 		error = check_new_image(call, old, whole ? whole : task, layer);
 	if (error != ZKQ_OK)
 		return error;
-	if (whole)
-		replace_members(task, json_incref(definition_replace_fields(whole, task, is_of_identity)));
-	else
+
+	if (whole) {
+		definition_replace_fields(whole, task, is_of_identity);
+		replace_members(task, json_incref(whole));
+	} else {
+		/* The priority in the result counts, because it may have been changed since the submission. */
 		json_object_del(task, "priority");
+	}
 	return apply_layer(call, task, layer);
 }
 
@@ -314,22 +407,25 @@ number_job(struct zkq_call *call, const char *queue, json_t *given, json_t *job)
 
 	if (!json_object_get(given, "stages")) {
 		json_t *lineage = json_object_get(job, "lineage");
+		json_t *options =
+		    definition_correct_options(json_object_get(lineage, "options"), json_object_get(given, "options"));
 
-		lineage_keep_options(lineage,
-		    put_value(given, "options",
-			definition_correct_options(json_object_get(lineage, "options"),
-			    json_object_get(given, "options"))));
+		put_value(given, "options", options);
+		lineage_keep_options(lineage, options);
+
 		const char *why = definition_collect_layers(given, true);
-
 		if (why)
 			return submit_reject(call, why);
 	}
+
 	EACH_ITEM (stage, json_object_get(job, "stages"))
 		add_value(workers, copy_members(json_object(), json_object_get(stage, "task"), "on drain"));
 	delete_members(given, "after after_any after_fail");
-	const int error = job_expand_workers(call, queue, given, workers);
 
-	return error == ZKQ_OK ? job_normalize(call, given, TASK_NEW) : error;
+	const int error = job_expand_workers(call, queue, given, workers);
+	if (error != ZKQ_OK)
+		return error;
+	return job_normalize(call, given, TASK_NEW);
 }
 
 /* Returns the item of a member that was recreated from its result, or NULL if that does not have all of it. */
@@ -338,37 +434,52 @@ find_old_item(const json_t *stage)
 {
 	const json_t *task = json_object_get(stage, "task");
 	json_t *item = json_object_get(task, "item");
-	const size_t utf8_margin = 8; /* a shortened item ends after a whole character */
+	const bool is_recreated = json_object_get(task, "index") != NULL;
 
-	return json_object_get(task, "index") && json_string_length(item) + utf8_margin < ITEM_BYTES ? item : NULL;
+	if (!is_recreated || json_string_length(item) + ITEM_MARGIN_BYTES >= ITEM_BYTES)
+		return NULL;
+	return item;
 }
 
-/* Replaces the null items of the new stages by those of the old ones, as far as these have them. */
-static void
-restore_items(const json_t *old_stages, const json_t *stages)
+/* Returns a new object with the items that the old stages still have. A key is the bytes of a member number. */
+static json_t *
+index_old_items(const json_t *stages)
 {
-	json_auto_t *known = json_object();
+	json_t *items = json_object();
 
-	EACH_ITEM (stage, old_stages) {
+	EACH_ITEM (stage, stages) {
 		size_t position = 0;
 
 		EACH_NUMBER (number, get_string(stage, "numbers")) {
 			json_t *item = get_element(stage, "items", position++);
 
-			json_object_setn_nocheck(known, (char *)&number, sizeof number,
-			    item ? item : find_old_item(stage));
+			if (!item)
+				item = find_old_item(stage);
+			if (item)
+				json_object_setn_nocheck(items, (char *)&number, sizeof number, item);
 		}
 	}
+	return items;
+}
+
+/* A null item in a new stage stands for the member's old item. It stays null if that is no longer stored. */
+static void
+restore_items(const json_t *old_stages, const json_t *stages)
+{
+	json_auto_t *old_items = index_old_items(old_stages);
+
 	EACH_ITEM (stage, stages) {
 		json_t *items = json_object_get(stage, "items");
 		size_t position = 0;
 
-		if (json_is_array(items))
-			items = put_value(stage, "items", json_copy(items));
-		EACH_NUMBER (number, items ? get_string(stage, "numbers") : NULL) {
-			if (json_is_null(json_array_get(items, position)))
-				json_array_set(items, position,
-				    json_object_getn(known, (char *)&number, sizeof number));
+		if (!json_is_array(items))
+			continue;
+		items = put_value(stage, "items", json_copy(items));
+		EACH_NUMBER (number, get_string(stage, "numbers")) {
+			json_t *old_item = json_object_getn(old_items, (char *)&number, sizeof number);
+
+			if (old_item && json_is_null(json_array_get(items, position)))
+				json_array_set(items, position, old_item);
 			position++;
 		}
 	}
@@ -380,15 +491,19 @@ is_job_setting(const struct field_rules *rules)
 	return rules->job && !rules->fixed;
 }
 
+/* Gives the job the stages and settings of a new definition. It remains the same run of its schedule. */
 static void
 replace_stages(json_t *job, json_t *whole)
 {
 	json_t *shared = json_object();
 
 	restore_items(json_object_get(job, "stages"), json_object_get(whole, "stages"));
-	json_object_update(shared, json_object_get(whole, "shared"));
-	copy_members(copy_members(shared, job, RUN_FIELDS), json_object_get(job, "shared"), RUN_FIELDS " left_out");
+
+	add_members_of(shared, whole, "shared");
+	copy_members(shared, job, RUN_FIELDS);
+	copy_members(shared, json_object_get(job, "shared"), RUN_FIELDS " left_out");
 	put_value(job, "shared", shared);
+
 	definition_replace_fields(job, whole, is_job_setting);
 	copy_members(job, whole, "stages max_running max_fails");
 }
@@ -400,33 +515,41 @@ copy_command(const json_t *task)
 	return definition_replace_fields(json_object(), task, definition_is_command);
 }
 
-/* Returns whether an array member would need its item for a field of the layer. */
+/* Returns whether any string in the value may have a placeholder for the item of an array member. */
 static bool
-may_use_item(json_t *layer)
+may_use_item(json_t *value)
 {
 	const char *key;
-	json_t *value;
-	bool uses = json_is_string(layer) && strchr(json_string_value(layer), '{');
+	json_t *member;
 
-	EACH_ITEM (element, layer)
-		uses |= may_use_item(element);
-	json_object_foreach (layer, key, value)
-		uses |= may_use_item(value);
-	return uses;
+	if (json_is_string(value))
+		return strchr(json_string_value(value), '{') != NULL;
+	if (json_is_array(value)) {
+		EACH_ITEM (element, value)
+			if (may_use_item(element))
+				return true;
+	} else if (json_is_object(value)) {
+		json_object_foreach (value, key, member)
+			if (may_use_item(member))
+				return true;
+	}
+	return false;
 }
 
+/* Checks that one layer can correct all of these stages. */
 static int
 check_layer(struct zkq_call *call, const json_t *stages, json_t *layer)
 {
-	json_auto_t *command = copy_command(layer),
-		    *first = copy_command(json_object_get(json_array_get(stages, 0), "task"));
+	json_auto_t *command = copy_command(layer);
+	json_auto_t *first = copy_command(json_object_get(json_array_get(stages, 0), "task"));
 	const bool needs_item = json_object_size(command) || may_use_item(layer);
 
 	EACH_ITEM (stage, stages) {
 		const json_t *task = json_object_get(stage, "task");
 		json_auto_t *own = copy_command(task);
+		const bool is_recreated = json_object_get(task, "index") != NULL;
 
-		if (needs_item && json_object_get(task, "index"))
+		if (needs_item && is_recreated)
 			return call_fail(call, ZKQ_EINVAL, "the correction needs the items, but " UNSTORED_MESSAGE);
 		if (json_object_size(command) && !json_equal(own, first))
 			return call_fail(call, ZKQ_EINVAL,
@@ -436,47 +559,78 @@ check_layer(struct zkq_call *call, const json_t *stages, json_t *layer)
 	return ZKQ_OK;
 }
 
+/* Moves the fields for the job as a whole from the layer to the job, and validates them. */
 static int
-apply_to_stages(struct zkq_call *call, json_t *job, json_t *layer)
+apply_to_entry(struct zkq_call *call, json_t *job, json_t *layer)
 {
-	json_auto_t *of_job = json_object();
+	json_auto_t *job_fields = json_object();
+
+	definition_move_job_fields(layer, job_fields);
+	replace_members(job, definition_merge(job, job_fields, ZKQ_MERGE_REPLACE));
+
+	json_auto_t *entry = job_entry_of(job);
+	return apply_layer(call, entry, NULL);
+}
+
+/* Stores the files of the layer once for the job, and makes the layer refer each stage to them. */
+static void
+share_files(json_t *layer, json_t *shared)
+{
+	inputs_move(shared, INPUT_ARCHIVE, NULL);
+	inputs_move(layer, INPUT_ARCHIVE, shared);
+	put_bool(layer, "job_files", true);
+	put_value(layer, "files_base64", json_null()); /* removes the stages' own files */
+}
+
+/* Distributes the fields of the layer among the entry of the job, its "shared" and its stages. */
+static int
+apply_layer_to_job(struct zkq_call *call, json_t *job, json_t *layer)
+{
 	const bool has_files = inputs_include(layer, INPUT_ARCHIVE);
 	json_t *shared = put_value(job, "shared", json_copy(json_object_get(job, "shared")));
 	int error = check_layer(call, json_object_get(job, "stages"), layer);
 
-	definition_move_job_fields(layer, of_job);
-	replace_members(job, definition_merge(job, of_job, ZKQ_MERGE_REPLACE));
-	json_auto_t *entry = job_entry_of(job);
+	if (error == ZKQ_OK)
+		error = apply_to_entry(call, job, layer);
+	if (error != ZKQ_OK)
+		return error;
 
-	if (error == ZKQ_OK)
-		error = apply_layer(call, entry, NULL);
-	if (has_files) {
-		inputs_move(shared, INPUT_ARCHIVE, NULL);
-		inputs_move(layer, INPUT_ARCHIVE, shared);
-		put_bool(layer, "job_files", true);
-		put_value(layer, "files_base64", json_null()); /* removes the stages' own files */
+	if (has_files)
+		share_files(layer, shared);
+	error = job_count_layer(call, job, layer);
+	if (error != ZKQ_OK)
+		return error;
+
+	EACH_ITEM (stage, json_object_get(job, "stages")) {
+		json_t *task = put_value(stage, "task", json_copy(json_object_get(stage, "task")));
+
+		error = apply_layer(call, task, layer);
+		if (error != ZKQ_OK)
+			return error;
 	}
-	if (error == ZKQ_OK)
-		error = job_count_layer(call, job, layer);
-	EACH_ITEM (stage, json_object_get(job, "stages"))
-		if (error == ZKQ_OK)
-			error = apply_layer(call, put_value(stage, "task", json_copy(json_object_get(stage, "task"))),
-			    layer);
-	return error;
+	return ZKQ_OK;
 }
 
 int
 correction_apply_to_job(struct zkq_call *call, const struct retry_task *old, json_t *job)
 {
-	json_auto_t *whole = NULL, *layer = NULL;
+	json_auto_t *whole = NULL;
+	json_auto_t *layer = NULL;
 	int error = read_correction(call, old, lineage_edit(job), &whole, &layer);
 
 	if (error == ZKQ_OK && find_given(call, old))
 		error = number_job(call, old->id.queue, whole, job);
-	if (error == ZKQ_OK && whole)
+	if (error != ZKQ_OK)
+		return error;
+	if (whole)
 		replace_stages(job, whole);
-	EACH_ITEM (stage, json_object_get(job, "stages"))
-		if (error == ZKQ_OK)
-			error = check_new_image(call, old, json_object_get(stage, "task"), layer);
-	return error == ZKQ_OK && json_object_size(layer) ? apply_to_stages(call, job, layer) : error;
+	if (json_object_size(layer) == 0)
+		return ZKQ_OK;
+
+	EACH_ITEM (stage, json_object_get(job, "stages")) {
+		error = check_new_image(call, old, json_object_get(stage, "task"), layer);
+		if (error != ZKQ_OK)
+			return error;
+	}
+	return apply_layer_to_job(call, job, layer);
 }

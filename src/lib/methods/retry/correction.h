@@ -15,6 +15,8 @@
 int correction_check(struct zkq_call *call);
 /* Returns whether the retry of a task or job gets a whole new definition, from the request or from its schedule. */
 bool correction_is_whole(const struct zkq_call *call, const struct retry_task *old);
+/* Returns whether the retry of a task or job gets a whole new definition or any changes. */
+bool correction_exists(const struct zkq_call *call, const struct retry_task *old);
 /* Returns whether the request has changes that can affect a result. */
 bool correction_affects_results(const struct zkq_call *call);
 /* Corrects a named task in place. Afterwards it has a "priority" only if the correction gives one. */

@@ -29,6 +29,29 @@ get_piece(void *context, const char *sha256, size_t *len)
 	return returned_get_piece(&probe->tree, sha256, probe->buffer, len) == ZKQ_OK ? probe->buffer : NULL;
 }
 
+/* Consecutive files often share a piece, which is then read only once. */
+static int
+read_contents(struct probe *probe, const struct manifest *manifest)
+{
+	const char *last = "";
+	size_t len;
+
+	EACH_ENTRY (entry, manifest) {
+		for (size_t i = 0; i < entry->extent_count; i++) {
+			const char *piece = entry->extents[i].piece;
+
+			if (strcmp(last, piece) == 0)
+				continue;
+
+			const int error = returned_get_piece(&probe->tree, piece, probe->buffer, &len);
+			if (error != ZKQ_OK)
+				return error;
+			last = piece;
+		}
+	}
+	return ZKQ_OK;
+}
+
 static int
 read_tree(struct probe *probe, bool with_contents)
 {
@@ -36,15 +59,9 @@ read_tree(struct probe *probe, bool with_contents)
 	struct zkq_call *call = probe->tree.store->call;
 	const uint64_t bytes_before = call->json_bytes;
 	int error = returned_load(&probe->tree, &manifest, input_budget(call), get_piece, probe);
-	const char *last = "";
-	size_t len;
 
-	EACH_ENTRY (entry, &manifest)
-		for (size_t i = 0; with_contents && error == ZKQ_OK && i < entry->extent_count; i++) {
-			if (strcmp(last, entry->extents[i].piece) != 0)
-				error = returned_get_piece(&probe->tree, entry->extents[i].piece, probe->buffer, &len);
-			last = entry->extents[i].piece;
-		}
+	if (error == ZKQ_OK && with_contents)
+		error = read_contents(probe, &manifest);
 	manifest_free(&manifest);
 	call->json_bytes = bytes_before;
 	return error;
@@ -70,8 +87,11 @@ read_trees(const struct sources *sources, int count, bool with_contents)
 			.attempt = (int)source->attempt };
 		error = read_tree(&probe, with_contents);
 	}
+
 	free(probe.buffer);
-	return error == ZKQ_ENOENT || error == ZKQ_EDAMAGED ? ZKQ_ENOENT : call_check(sources->call);
+	if (error == ZKQ_ENOENT || error == ZKQ_EDAMAGED)
+		return ZKQ_ENOENT;
+	return call_check(sources->call);
 }
 
 int

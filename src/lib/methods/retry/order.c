@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * order.c: finds the tasks that were skipped because of retried ones, and maps dependencies to retries.
+ *
+ * After read_related(), the set has every dependency of a selected or skipped task, and all earlier retries of these.
+ * The latest try of a task has retried_by if this call replaces it.
  */
 #include "config.h"
 
@@ -44,29 +47,43 @@ next_dependency(struct cursor *cursor)
 {
 	const char *const lists[] = { cursor->when->after, cursor->when->after_any, cursor->when->after_fail };
 
-	for (; cursor->kind < DEPENDENCY_KINDS; cursor->kind++, cursor->offset = 0)
-		for (const char *list = lists[cursor->kind]; list && list[cursor->offset];) {
-			const char *start = list + cursor->offset;
-			const size_t len = strcspn(start, ",");
-			char text[ID_MAX + 1];
+	while (cursor->kind < DEPENDENCY_KINDS) {
+		const char *list = lists[cursor->kind];
 
-			cursor->offset += len + (start[len] == ',');
-			snprintf(text, sizeof text, "%.*s", (int)len, start);
-			if (id_parse(text, &cursor->id))
-				return true;
+		if (!list || !list[cursor->offset]) {
+			cursor->kind++;
+			cursor->offset = 0;
+			continue;
 		}
+
+		const char *start = list + cursor->offset;
+		const size_t len = strcspn(start, ",");
+		char text[ID_MAX + 1];
+
+		cursor->offset += len + (start[len] == ',');
+		snprintf(text, sizeof text, "%.*s", (int)len, start);
+		if (id_parse(text, &cursor->id))
+			return true;
+	}
 	return false;
 }
 
 struct retry_task *
 order_find_latest(const struct retry_set *set, const struct task_id *id)
 {
-	struct retry_task *task = retry_set_find(set, id), *next;
+	struct retry_task *task = retry_set_find(set, id);
+
+	if (!task)
+		return NULL;
 
 	/* The limit ends a cycle of keys that were written by hand. */
-	for (unsigned i = 0; task && task->retried_as.token[0] && i < HASH_COUNT(set->tasks); i++, task = next)
-		if (!(next = retry_set_find(set, &task->retried_as)))
+	for (unsigned i = 0; i < HASH_COUNT(set->tasks) && task->retried_as.token[0]; i++) {
+		struct retry_task *next = retry_set_find(set, &task->retried_as);
+
+		if (!next)
 			break;
+		task = next;
+	}
 	return task;
 }
 
@@ -108,9 +125,12 @@ find_counterpart(struct zkq_call *call, const char *job_id, const struct task_id
 {
 	struct job_info job = { 0 };
 	uint32_t number = 0;
-	int error = id_parse(job_id, id) ? job_read(call, id, &job) : ZKQ_ENOENT;
 
+	if (!id_parse(job_id, id))
+		return ZKQ_ENOENT;
 	token_is_member(member->token, NULL, &number);
+
+	int error = job_read(call, id, &job);
 	if (error == ZKQ_OK && !job_member_id(&job, number, id))
 		error = ZKQ_ENOENT;
 	job_info_free(&job);
@@ -125,8 +145,10 @@ follow_job_retry(struct retry_set *set, struct retry_task *member)
 	char retried_as[ID_MAX + 1];
 	struct task_id id;
 	int error = job_read_of_member(set->call, &member->id, &job);
-	const struct retry_task *entry = error == ZKQ_OK ? retry_set_add(set, &job.id) : NULL;
+	const struct retry_task *entry = NULL;
 
+	if (error == ZKQ_OK)
+		entry = retry_set_add(set, &job.id);
 	job_info_free(&job);
 	if (entry)
 		error = retry_set_read(set);
@@ -168,6 +190,7 @@ on_skipped(void *context, json_t *object)
 
 	if (!id_parse(get_string(object, "id"), &id))
 		return;
+
 	struct retry_task *task = retry_set_add(context, &id);
 	if (task->live && !task->answered)
 		task->read = false; /* the task has been skipped since the last scan */
@@ -178,26 +201,41 @@ static void
 mark_replaced(const struct retry_set *set, struct retry_task *selected)
 {
 	order_find_latest(set, &selected->id)->retried_by = selected;
-	for (struct retry_task *task = selected->result.job ? set->tasks : NULL; task; task = task->hh.next)
+	if (!selected->result.job)
+		return;
+
+	EACH_RETRY_TASK (set, task)
 		if (is_unsuccessful_member(task) && job_is_same(&task->id, &selected->id))
 			order_find_latest(set, &task->id)->retried_by = selected;
 }
 
+/* Whether the task is yet to be selected as a dependent. A member is only retried with its job. */
+static bool
+is_new_dependent(const struct retry_set *set, const struct retry_task *task)
+{
+	if (!is_skipped(task) || token_is_member(task->id.token, NULL, NULL) || task->error != ZKQ_OK)
+		return false;
+	if (task->retried_by || task->named || task->selected)
+		return false;
+	return depends_on_retried(set, &task->when, false);
+}
+
+/* Selects the skipped tasks of a queue that depend on selected ones, directly or through each other. */
 static void
 select_dependents(struct retry_set *set, const char *queue)
 {
 	EACH_RETRY_TASK (set, task)
 		if (task->selected)
 			mark_replaced(set, task);
+
 	for (bool more = true; more;) {
 		more = false;
 		EACH_RETRY_TASK (set, task) {
-			if (!is_skipped(task) || token_is_member(task->id.token, NULL, NULL) || task->retried_by ||
-			    task->named || task->selected || task->error != ZKQ_OK ||
-			    !depends_on_retried(set, &task->when, false) || strcmp(task->id.queue, queue) != 0)
+			if (!is_new_dependent(set, task) || strcmp(task->id.queue, queue) != 0)
 				continue;
 			mark_replaced(set, task);
-			task->selected = more = true;
+			task->selected = true;
+			more = true;
 		}
 	}
 }
@@ -205,9 +243,13 @@ select_dependents(struct retry_set *set, const char *queue)
 static bool
 waits_for_selected(const struct retry_set *set, const struct conditions *conditions)
 {
-	for (const struct condition_znode *znode = conditions->znodes; conditions->task && znode; znode = znode->next) {
+	if (!conditions->task)
+		return false;
+
+	for (const struct condition_znode *znode = conditions->znodes; znode; znode = znode->next) {
 		if (znode->value.kind != CONDITION_AFTER && znode->value.kind != CONDITION_AFTER_FAIL)
 			continue;
+
 		const struct task_id id = task_id_from_text(znode->value.text);
 		const struct retry_task *other = retry_set_find(set, &id);
 		if (other && other->selected)
@@ -274,6 +316,7 @@ order_select_dependents(struct retry_set *set)
 {
 	if (set->no_deps)
 		return read_related(set);
+
 	struct zkq_call *call = set->call;
 	bool unsettled = false;
 	int error = scan_dependents(set, &unsettled);
@@ -334,7 +377,9 @@ has_ended_as_required(const struct retry_task *task, const struct retry_task *ot
 
 	if (!other->ended)
 		return !is_skipped(task) || (kind == AFTER && !was_skipped_for(task, other));
-	return kind == AFTER ? state == STATE_DONE : task_state_is_failure(state);
+	if (kind == AFTER)
+		return state == STATE_DONE;
+	return task_state_is_failure(state);
 }
 
 static const char *
@@ -364,7 +409,8 @@ map_dependencies(struct retry_set *set, const struct retry_task *task, struct st
 
 	lists[AFTER][0] = lists[AFTER_ANY][0] = lists[AFTER_FAIL][0] = '\0';
 	for (struct cursor cursor = { .when = &task->when }; next_dependency(&cursor);) {
-		const struct retry_task *other = order_find_latest(set, &cursor.id), *by = other->retried_by;
+		const struct retry_task *other = order_find_latest(set, &cursor.id);
+		const struct retry_task *by = other->retried_by;
 
 		if (by && by->error == ZKQ_OK) {
 			append_id(lists[cursor.kind], find_new_id(set, by, &cursor.id));
@@ -382,6 +428,8 @@ map_dependencies(struct retry_set *set, const struct retry_task *task, struct st
 			return false;
 		}
 	}
+
+	/* One failure satisfies "after_fail", so its other tasks only have to end. */
 	if (failed) {
 		append_id(lists[AFTER_ANY], lists[AFTER_FAIL]);
 	} else if (lists[AFTER_FAIL][0]) {
@@ -390,8 +438,11 @@ map_dependencies(struct retry_set *set, const struct retry_task *task, struct st
 		*why = describe_obstacle(arena, not_failed, "fail");
 		return false;
 	}
-	when->after = lists[AFTER][0] ? arena_string(arena, lists[AFTER]) : NULL;
-	when->after_any = lists[AFTER_ANY][0] ? arena_string(arena, lists[AFTER_ANY]) : NULL;
+
+	if (lists[AFTER][0])
+		when->after = arena_string(arena, lists[AFTER]);
+	if (lists[AFTER_ANY][0])
+		when->after_any = arena_string(arena, lists[AFTER_ANY]);
 	return true;
 }
 
@@ -420,31 +471,53 @@ order_make_rule(struct retry_set *set, const struct retry_task *task, struct sta
 		return why;
 	if (is_skipped(task))
 		keep_times_and_hold(task, when);
+
 	/* The new task would expire at once, which counts as a failure and starts the tasks that wait for one. */
 	if (when->by_ms && when->by_ms <= link_wall_ms())
 		return "its start deadline has passed; to run it anyway, retry it with --no-deps";
 	return NULL;
 }
 
-int
-order_follow_retries(struct retry_set *set, json_t *task, const char *fields)
+/* Replaces each id in an array by that of the task's latest retry. */
+static int
+replace_ids(struct retry_set *set, json_t *ids)
 {
-	struct task_id id;
-	const char *field;
-	json_t *ids;
+	EACH_ITEM (text, ids) {
+		struct task_id id;
 
-	json_object_foreach (task, field, ids)
-		EACH_ITEM (text, has_word(fields, field) ? ids : NULL) {
-			if (!json_is_string(text) || !id_parse(json_string_value(text), &id))
-				continue;
-			const int error = retry_set_add(set, &id)->read ? ZKQ_OK : read_related(set);
+		if (!json_is_string(text) || !id_parse(json_string_value(text), &id))
+			continue;
+
+		const struct retry_task *task = retry_set_add(set, &id);
+		if (!task->read) {
+			const int error = read_related(set);
 
 			if (error != ZKQ_OK)
 				return error;
-			const struct retry_task *latest = order_find_latest(set, &id), *by = latest->retried_by;
-
-			json_array_set_new(ids, text_index,
-			    json_string(by && by->new_id[0] ? find_new_id(set, by, &id) : latest->name));
 		}
+
+		const struct retry_task *latest = order_find_latest(set, &id);
+		const char *new_id = latest->name;
+		if (latest->retried_by && latest->retried_by->new_id[0])
+			new_id = find_new_id(set, latest->retried_by, &id);
+		json_array_set_new(ids, text_index, json_string(new_id));
+	}
+	return ZKQ_OK;
+}
+
+int
+order_follow_retries(struct retry_set *set, json_t *task, const char *fields)
+{
+	const char *field;
+	json_t *ids;
+
+	json_object_foreach (task, field, ids) {
+		if (!has_word(fields, field))
+			continue;
+
+		const int error = replace_ids(set, ids);
+		if (error != ZKQ_OK)
+			return error;
+	}
 	return ZKQ_OK;
 }

@@ -1,12 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * retry_set.c: reads the results, retry keys and classes of the tasks in a retry.
+ *
+ * Workers write the results, so the definition in a result is accepted only with the signature of its queue, or if the
+ * request waives that. A task that has been read has an error unless its result has passed all checks.
  */
 #include "config.h"
 
 #include "lib/methods/retry/retry_set.h"
 
 #include <assert.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "codec/hash.h"
@@ -38,6 +42,7 @@ retry_set_add(struct retry_set *set, const struct task_id *id)
 
 	if (task)
 		return task;
+
 	task = arena_alloc(&set->call->arena, sizeof *task);
 	task->id = *id;
 	id_write(id, task->name);
@@ -45,11 +50,56 @@ retry_set_add(struct retry_set *set, const struct task_id *id)
 	return task;
 }
 
+static void
+free_members(struct retry_task *task)
+{
+	struct named_member *member = task->members;
+
+	HASH_CLEAR(hh, task->members);
+	while (member) {
+		struct named_member *next = member->hh.next;
+
+		free(member);
+		member = next;
+	}
+}
+
+void
+retry_task_name_whole(struct retry_task *task)
+{
+	free_members(task);
+	task->named = true;
+}
+
+void
+retry_task_name_member(struct retry_task *job, uint32_t number)
+{
+	if (job->named && retry_task_includes_member(job, number))
+		return;
+
+	struct named_member *member = xcalloc(1, sizeof *member);
+	member->number = number;
+	HASH_ADD(hh, job->members, number, sizeof number, member);
+	job->named = true;
+}
+
+bool
+retry_task_includes_member(const struct retry_task *job, uint32_t number)
+{
+	struct named_member *member;
+
+	if (!job->members)
+		return true;
+	HASH_FIND(hh, job->members, &number, sizeof number, member);
+	return member != NULL;
+}
+
 void
 retry_set_answer(struct retry_set *set, struct retry_task *task, int error, const char *why)
 {
 	if (task->answered)
 		return;
+
 	task->answered = true;
 	task->error = error;
 	task->why = arena_string(&set->call->arena, why);
@@ -59,7 +109,7 @@ void
 retry_set_free(struct retry_set *set)
 {
 	EACH_RETRY_TASK (set, task) {
-		json_decref(task->members);
+		free_members(task);
 		json_decref(task->details);
 	}
 	HASH_CLEAR(hh, set->tasks);
@@ -102,6 +152,7 @@ fetch_signing_key(struct retry_set *set, const struct retry_task *task)
 {
 	if (find_signing_key(set, task->id.queue))
 		return;
+
 	struct signing_key *key = arena_alloc(&set->call->arena, sizeof *key);
 	*key = (struct signing_key){ .next = set->keys, .queue = task->id.queue };
 	set->keys = key;
@@ -131,6 +182,7 @@ decode_result(const struct retry_set *set, struct retry_task *task, const char *
 		refuse(task, ZKQ_EINVAL, "its record cannot be read");
 		return;
 	}
+
 	task->result = record.result;
 	task->result.id = task->id; /* not the id that the writer of the record claims */
 	if (task->result.outcome.state == STATE_DONE && !(task->result.job && task->named)) {
@@ -138,17 +190,19 @@ decode_result(const struct retry_set *set, struct retry_task *task, const char *
 		    "it succeeded, and the definitions of successful tasks are not kept; submit it again");
 		return;
 	}
+
 	if (!task->result.task) {
 		refuse(task, ZKQ_EINVAL, "its result does not contain the task's definition; submit it again");
 		return;
 	}
+
 	if (!task_decode(arena, task->result.task, strlen(task->result.task), &spec, &why)) {
 		refuse(task, ZKQ_EINVAL,
 		    arena_printf(arena, "its task is not valid: %s; submit a correct one, and use 'zkq dismiss'", why));
 		return;
 	}
-	const bool verified = signature_verify_task(key->key, &task->id, task->result.task);
 
+	const bool verified = signature_verify_task(key->key, &task->id, task->result.task);
 	if (!verified && retry_set_signing_key(set, task)) {
 		if (key->denied)
 			refuse(task, ZKQ_ENOAUTH, NULL);
@@ -156,6 +210,7 @@ decode_result(const struct retry_set *set, struct retry_task *task, const char *
 			refuse(task, ZKQ_EINVAL, key->key[0] ? UNSIGNED_MESSAGE : NO_SIGNING_KEY_MESSAGE);
 		return;
 	}
+
 	task->result.task = task_text_of_result(arena, &task->result);
 	if (task->result.priority < 0)
 		task->result.priority = spec.priority >= 0 ? spec.priority : PRIORITY_DEFAULT;
@@ -165,12 +220,15 @@ decode_result(const struct retry_set *set, struct retry_task *task, const char *
 	task->result.scheduled_time = spec.scheduled_time;
 	task->submitted_ms = spec.at_wall_ms;
 	task->dated = spec.dated;
+
 	/*
 	 * The class is normally derived from the task. If the stored hash differs, as for a task created by hand, the
 	 * class is read from the tree. The signature does not cover the stored hash, so a signed task never uses it.
 	 */
-	const char *derived = verified ? NULL : class_text_of(arena, &spec);
+	if (verified)
+		return;
 
+	const char *derived = class_text_of(arena, &spec);
 	if (derived && task->result.class_hash != text_hash(derived, strlen(derived)))
 		task->class_hash = task->result.class_hash;
 }
@@ -237,6 +295,7 @@ read_records(struct slice *slice)
 	for (int i = 0; i < slice->count; i++)
 		if (slice->tasks[i]->named || !slice->tasks[i]->retried_as.token[0])
 			places[i].id = slice->tasks[i]->id;
+
 	const int error = locate_tasks(slice->call, places, slice->count, REC_BYTES, on_record, slice);
 
 	for (int i = 0; i < slice->count; i++) {
@@ -276,10 +335,21 @@ read_classes(struct slice *slice)
 	return call_read(slice->call, on_class, slice);
 }
 
+static int
+read_slice(struct slice *slice)
+{
+	int error = read_keys(slice);
+
+	if (error == ZKQ_OK)
+		error = read_records(slice);
+	if (error == ZKQ_OK)
+		error = read_classes(slice);
+	return error;
+}
+
 int
 retry_set_read(struct retry_set *set)
 {
-	static int (*const steps[])(struct slice *) = { read_keys, read_records, read_classes };
 	int error = ZKQ_OK;
 
 	for (struct retry_task *task = set->tasks; task && error == ZKQ_OK;) {
@@ -289,11 +359,11 @@ retry_set_read(struct retry_set *set)
 			if (task->read)
 				continue;
 			task->read = true;
-			refuse(task, ZKQ_ENOENT, NULL);
+			refuse(task, ZKQ_ENOENT, NULL); /* until it is found */
 			slice.tasks[slice.count++] = task;
 		}
-		for (size_t i = 0; slice.count && error == ZKQ_OK && i < sizeof steps / sizeof *steps; i++)
-			error = steps[i](&slice);
+		if (slice.count > 0)
+			error = read_slice(&slice);
 		if (error == ZKQ_OK)
 			error = call_check_memory(set->call);
 	}

@@ -10,6 +10,11 @@
 #include "codec/json.h"
 #include "lib/handle/requests.h"
 
+struct named_member {
+	uint32_t number;
+	UT_hash_handle hh;
+};
+
 struct retry_task {
 	struct task_id id;
 	char name[ID_MAX + 1]; /* the id as text */
@@ -32,10 +37,10 @@ struct retry_task {
 	uint64_t class_hash;
 
 	/* Set while the call proceeds. */
-	json_t *members; /* for a job: the set of the selected member numbers; NULL = the whole job */
-	bool selected;   /* this call is to retry it */
-	bool answered;   /* error and why are its outcome */
-	bool reported;
+	struct named_member *members;  /* for a named job: a hash of the members to retry; NULL = the whole job */
+	bool selected;                 /* this call is to retry it */
+	bool answered;                 /* error and why are its outcome */
+	bool reported;                 /* its item has been emitted */
 	bool existed;                  /* new_id was created by an earlier call */
 	struct retry_task *retried_by; /* the selected task whose retry replaces this one, usually itself; or NULL */
 	json_t *details;               /* further members of its item, also after an error; or NULL */
@@ -63,6 +68,12 @@ struct retry_set {
 struct retry_task *retry_set_find(const struct retry_set *set, const struct task_id *id);
 /* Returns the task, and adds it as unread if necessary. */
 struct retry_task *retry_set_add(struct retry_set *set, const struct task_id *id);
+/* Records that the request names a task, or a job with all of its members. */
+void retry_task_name_whole(struct retry_task *task);
+/* Records that the request names one more member of a job. Has no effect if it names the whole job. */
+void retry_task_name_member(struct retry_task *job, uint32_t number);
+/* Returns false if the retry of the job is limited to other members. */
+bool retry_task_includes_member(const struct retry_task *job, uint32_t number);
 /* Reads all unread tasks. Returns ZKQ_OK or an error of call_read(). */
 int retry_set_read(struct retry_set *set);
 /* Returns the key that verifies a task that has been read: "" if its queue has none, NULL if it needs no signature. */

@@ -1,73 +1,76 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * selection.c: decides which tasks and jobs a request retries.
+ *
+ * The tasks that match the selector are first marked as named. Each of them is then either selected for a retry, or
+ * gets its outcome at once: it was retried before, cannot be retried, or is a run that a newer one has superseded.
  */
 #include "config.h"
 
 #include "lib/methods/retry/selection.h"
 
-#include <stdio.h>
+#include <assert.h>
 #include <string.h>
 
 #include "codec/time.h"
-#include "core/model/numbers.h"
+#include "core/util/alloc.h"
 #include "lib/methods/schedule/table.h"
 #include "lib/reader/members.h"
 #include "lib/reader/select.h"
 
 /* Idempotency keys that were written by hand can form a cycle. */
 #define CHAIN_MAX 1000
-#define NUMBER_SIZE sizeof "4294967295"
+/* What each named member counts against the memory limit of the call. */
+#define MEMBER_MEMORY_BYTES 384
+
+/* ---- the named tasks ---- */
 
 struct collector {
 	struct retry_set *set;
-	json_t *named;
-	json_t *jobs; /* by job_lookup_key(): the id of the job, or "" if it is gone */
+	json_t *named; /* see retry_select() */
+	json_t *jobs;  /* by job_lookup_key(): the id of the job, or "" if it is gone */
 };
 
-/* Selects the whole task if members is NULL, and otherwise that set of its members. */
-static void
-name_task(struct retry_task *task, json_t *members)
+/* Finds the job of a member, and adds it or an error item to the named ones. */
+static int
+add_job_of_member(struct collector *collector, const struct selected *member, const char *key)
 {
-	if (!task->named) {
-		task->members = json_copy(members);
-	} else if (task->members && members) {
-		json_object_update(task->members, members);
-	} else {
-		json_decref(task->members);
-		task->members = NULL;
-	}
-	task->named = true;
+	struct zkq_call *call = collector->set->call;
+	struct job_info job = { 0 };
+	const int error = job_read_of_member(call, &member->id, &job);
+
+	if (error == ZKQ_OK)
+		add_string(collector->named, job.name);
+	else if (error == ZKQ_ENOENT)
+		add_value(collector->named,
+		    error_item(call->handle, member->text, error,
+			"the result of its job no longer exists; submit the job again"));
+	else
+		return error;
+
+	put_string(collector->jobs, key, job.name);
+	job_info_free(&job);
+	return ZKQ_OK;
 }
 
 static int
 add_member(struct collector *collector, const struct selected *member, uint32_t number)
 {
 	struct zkq_call *call = collector->set->call;
-	char key[ID_MAX + 1], text[NUMBER_SIZE];
-	struct task_id id;
+	char key[ID_MAX + 1];
+	struct task_id job_id;
 
-	if (!get_string(collector->jobs, job_lookup_key(&member->id, key))) {
-		struct job_info job = { 0 };
-		const int error = job_read_of_member(call, &member->id, &job);
+	job_lookup_key(&member->id, key);
+	if (!get_string(collector->jobs, key)) {
+		const int error = add_job_of_member(collector, member, key);
 
-		if (error == ZKQ_OK)
-			add_string(collector->named, job.name);
-		else if (error == ZKQ_ENOENT)
-			add_value(collector->named,
-			    error_item(call->handle, member->text, error,
-				"the result of its job no longer exists; submit the job again"));
-		else
+		if (error != ZKQ_OK)
 			return error;
-		put_string(collector->jobs, key, job.name);
-		job_info_free(&job);
 	}
-	snprintf(text, sizeof text, "%u", number);
-	json_auto_t *members = json_pack("{sb}", text, true);
 
-	if (id_parse(get_string(collector->jobs, key), &id))
-		name_task(retry_set_add(collector->set, &id), members);
-	call->json_bytes += estimate_memory(members);
+	if (id_parse(get_string(collector->jobs, key), &job_id))
+		retry_task_name_member(retry_set_add(collector->set, &job_id), number);
+	call->json_bytes += MEMBER_MEMORY_BYTES;
 	return call_check_memory(call);
 }
 
@@ -90,31 +93,52 @@ on_page(void *context, const struct selection *page)
 		} else {
 			struct retry_task *task = retry_set_add(collector->set, &each->id);
 
-			name_task(task, NULL);
+			retry_task_name_whole(task);
 			add_string(collector->named, task->name);
 		}
 	}
 	return error;
 }
 
-/* Adds to the set "rest" those selected members of a job that its retry has left out. */
-static int
-find_left_out(struct zkq_call *call, const struct retry_task *job, json_t *rest)
-{
-	struct job_info retry = { 0 };
-	const int error = job_read(call, &job->retried_as, &retry);
-	json_auto_t *shared = retry.data.shared ? parse_json(retry.data.shared, 0, NULL) : NULL;
-	struct numbers numbers = { .rest = get_string_or(shared, "left_out", "") };
-	char text[NUMBER_SIZE];
-	uint32_t number;
+/* ---- jobs that were retried before ---- */
 
-	while (numbers_next(&numbers, &number)) {
-		snprintf(text, sizeof text, "%u", number);
-		if (!job->members || get_bool(job->members, text))
-			put_bool(rest, text, true);
-	}
-	job_info_free(&retry);
+/* Sets *shared to a new reference to that member of a job, unless the job is gone or has none. */
+static int
+read_shared(struct zkq_call *call, const struct task_id *id, json_t **shared)
+{
+	struct job_info job = { 0 };
+	const int error = job_read(call, id, &job);
+
+	if (job.data.shared)
+		*shared = parse_json(job.data.shared, 0, NULL);
+	job_info_free(&job);
 	return error == ZKQ_ENOENT ? ZKQ_OK : error;
+}
+
+static bool
+includes_any_member(const struct retry_task *job, const char *numbers)
+{
+	EACH_NUMBER (number, numbers)
+		if (retry_task_includes_member(job, number))
+			return true;
+	return false;
+}
+
+/* Names in the retry of a job what is named in the job. Unless "again", a member must also be in left_out. */
+static void
+name_in_retry(const struct retry_task *job, struct retry_task *retry, const char *left_out, bool again)
+{
+	assert(job->named);
+	if (!job->members) {
+		retry_task_name_whole(retry);
+	} else if (again) {
+		for (const struct named_member *member = job->members; member; member = member->hh.next)
+			retry_task_name_member(retry, member->number);
+	} else {
+		EACH_NUMBER (number, left_out)
+			if (retry_task_includes_member(job, number))
+				retry_task_name_member(retry, number);
+	}
 }
 
 /* Only the last job of a chain can be continued. Advances *job while the request asks for more than a retry did. */
@@ -122,37 +146,64 @@ static int
 follow_chain(struct retry_set *set, struct retry_task **job)
 {
 	const bool again = get_bool(set->call->request, "again");
-	int error = ZKQ_OK;
 
-	for (int i = 0; i < CHAIN_MAX && error == ZKQ_OK && (*job)->result.job && (*job)->retried_as.token[0]; i++) {
-		json_auto_t *rest = json_object();
+	for (int i = 0; i < CHAIN_MAX; i++) {
+		const struct retry_task *current = *job;
 
-		error = find_left_out(set->call, *job, rest);
-		if (error != ZKQ_OK || (!again && json_object_size(rest) == 0))
+		if (!current->result.job || !current->retried_as.token[0])
 			break;
-		struct retry_task *next = retry_set_add(set, &(*job)->retried_as);
 
-		name_task(next, again || !(*job)->members ? (*job)->members : rest);
-		*job = next;
+		json_auto_t *shared = NULL;
+		int error = read_shared(set->call, &current->retried_as, &shared);
+		if (error != ZKQ_OK)
+			return error;
+
+		const char *left_out = get_string_or(shared, "left_out", "");
+		if (!again && !includes_any_member(current, left_out))
+			break;
+
+		*job = retry_set_add(set, &current->retried_as);
+		name_in_retry(current, *job, left_out, again);
 		error = retry_set_read(set);
+		if (error != ZKQ_OK)
+			return error;
 	}
-	return error;
+	return ZKQ_OK;
+}
+
+/* ---- runs of schedules ---- */
+
+/* A schedule that has been loaded for this call, in its arena. */
+struct cached_schedule {
+	struct loaded_schedule schedule;
+	UT_hash_handle hh; /* by "QUEUE/NAME" */
+};
+
+/* For a run that has no stored turn. Scheduled times are whole seconds, and the times of manual runs never are. */
+static struct turn
+derive_turn(const struct retry_task *task)
+{
+	const char *time = task->result.scheduled_time;
+	int64_t at_ms;
+
+	if (time && time_parse_any(time, &at_ms) && at_ms % 1000 == 0)
+		return (struct turn){ .at_ms = at_ms, .origin = task->dated ? RUN_DATED : RUN_REGULAR };
+	return (struct turn){ .at_ms = link_wall_ms() | 1, .origin = RUN_MANUAL };
 }
 
 bool
 retry_make_turn(const struct retry_task *task, struct turn *turn)
 {
-	const char *name = task->result.schedule, *time = task->result.scheduled_time;
+	const char *name = task->result.schedule;
 
 	if (!name || !worker_name_ok(name))
 		return false;
-	if (!task->when.turn || !turn_parse(task->when.turn, turn)) {
-		*turn = (struct turn){ .origin = task->dated ? RUN_DATED : RUN_REGULAR };
-		if (!time || !time_parse_any(time, &turn->at_ms) || turn->at_ms % 1000)
-			*turn = (struct turn){ .at_ms = link_wall_ms() | 1, .origin = RUN_MANUAL };
-	}
+
+	if (!task->when.turn || !turn_parse(task->when.turn, turn))
+		*turn = derive_turn(task);
 	strcpy(turn->schedule, name);
-	turn->backfill = turn->width = 0;
+	turn->backfill = 0;
+	turn->width = 0;
 	if (task->result.outcome.started_wall_ms)
 		turn->wait = TURN_NO_WAIT;
 	return true;
@@ -172,31 +223,85 @@ is_superseded(const struct rec_cursor *table, const struct retry_task *task, int
 }
 
 static int
+load_schedule_once(struct zkq_call *call, struct cached_schedule **cache, const char *queue, const char *name,
+    const struct loaded_schedule **schedule)
+{
+	const char *key = arena_printf(&call->arena, "%s/%s", queue, name);
+	struct cached_schedule *entry;
+	int error = ZKQ_OK;
+
+	HASH_FIND_STR(*cache, key, entry);
+	if (!entry) {
+		entry = arena_alloc(&call->arena, sizeof *entry);
+		HASH_ADD_KEYPTR(hh, *cache, key, strlen(key), entry);
+		error = schedule_load(call, queue, name, &entry->schedule);
+	}
+	*schedule = &entry->schedule;
+	return error;
+}
+
+static int
 drop_superseded_runs(struct retry_set *set)
 {
-	json_auto_t *loaded = json_object(); /* by queue and name: the address of a struct loaded_schedule */
-	struct arena *arena = &set->call->arena;
-	struct turn turn;
+	struct cached_schedule *cache = NULL;
+	int error = ZKQ_OK;
 
 	EACH_RETRY_TASK (set, task) {
+		const struct loaded_schedule *schedule;
+		struct turn turn;
+
 		if (!task->selected || !retry_make_turn(task, &turn))
 			continue;
-		const char *key = arena_printf(arena, "%s/%s", task->id.queue, turn.schedule);
-		struct loaded_schedule *schedule = (void *)(intptr_t)get_int(loaded, key, 0);
+		error = load_schedule_once(set->call, &cache, task->id.queue, turn.schedule, &schedule);
+		if (error != ZKQ_OK)
+			break;
 
-		if (!schedule) {
-			schedule = arena_alloc(arena, sizeof *schedule);
-			put_int(loaded, key, (intptr_t)schedule);
-			const int error = schedule_load(set->call, task->id.queue, turn.schedule, schedule);
-
-			if (error != ZKQ_OK)
-				return error;
+		if (schedule->is_valid && is_superseded(&schedule->table, task, turn.at_ms)) {
+			task->selected = false;
+			task->details = json_pack("{sb}", "superseded", true);
+			retry_set_answer(set, task, ZKQ_OK, NULL);
 		}
-		if (!schedule->is_valid || !is_superseded(&schedule->table, task, turn.at_ms))
-			continue;
-		task->selected = false;
-		task->details = json_pack("{sb}", "superseded", true);
+	}
+	HASH_CLEAR(hh, cache);
+	return error;
+}
+
+/* ---- selecting ---- */
+
+static void
+select_or_answer(struct retry_set *set, struct retry_task *task)
+{
+	const bool allows_second_retry = !task->result.job && get_bool(set->call->request, "again");
+
+	assert(task->named && task->read);
+	if (task->retried_as.token[0] && !allows_second_retry) {
+		id_write(&task->retried_as, task->new_id);
+		task->existed = true;
 		retry_set_answer(set, task, ZKQ_OK, NULL);
+	} else if (task->error != ZKQ_OK) {
+		retry_set_answer(set, task, task->error, task->why);
+	} else {
+		task->selected = true;
+	}
+}
+
+/* Replaces the name of a job in the array by that of the retry that is to be continued. */
+static int
+select_named(struct retry_set *set, json_t *named)
+{
+	EACH_ITEM (name, named) {
+		struct task_id id;
+
+		if (!json_is_string(name) || !id_parse(json_string_value(name), &id))
+			continue;
+
+		struct retry_task *task = retry_set_find(set, &id);
+		const int error = follow_chain(set, &task);
+		if (error != ZKQ_OK)
+			return error;
+
+		json_string_set(name, task->name);
+		select_or_answer(set, task);
 	}
 	return ZKQ_OK;
 }
@@ -207,35 +312,21 @@ retry_select(struct retry_set *set, json_t *named)
 	const json_t *request = set->call->request;
 	json_auto_t *jobs = json_object();
 	struct filter filter = filter_parse(request, SELECT_FAILED);
-	struct task_id id;
+	struct collector collector = { .set = set, .named = named, .jobs = jobs };
 
-	filter.not_dismissed = filter.own_members = true;
-	int error = select_tasks(set->call, &filter, on_page, &(struct collector){ set, named, jobs });
+	filter.not_dismissed = true;
+	filter.own_members = true;
 
+	int error = select_tasks(set->call, &filter, on_page, &collector);
 	if (error != ZKQ_OK) {
 		json_array_clear(named);
 		return error;
 	}
-	error = retry_set_read(set);
-	EACH_ITEM (name, named) {
-		if (error != ZKQ_OK || !json_is_string(name) || !id_parse(json_string_value(name), &id))
-			continue;
-		struct retry_task *task = retry_set_find(set, &id);
 
-		error = follow_chain(set, &task);
-		if (error != ZKQ_OK)
-			break;
-		json_string_set(name, task->name);
-		if (task->retried_as.token[0] && (task->result.job || !get_bool(request, "again"))) {
-			id_write(&task->retried_as, task->new_id);
-			task->existed = true;
-			retry_set_answer(set, task, ZKQ_OK, NULL);
-		} else if (task->error != ZKQ_OK) {
-			retry_set_answer(set, task, task->error, task->why);
-		} else {
-			task->selected = true;
-		}
-	}
+	error = retry_set_read(set);
+	if (error == ZKQ_OK)
+		error = select_named(set, named);
+	/* A user who gives the id of a superseded run means it. */
 	if (error == ZKQ_OK && !json_object_get(request, "ids"))
 		error = drop_superseded_runs(set);
 	return error;

@@ -35,6 +35,34 @@ struct retry {
 
 /* ---- items ---- */
 
+static json_t *
+make_item(const struct retry_set *set, const struct retry_task *task)
+{
+	json_t *item;
+
+	if (task->error == ZKQ_OK)
+		item = json_pack("{ss}", "id", task->name);
+	else if (task->error == ZKQ_ENOENT && !task->why)
+		item = error_item(set->call->handle, task->name, task->error, NO_TASK_MESSAGE);
+	else
+		item = error_item(set->call->handle, task->name, task->error, task->why);
+
+	if (task->new_id[0] && (task->existed || !set->dry_run))
+		put_string(item, task->error == ZKQ_EUNKNOWN ? "unconfirmed_id" : "retried_as", task->new_id);
+	/* If a request names a task twice, the second item finds the retry of the first. */
+	put_bool(item, "existed", task->existed || (task->reported && task->error == ZKQ_OK));
+	if (!task->existed && task->details)
+		json_object_update(item, task->details);
+	if (!task->named)
+		put_bool(item, "dependent", true);
+
+	if (task->error == ZKQ_EBUSY)
+		put_string(json_object_get(item, "error"), "code", "NotEnded");
+	if (json_object_get(item, "changed"))
+		put_string(json_object_get(item, "error"), "code", "Changed");
+	return item;
+}
+
 /* Emits the item for an element of retry.named or retry.dependents. Returns false if it has no outcome yet. */
 static bool
 emit_item(struct retry_set *set, json_t *name)
@@ -45,26 +73,15 @@ emit_item(struct retry_set *set, json_t *name)
 		call_emit(set->call, json_incref(name));
 		return true;
 	}
+
 	struct retry_task *task = retry_set_find(set, &id);
-
+	if (!task->answered)
+		return false;
 	/* A job has one item, however many of its members and earlier retries are selected. */
-	if (!task->answered || (task->reported && task->result.job))
-		return task->answered;
-	const char *why = task->error == ZKQ_ENOENT && !task->why ? NO_TASK_MESSAGE : task->why;
-	json_t *item = task->error ? error_item(set->call->handle, task->name, task->error, why)
-				   : json_pack("{ss}", "id", task->name);
+	if (task->reported && task->result.job)
+		return true;
 
-	if (task->new_id[0] && (task->existed || !set->dry_run))
-		put_string(item, task->error == ZKQ_EUNKNOWN ? "unconfirmed_id" : "retried_as", task->new_id);
-	put_bool(item, "existed", task->existed || (task->reported && task->error == ZKQ_OK));
-	if (!task->existed)
-		json_object_update(item, task->details);
-	if (!task->named)
-		put_bool(item, "dependent", true);
-	if (task->error == ZKQ_EBUSY)
-		put_string(json_object_get(item, "error"), "code", "NotEnded");
-	if (json_object_get(item, "changed"))
-		put_string(json_object_get(item, "error"), "code", "Changed");
+	json_t *item = make_item(set, task);
 	task->reported = true;
 	call_emit(set->call, item);
 	return true;
@@ -81,7 +98,7 @@ emit_named(struct retry *retry)
 
 /* ---- the new task ---- */
 
-/* Makes the retry of a run wait for its turn, if its schedule still exists. In either case it keeps its origin. */
+/* Makes the retry of a run wait for its turn, if its schedule still exists. A run for a given date remains one. */
 static int
 add_turn(struct zkq_call *call, const struct retry_task *task, json_t *definition)
 {
@@ -92,6 +109,7 @@ add_turn(struct zkq_call *call, const struct retry_task *task, json_t *definitio
 	json_object_del(definition, "dated");
 	if (!retry_make_turn(task, &turn))
 		return ZKQ_OK;
+
 	const struct zk_reply *schedule = call_exists(call, node_schedule(NODE_SCHEDULE, task->id.queue, name));
 	const int error = call_await_optional(call, schedule);
 
@@ -99,6 +117,7 @@ add_turn(struct zkq_call *call, const struct retry_task *task, json_t *definitio
 		put_string(definition, "turn", turn_format(&call->arena, &turn));
 	else if (turn.origin == RUN_DATED)
 		put_bool(definition, "dated", true);
+
 	/* The task of a regular run has no time of submission, but it was not created before its scheduled time. */
 	const int64_t defined_ms = task->submitted_ms ? task->submitted_ms : turn.at_ms;
 
@@ -118,6 +137,7 @@ make_definition(struct retry_set *set, const struct retry_task *task, json_t **d
 
 	if (why)
 		return call_fail(set->call, ZKQ_EINVAL, "%s", why);
+
 	const char *text = task_text_for_retry(&arena, task->result.task, strlen(task->result.task), task->name, &when,
 	    set->call->by, link_wall_ms(), &len);
 
@@ -137,6 +157,7 @@ add_retry_key(struct retry_set *set, const struct retry_task *task, struct submi
 
 	if (latest->retried_as.token[0] || latest->key_used || (latest != task && latest->selected))
 		return;
+
 	latest->key_used = true;
 	prepared->idempotency_hash = retry_key_write(&latest->id, key);
 	prepared->key = arena_string(&set->call->arena, key);
@@ -147,20 +168,19 @@ static int
 prepare_task(struct retry_set *set, struct retry_task *task, json_t *definition, struct submit_task *prepared)
 {
 	struct zkq_call *call = set->call;
-	const json_t *request = task->named ? call->request : NULL;
-	const bool is_corrected =
-	    correction_is_whole(call, task) || json_object_size(json_object_get(request, "changes"));
+	const bool is_corrected = correction_exists(call, task);
 
-	if (get_element(request, "from", 0))
+	if (task->named && get_element(call->request, "from", 0))
 		return call_fail(call, ZKQ_EINVAL, "it is not a job, so --from does not apply");
-	int error = order_follow_retries(set, definition, "receive receive_each");
 
+	int error = order_follow_retries(set, definition, "receive receive_each");
 	if (error == ZKQ_OK && is_corrected)
 		error = correction_apply_to_task(call, task, definition);
 	if (json_object_get(definition, "return"))
 		lineage_keep_first_try(definition, task->name);
 	if (error == ZKQ_OK)
 		error = submit_prepare(call, definition, TASK_STORED, prepared);
+
 	/* In a dry run, the sources that would be retried first still have their failed results. */
 	if (error == ZKQ_OK && !set->dry_run)
 		error = receive_prepare_task(call, task->id.queue, prepared);
@@ -173,7 +193,10 @@ prepare_task(struct retry_set *set, struct retry_task *task, json_t *definition,
 		prepared->class_text = task->class_text;
 		prepared->class_hash = task->class_hash;
 	}
-	prepared->priority = (int)get_int(is_corrected ? definition : NULL, "priority", task->result.priority);
+
+	prepared->priority = task->result.priority;
+	if (is_corrected)
+		prepared->priority = (int)get_int(definition, "priority", task->result.priority);
 	add_retry_key(set, task, prepared);
 	return ZKQ_OK;
 }
@@ -189,24 +212,34 @@ record_outcome(struct retry_set *set, struct retry_task *task, int error, const 
 	retry_set_answer(set, task, error, get_string(failure, "message"));
 }
 
-/* Fills *prepared and returns true if the task is to be submitted with its wave. Otherwise it has an outcome. */
-static bool
-start_retry(struct retry_set *set, struct retry_task *task, struct submit_task *prepared)
+/* A client builds its correction from these details, so it needs them even if the plain retry is refused. */
+static void
+describe_old_task(const struct retry_set *set, const struct retry_task *task, const json_t *definition)
 {
-	json_auto_t *definition = NULL, *reply = json_object();
+	const json_t *lineage = json_object_get(definition, "lineage");
 
-	assert(task->selected && !task->answered);
-	task->details = json_object();
-	int error = make_definition(set, task, &definition);
-
-	/* A client builds its correction from these, so it needs them even if the plain retry is refused. */
 	if (set->dry_run || task->result.schedule) {
 		put_string(task->details, "queue", task->id.queue);
 		put_string(task->details, "schedule", task->result.schedule);
 		put_string(task->details, "state", task_state_word(task->result.outcome.state));
 	}
-	if (set->dry_run)
-		json_object_set_new(task->details, "lineage", json_deep_copy(json_object_get(definition, "lineage")));
+	if (set->dry_run && lineage)
+		put_value(task->details, "lineage", json_deep_copy(lineage));
+}
+
+/* Fills *prepared and returns true if the task is to be submitted with its wave. Otherwise it has an outcome. */
+static bool
+start_retry(struct retry_set *set, struct retry_task *task, struct submit_task *prepared)
+{
+	json_auto_t *definition = NULL;
+	json_auto_t *reply = json_object();
+
+	assert(task->selected && !task->answered);
+	task->details = json_object();
+
+	int error = make_definition(set, task, &definition);
+
+	describe_old_task(set, task, definition);
 	if (error == ZKQ_OK && task->result.job)
 		error = job_retry(set, task, definition, reply);
 	else if (error == ZKQ_OK)
@@ -217,6 +250,7 @@ start_retry(struct retry_set *set, struct retry_task *task, struct submit_task *
 	} else if (error == ZKQ_OK && !task->result.job) {
 		return true;
 	}
+
 	record_outcome(set, task, error, error == ZKQ_EUNKNOWN ? set->call->error : reply, set->call->error);
 	json_object_clear(set->call->error);
 	return false;
@@ -235,7 +269,8 @@ submit_wave(struct retry *retry, struct retry_task *first)
 	struct retry_set *set = &retry->set;
 	struct submit_task prepared[WAVE_MAX];
 	struct retry_task *tasks[WAVE_MAX];
-	int errors[WAVE_MAX], count = 0;
+	int errors[WAVE_MAX];
+	int count = 0;
 	const char *queue = NULL;
 
 	for (struct retry_task *task = first; task && count < WAVE_MAX; task = task->hh.next) {
@@ -247,10 +282,13 @@ submit_wave(struct retry *retry, struct retry_task *first)
 		if (start_retry(set, task, &prepared[count]))
 			tasks[count++] = task;
 	}
-	json_auto_t *items = count ? submit_tasks(set->call, queue, prepared, count, errors) : NULL;
+	if (count > 0) {
+		json_auto_t *items = submit_tasks(set->call, queue, prepared, count, errors);
 
-	EACH_ITEM (item, items)
-		record_outcome(set, tasks[item_index], errors[item_index], item, json_object_get(item, "error"));
+		EACH_ITEM (item, items)
+			record_outcome(set, tasks[item_index], errors[item_index], item,
+			    json_object_get(item, "error"));
+	}
 	emit_named(retry);
 	return queue != NULL;
 }
@@ -276,7 +314,8 @@ submit_all(struct retry *retry)
 static int
 retry_tasks(struct zkq_call *call, const json_t *request)
 {
-	json_auto_t *named = json_array(), *dependents = json_array();
+	json_auto_t *named = json_array();
+	json_auto_t *dependents = json_array();
 	struct retry retry = { .named = named,
 		.dependents = dependents,
 		.set = {
@@ -285,24 +324,29 @@ retry_tasks(struct zkq_call *call, const json_t *request)
 	/* A selector could match a forged result that the caller has not checked. */
 	if (get_bool(request, "unsigned") && !json_object_get(request, "ids"))
 		return call_fail(call, ZKQ_EINVAL, "unsigned: requires the ids of the tasks");
-	int error = correction_check(call);
 
+	int error = correction_check(call);
 	if (error == ZKQ_OK)
 		error = retry_select(&retry.set, named);
 	if (error == ZKQ_OK)
 		error = order_select_dependents(&retry.set);
 	if (error == ZKQ_OK)
 		error = submit_all(&retry);
+
 	EACH_RETRY_TASK (&retry.set, task) {
 		if (is_open(task) && !task->named)
 			add_string(dependents, task->name);
 		retry_set_answer(&retry.set, task, error, retry.set.why);
 	}
+
 	emit_named(&retry);
 	EACH_ITEM (name, dependents)
 		emit_item(&retry.set, name);
+
 	retry_set_free(&retry.set);
-	return retry.reported && (error == ZKQ_ETIMEOUT || error == ZKQ_EUNREACHABLE) ? ZKQ_OK : error;
+	if (retry.reported > 0 && (error == ZKQ_ETIMEOUT || error == ZKQ_EUNREACHABLE))
+		return ZKQ_OK;
+	return error;
 }
 
 const struct method method_task_retry = {
