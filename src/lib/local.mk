@@ -88,6 +88,7 @@ libclient_a_SOURCES = \
 	%D%/methods/retry/retry_set.c %D%/methods/retry/retry_set.h \
 	%D%/methods/retry/selection.c %D%/methods/retry/selection.h \
 	%D%/methods/retry/tasks.c \
+	%D%/methods/schedule/differences.c %D%/methods/schedule/differences.h \
 	%D%/methods/schedule/edit.c \
 	%D%/methods/schedule/effects.c %D%/methods/schedule/effects.h \
 	%D%/methods/schedule/list.c %D%/methods/schedule/list.h \

@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * edit.c: the methods that set, pause, resume, run and remove a schedule.
+ *
+ * Every change reads the schedule, and then writes it together with its parent znode, at the version that it has read.
+ * If another client was faster, or the reply is lost, the change starts again from the reading. It must therefore
+ * recognize the state that its own earlier write has left.
  */
 #include "config.h"
 
@@ -12,6 +16,7 @@
 #include "base/conf.h"
 #include "core/util/alloc.h"
 #include "lib/methods/cluster/worker.h"
+#include "lib/methods/schedule/differences.h"
 #include "lib/methods/schedule/effects.h"
 #include "lib/methods/schedule/list.h"
 #include "lib/methods/schedule/merge.h"
@@ -66,21 +71,25 @@ read_schedule(struct edit *edit)
 
 	edit->changes = call_get(call, node_of_queue(NODE_SCHEDULES, edit->queue), REC_CHANGES);
 	edit->parent = call_list(call, node_of_queue(NODE_SCHEDULES, edit->queue));
+
 	const struct zk_reply *znode = call_get(call, node_schedule(NODE_SCHEDULE, edit->queue, edit->name), REC_BYTES);
 	const int error = call_await(call);
 	if (error != ZKQ_OK)
 		return error;
-	if (queue->rc == RC_NONODE ||
-	    (has_record(queue) && (queue->record.queue.deleting || queue->record.queue.deleted)))
+
+	const bool is_deleted = has_record(queue) && (queue->record.queue.deleting || queue->record.queue.deleted);
+	if (queue->rc == RC_NONODE || is_deleted)
 		return ZKQ_ENOQUEUE;
 	if (queue->rc == RC_UNTRUSTED || edit->parent->rc == RC_UNTRUSTED)
 		return ZKQ_EUNTRUSTED;
 	if (edit->changes->rc != RC_OK && edit->changes->rc != RC_NONODE)
 		return error_of_rc(edit->changes->rc);
+
 	edit->text = znode->record.bytes.data;
 	edit->len = znode->record.bytes.len;
 	edit->version = znode->stat.version;
 	edit->ctime_ms = znode->stat.ctime_ms;
+
 	/* A limited key cannot trust a schedule whose data and ACL have both been changed (zk/trust.c). */
 	edit->unprotected = znode->unprotected || znode->stat.acl_version > 0;
 	/* An untrusted record can be replaced or removed, but its data must not be used. */
@@ -88,7 +97,10 @@ read_schedule(struct edit *edit)
 		edit->text = "";
 		edit->version = ANY_VERSION;
 	}
-	return edit->text || znode->rc == RC_NONODE ? ZKQ_OK : error_of_rc(znode->rc);
+
+	if (edit->text || znode->rc == RC_NONODE)
+		return ZKQ_OK;
+	return error_of_rc(znode->rc);
 }
 
 /* Like read_schedule(), but returns ZKQ_ENOENT if there is no record. */
@@ -97,7 +109,9 @@ read_existing(struct edit *edit)
 {
 	const int error = read_schedule(edit);
 
-	return error == ZKQ_OK && !edit->text ? ZKQ_ENOENT : error;
+	if (error == ZKQ_OK && !edit->text)
+		return ZKQ_ENOENT;
+	return error;
 }
 
 /* Returns the last changes of the queue's schedules, followed by this one. */
@@ -111,6 +125,7 @@ append_change(const struct edit *edit, const char *action)
 
 	for (int i = 0; i < kept; i++)
 		list[i] = old->list[old->count - kept + i];
+
 	list[kept] =
 	    (struct rec_remark){ edit->call->by, arena_printf(arena, "%s %s", edit->name, action), link_wall_ms() };
 	return (struct record){ .kind = REC_CHANGES, .changes = { list, kept + 1 } };
@@ -142,7 +157,8 @@ write_znode(struct edit *edit, const char *action, enum op_kind op, enum node_ki
 {
 	const struct node parent = edit->parent->node;
 	const struct node node = node_schedule(kind, edit->queue, edit->name);
-	const struct record changes = append_change(edit, action), pause = describe_pause(edit);
+	const struct record changes = append_change(edit, action);
+	const struct record pause = describe_pause(edit);
 	struct plan *plan = &edit->call->plan;
 	struct zk_request *multi = plan_multi(plan, "set-schedule", 0, 0);
 
@@ -153,10 +169,13 @@ write_znode(struct edit *edit, const char *action, enum op_kind op, enum node_ki
 		add_set(plan, multi, parent, edit->changes->stat.version, &changes);
 	if (kind != NODE_SCHEDULE)
 		add_check(plan, multi, node_schedule(NODE_SCHEDULE, edit->queue, edit->name), ANY_VERSION);
+
+	/* Only a new znode gets the right ACL. */
 	if (op == OP_SET && kind == NODE_SCHEDULE && edit->unprotected) {
 		add_delete(plan, multi, node, version);
 		op = OP_CREATE;
 	}
+
 	if (op == OP_CREATE)
 		add_create(plan, multi, node, 0, record);
 	else if (op == OP_SET)
@@ -185,13 +204,15 @@ find_schedule(struct edit *edit)
 	int error =
 	    describe_schedules(edit->call, (struct schedule_query){ .queue = edit->queue, .name = edit->name }, &found);
 
-	edit->before = json_incref(json_array_get(found, 0));
+	if (json_array_size(found) > 0) {
+		edit->before = json_incref(json_array_get(found, 0));
+		edit->queue = get_string(edit->before, "queue");
+	}
+
 	if (json_array_size(found) > 1)
 		error = call_fail(edit->call, ZKQ_EREQUEST,
 		    "%s: the queues %s and %s both have a schedule with this name; specify the queue", edit->name,
 		    get_string(edit->before, "queue"), get_string(json_array_get(found, 1), "queue"));
-	if (edit->before)
-		edit->queue = get_string(edit->before, "queue");
 	json_decref(found);
 	return error;
 }
@@ -208,6 +229,24 @@ has_leader(struct zkq_call *call)
 	return leads;
 }
 
+/* Returns the error to report for a failure that has no message yet. */
+static int
+translate_error(struct zkq_call *call, const char *name, int error)
+{
+	switch (error) {
+	case ZKQ_ENOENT:
+		return fail_no_schedule(call, name);
+	case ZKQ_ETIMEOUT:
+	case ZKQ_EUNREACHABLE:
+		/* A write may have been applied without being confirmed. */
+		return call->writes != WRITES_NONE ? ZKQ_EUNKNOWN : ZKQ_EUNREACHABLE;
+	case ZKQ_ENOAUTH:
+		return call_fail(call, error, "%s: %s", name, zkq_strerror(error));
+	default:
+		return error;
+	}
+}
+
 static int
 run_edit(struct zkq_call *call, int (*change)(struct edit *edit), bool must_exist)
 {
@@ -217,25 +256,25 @@ run_edit(struct zkq_call *call, int (*change)(struct edit *edit), bool must_exis
 
 	/* A lagging server could hide the schedule, or make a change appear to be unnecessary. */
 	plan_sync(&call->plan, 0, 0, node_plain(NODE_ROOT));
+
 	int error = call_await(call);
 	if (error == ZKQ_OK)
 		error = find_schedule(&edit);
 
 	put_string(call->reply, "name", edit.name);
 	put_string(call->reply, "queue", edit.queue);
-	if (error == ZKQ_OK)
+	if (error == ZKQ_OK) {
 		put_bool(call->reply, "has_leader", has_leader(call));
-	if (error == ZKQ_OK)
-		error = must_exist && !edit.before ? ZKQ_ENOENT : change(&edit);
+		if (must_exist && !edit.before)
+			error = ZKQ_ENOENT;
+		else
+			error = change(&edit);
+	}
 	json_decref(edit.before);
-	if (get_string(call->error, "message") || error == ZKQ_OK || error == ZKQ_ENOQUEUE)
+
+	if (error == ZKQ_OK || get_string(call->error, "message"))
 		return error;
-	if (error == ZKQ_ENOENT)
-		return fail_no_schedule(call, edit.name);
-	/* The write has neither failed nor been confirmed. */
-	if (error == ZKQ_ETIMEOUT || error == ZKQ_EUNREACHABLE)
-		return call->writes != WRITES_NONE ? ZKQ_EUNKNOWN : ZKQ_EUNREACHABLE;
-	return error == ZKQ_ENOAUTH ? call_fail(call, error, "%s: %s", edit.name, zkq_strerror(error)) : error;
+	return translate_error(call, edit.name, error);
 }
 
 /* ---- schedule.set ---- */
@@ -249,10 +288,12 @@ comparable_record(struct arena *arena, const char *text, size_t len, bool with_g
 
 	if (!record_decode(arena, REC_SCHEDULE, text, len, &record, &why) || record.schedule.removed)
 		return NULL;
+
 	record.schedule.by = NULL;
 	if (!with_given)
 		record.schedule.given = NULL;
-	record.schedule.at_wall_ms = record.schedule.created_ms = 0;
+	record.schedule.at_wall_ms = 0;
+	record.schedule.created_ms = 0;
 	return record_encode(arena, &record, &len);
 }
 
@@ -265,11 +306,14 @@ is_equivalent(struct edit *edit, const char *old, const char *wanted)
 {
 	if (strcmp(old, wanted) == 0)
 		return true;
-	json_auto_t *one = parse_json(old, JSON_ALLOW_NUL, NULL), *other = parse_json(wanted, JSON_ALLOW_NUL, NULL);
+
+	json_auto_t *one = parse_json(old, JSON_ALLOW_NUL, NULL);
+	json_auto_t *other = parse_json(wanted, JSON_ALLOW_NUL, NULL);
 	task_strip_archives(one);
 	task_strip_archives(other);
 	if (!json_equal(one, other))
 		return false;
+
 	const bool lost = inputs_check_text(edit->call, edit->queue, old) == ZKQ_EINVAL;
 	json_object_clear(edit->call->error);
 	return !lost;
@@ -303,6 +347,7 @@ check_budget(const struct edit *edit, const char *text)
 		if (why)
 			return call_fail(call, ZKQ_ESIZE, "%s: %s", edit->name, why);
 	}
+
 	if (edit->text)
 		growth -= (int64_t)edit->len;
 	else
@@ -315,43 +360,70 @@ check_budget(const struct edit *edit, const char *text)
 	    edit->name, edit->queue);
 }
 
+/* Checks that a new record may replace the one just read. old is the comparable_record() of that, or NULL. */
+static int
+check_write(const struct edit *edit, const char *old, const char *text)
+{
+	if (edit->base && (!old || strcmp(old, edit->base) != 0))
+		return call_fail(edit->call, ZKQ_EBUSY,
+		    "another client has just changed the schedule %s; check it and try again", edit->name);
+	if (!edit->text && reply_count_children(edit->parent, NODE_SCHEDULE) >= SCHEDULES_MAX)
+		return call_fail(edit->call, ZKQ_ESIZE,
+		    "the queue %s has the maximum of %d schedules; remove some, or use another queue", edit->queue,
+		    SCHEDULES_MAX);
+	return check_budget(edit, text);
+}
+
+/* A schedule also counts as new if its znode has an invalid or removed record. */
+static int
+write_record(struct edit *edit, const char *text, bool is_new)
+{
+	struct arena *arena = &edit->call->arena;
+	enum op_kind op = OP_CREATE;
+
+	if (edit->text) {
+		const char *old = arena_copy(arena, edit->text, edit->len);
+
+		text = schedule_keep_creation(arena, text, old, edit->unprotected ? edit->ctime_ms : 0);
+		op = OP_SET;
+	}
+
+	const struct record record = { .kind = REC_BYTES, .bytes = { text, strlen(text) } };
+	edit->creates_pause = is_new && get_bool(edit->call->request, "paused") && !has_pause(edit);
+	return write_znode(edit, is_new ? "created" : "changed", op, NODE_SCHEDULE, edit->version, &record);
+}
+
+/* Writes the record unless an equivalent one exists. *changed is false if the schedule runs the same as before. */
 static int
 store_record(struct edit *edit, const char *text, bool *changed)
 {
 	struct arena *arena = &edit->call->arena;
 	const char *wanted = comparable_record(arena, text, strlen(text), true);
 
-	for (;;) {
+	do {
 		int error = read_schedule(edit);
 		if (error != ZKQ_OK)
 			return error;
-		const char *old = edit->text ? comparable_record(arena, edit->text, edit->len, true) : NULL;
-		const bool same = old && !edit->unprotected && is_equivalent(edit, old, wanted);
-		*changed =
-		    edit->maybe_written || !(same || (old && !edit->unprotected && runs_the_same(edit, old, wanted)));
-		if (!same && edit->base && (!old || strcmp(old, edit->base) != 0))
-			return call_fail(edit->call, ZKQ_EBUSY,
-			    "another client has just changed the schedule %s; check it and try again", edit->name);
-		if (!edit->text && reply_count_children(edit->parent, NODE_SCHEDULE) >= SCHEDULES_MAX)
-			return call_fail(edit->call, ZKQ_ESIZE,
-			    "the queue %s has the maximum of %d schedules; remove some, or use another queue",
-			    edit->queue, SCHEDULES_MAX);
-		if (same)
+
+		const char *old = NULL;
+		if (edit->text)
+			old = comparable_record(arena, edit->text, edit->len, true);
+
+		const bool is_usable = old && !edit->unprotected;
+		if (is_usable && is_equivalent(edit, old, wanted)) {
+			*changed = edit->maybe_written;
 			return ZKQ_OK;
-		error = check_budget(edit, text);
+		}
+		*changed = edit->maybe_written || !is_usable || !runs_the_same(edit, old, wanted);
+
+		error = check_write(edit, old, text);
 		if (error != ZKQ_OK || get_bool(edit->call->request, "dry_run"))
 			return error;
-		const char *data = text;
-		if (edit->text)
-			data = schedule_keep_creation(arena, text, arena_copy(arena, edit->text, edit->len),
-			    edit->unprotected ? edit->ctime_ms : 0);
-		const struct record record = { .kind = REC_BYTES, .bytes = { data, strlen(data) } };
-		edit->creates_pause = !old && get_bool(edit->call->request, "paused") && !has_pause(edit);
-		error = write_znode(edit, old ? "changed" : "created", edit->text ? OP_SET : OP_CREATE, NODE_SCHEDULE,
-		    edit->version, &record);
-		if (error != ZKQ_OK || !must_read_again(edit))
-			return error != ZKQ_OK ? error : error_of_rc(edit->written);
-	}
+		error = write_record(edit, text, old == NULL);
+		if (error != ZKQ_OK)
+			return error;
+	} while (must_read_again(edit));
+	return error_of_rc(edit->written);
 }
 
 static bool
@@ -372,6 +444,7 @@ inherit_settings(struct edit *edit)
 	if (!edit->before || get_bool(edit->before, "removed"))
 		return call_fail(call, ZKQ_EREQUEST,
 		    "a command is missing: there is no schedule %s yet, and a new one needs a task or job", edit->name);
+
 	const int error = read_existing(edit);
 	if (error != ZKQ_OK)
 		return error;
@@ -379,20 +452,25 @@ inherit_settings(struct edit *edit)
 		return call_fail(call, ZKQ_EINVAL, "%s: invalid schedule (%s); set it with a command", edit->name, why);
 	if (record.schedule.removed)
 		return ZKQ_ENOENT;
+
 	/* All settings must come from the record that store_record() compares, and edit->before may be older. */
 	describe_schedule_settings(settings, &record.schedule);
 	put_string(call->request, "queue", edit->queue);
 	edit->base = comparable_record(&call->arena, edit->text, edit->len, true);
 	json_object_update_missing_new(call->request,
 	    copy_members(json_object(), settings, "times zone overlap catch_up start_within_seconds follows"));
+
 	json_auto_t *stored = xcheck(parse_json(edit->base, JSON_ALLOW_NUL, NULL));
 	if (has_command(call->request) || json_object_size(json_object_get(call->request, "options"))) {
 		merge_definition(call, stored);
 		return ZKQ_OK;
 	}
+
 	/* Only the settings change, so the task or job stays as it is, even with fields of a later version. */
-	put_value(call->request, "given",
-	    json_object_get(stored, "given") ? json_incref(json_object_get(stored, "given")) : json_null());
+	if (json_object_get(stored, "given"))
+		copy_members(call->request, stored, "given");
+	else
+		put_value(call->request, "given", json_null());
 	if (record.schedule.job)
 		put_json(call->request, "job", record.schedule.job_text, strlen(record.schedule.job_text));
 	else
@@ -400,124 +478,28 @@ inherit_settings(struct edit *edit)
 	return ZKQ_OK;
 }
 
-static bool
-differs(const json_t *old, const json_t *new, const char *key)
-{
-	const json_t *one = json_object_get(old, key), *other = json_object_get(new, key);
-
-	return (one || other) && !json_equal(one, other);
-}
-
-/* Appends a value to the array of its field. The fields of a job's tasks have one value for each stage. */
-static void
-add_field(json_t *fields, const char *key, json_t *value)
-{
-	if (value)
-		json_array_append(ensure_array(fields, key), value);
-}
-
-/* Adds the members of a task or job that a user can set. */
-static void
-add_fields(json_t *fields, json_t *object)
-{
-	const char *key;
-	json_t *value;
-
-	EACH_ITEM (input, json_object_get(object, "inputs"))
-		add_field(fields, input_is(input, INPUT_STDIN) ? "stdin" : "files", input);
-	json_object_foreach (object, key, value) {
-		if (has_word(
-			"v inputs intermediate lineage stages shared schedule job_files job_size script script_returns",
-			key))
-			continue;
-		char *name = xstrdup(key), *encoding = strrchr(name, '_');
-		if (encoding && has_word("_base64 _digest", encoding))
-			*encoding = '\0';
-		add_field(fields, name, value);
-		free(name);
-	}
-}
-
-/* Returns a new object with the fields of a schedule's record and those of its task or job. */
-static json_t *
-list_fields(const json_t *stored)
-{
-	static const char *const members[][2] = { { "times", "times" }, { "zone", "zone" }, { "zone", "rule" },
-		{ "zone", "exceptions" }, { "overlap", "overlap" }, { "catch_up", "catch_up" },
-		{ "start_within", "start_within" }, { "follows", "follows" } };
-	json_auto_t *record = json_deep_copy(stored);
-	json_t *fields = json_object(), *job = json_object_get(record, "job"), *stage;
-	size_t i;
-
-	task_strip_archives(record);
-	for (i = 0; i < sizeof members / sizeof *members; i++)
-		add_field(fields, members[i][0], json_object_get(record, members[i][1]));
-	add_fields(fields, json_object_get(record, "task"));
-	add_fields(fields, job);
-	add_fields(fields, json_object_get(job, "shared"));
-	json_array_foreach (json_object_get(job, "stages"), i, stage) {
-		json_auto_t *layout = json_copy(stage);
-
-		json_object_del(layout, "task");
-		add_field(fields, "members", layout);
-		add_fields(fields, json_object_get(stage, "task"));
-	}
-	return fields;
-}
-
-static void
-put_changed_fields(json_t *reply, const json_t *old_record, const json_t *new_record)
-{
-	json_t *old = list_fields(old_record), *new = list_fields(new_record), *value;
-	json_t *changes = put_value(reply, "changes", json_array());
-	json_t *removed = put_value(reply, "removed_fields", json_array());
-	const char *key;
-
-	json_object_foreach (new, key, value)
-		if (differs(old, new, key))
-			add_string(changes, key);
-	json_object_foreach (old, key, value)
-		if (!json_object_get(new, key))
-			add_string(removed, key);
-	json_decref(old);
-	json_decref(new);
-}
-
-static void
-describe_changes(json_t *reply, const json_t *before)
-{
-	const json_t *old = json_object_get(before, "schedule"), *new = json_object_get(reply, "schedule");
-	const int64_t next_ms = get_time(before, "next");
-
-	put_changed_fields(reply, old, new);
-	put_bool(reply, "paused", get_bool(before, "paused"));
-	/* Changing the times restarts the schedule, so runs that were due but have no task yet are dropped. */
-	if (next_ms && next_ms <= link_wall_ms() && (differs(old, new, "times") || differs(old, new, "zone"))) {
-		put_string(reply, "dropped_since", get_string(before, "next"));
-		put_string(reply, "dropped_zone", get_string(before, "zone"));
-	}
-}
-
 /* Refuses a cycle of schedules that follow each other, and reports it if the followed one does not exist. */
 static int
 check_followed(struct edit *edit)
 {
 	struct zkq_call *call = edit->call;
-	const char *name = get_string(json_object_get(call->reply, "schedule"), "follows"), *chain = edit->name;
+	const char *name = get_string(json_object_get(call->reply, "schedule"), "follows");
+	const char *chain = edit->name;
 
 	for (int i = 0; name && i < SCHEDULES_MAX; i++) {
 		chain = arena_printf(&call->arena, "%s follows %s", i < CHAIN_SHOWN_MAX ? chain : "...", name);
 		if (strcmp(name, edit->name) == 0)
 			return call_fail(call, ZKQ_EINVAL,
 			    "follows: none of the schedules could ever run, because %s; change one of them", chain);
+
 		const struct zk_reply *other =
 		    call_get(call, node_schedule(NODE_SCHEDULE, edit->queue, name), REC_SCHEDULE);
 		const int error = call_await(call);
 
 		if (error != ZKQ_OK)
 			return error;
-		const bool exists = has_record(other) && !other->record.schedule.removed;
 
+		const bool exists = has_record(other) && !other->record.schedule.removed;
 		if (i == 0 && !exists)
 			put_string(call->reply, "missing_schedule", name);
 		name = exists ? other->record.schedule.follows : NULL;
@@ -534,8 +516,10 @@ set_schedule(struct edit *edit)
 	const bool checks_inputs = get_bool(call->request, "check_inputs") ||
 	    (has_command(call->request) && !get_bool(call->request, "dry_run"));
 	bool changed = false;
-	int error = schedule_is_complete(call->request) ? ZKQ_OK : inherit_settings(edit);
+	int error = ZKQ_OK;
 
+	if (!schedule_is_complete(call->request))
+		error = inherit_settings(edit);
 	if (error == ZKQ_OK)
 		error = schedule_encode(call, call->request, &text);
 	if (error == ZKQ_OK)
@@ -549,7 +533,7 @@ set_schedule(struct edit *edit)
 	put_bool(call->reply, "changed", changed);
 	put_bool(call->reply, "existed", existed);
 	if (existed)
-		describe_changes(call->reply, edit->before);
+		differences_describe(call->reply, edit->before);
 	else
 		put_bool(call->reply, "paused", get_bool(call->request, "paused") || get_bool(edit->before, "paused"));
 	if (error == ZKQ_OK && existed && changed)
@@ -578,10 +562,14 @@ write_pause(struct edit *edit, const struct record *remark)
 		if (error != ZKQ_OK)
 			return error;
 		error = write_znode(edit, remark ? "paused" : "resumed", op, NODE_SCHEDULE_PAUSE, ANY_VERSION, remark);
-		if (error != ZKQ_OK || !must_read_again(edit))
-			return error != ZKQ_OK ? error : error_of_rc(edit->written);
+		if (error != ZKQ_OK)
+			return error;
+		if (!must_read_again(edit))
+			return error_of_rc(edit->written);
 		if (edit->refused.node != NODE_SCHEDULE_PAUSE)
 			continue;
+
+		/* The pause znode was not as expected: it is already gone, or needs the other operation. */
 		if (!remark)
 			return ZKQ_OK;
 		op = edit->written == RC_NODEEXISTS ? OP_SET : OP_CREATE;
@@ -627,8 +615,11 @@ start_manual_run(struct edit *edit)
 
 	if (error == ZKQ_OK && why)
 		return call_fail(edit->call, ZKQ_EINVAL, "%s: invalid schedule: %s", edit->name, why);
+
 	copy_members(edit->call->reply, edit->before, "zone");
-	return error == ZKQ_OK ? submit_runs(edit->call, edit->queue, edit->name) : error;
+	if (error != ZKQ_OK)
+		return error;
+	return submit_runs(edit->call, edit->queue, edit->name);
 }
 
 static int
@@ -639,6 +630,7 @@ run_run(struct zkq_call *call, const json_t *request)
 
 /* ---- schedule.remove ---- */
 
+/* Also sets *record to the record that has been read, or to a valid substitute. */
 static bool
 is_marked_removed(struct edit *edit, struct record *record)
 {
@@ -671,8 +663,10 @@ mark_removed(struct edit *edit)
 		record.schedule.by = edit->call->by;
 		record.schedule.at_wall_ms = link_wall_ms();
 		error = write_znode(edit, "removed", OP_SET, NODE_SCHEDULE, edit->version, &record);
-		if (error != ZKQ_OK || !must_read_again(edit))
-			return error != ZKQ_OK ? error : error_of_rc(edit->written);
+		if (error != ZKQ_OK)
+			return error;
+		if (!must_read_again(edit))
+			return error_of_rc(edit->written);
 	}
 }
 
@@ -685,6 +679,7 @@ remove_schedule(struct edit *edit)
 
 	if (error != ZKQ_OK || !get_bool(edit->call->reply, "has_leader"))
 		return error;
+
 	const struct arena_mark mark = arena_mark(&edit->call->arena);
 	do {
 		arena_release(&edit->call->arena, mark);
@@ -694,6 +689,7 @@ remove_schedule(struct edit *edit)
 	} while (error == ZKQ_OK && edit->text && is_marked_removed(edit, &record));
 	if (error != ZKQ_ETIMEOUT && error != ZKQ_EUNREACHABLE)
 		return error;
+
 	put_bool(edit->call->error, "retry_safe", true);
 	put_string(edit->call->error, "hint", "'zkq cron list' shows whether it has been removed");
 	return call_fail(edit->call, ZKQ_ETIMEOUT,
@@ -709,13 +705,16 @@ remove_and_describe(struct edit *edit)
 
 	if (error != ZKQ_OK)
 		return error;
-	const struct zk_reply *reply = call_get(call, node_schedule(NODE_CURSOR, edit->queue, edit->name), REC_CURSOR);
-	const int count = call_await(call) == ZKQ_OK && has_record(reply) ? reply->record.cursor.live_count : 0;
-	json_t *unfinished =
-	    ensure_array(copy_members(call->reply, edit->before, "paused paused_by paused_reason unfinished"),
-		"unfinished");
 
-	for (int i = 0; i < count; i++) {
+	const struct zk_reply *reply = call_get(call, node_schedule(NODE_CURSOR, edit->queue, edit->name), REC_CURSOR);
+	const bool has_cursor = call_await(call) == ZKQ_OK && has_record(reply);
+
+	copy_members(call->reply, edit->before, "paused paused_by paused_reason unfinished");
+	json_t *unfinished = ensure_array(call->reply, "unfinished");
+	if (!has_cursor)
+		return ZKQ_OK;
+
+	for (int i = 0; i < reply->record.cursor.live_count; i++) {
 		const char *id = task_id_format(&call->arena, &reply->record.cursor.live[i].id);
 
 		if (!contains_string(unfinished, id))

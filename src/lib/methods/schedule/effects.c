@@ -31,9 +31,14 @@ has_field_of_definition(const json_t *fields)
 static bool
 parse_calendar(struct arena *arena, const char *name, const json_t *stored, struct calendar *calendar)
 {
-	char *text = stored ? json_dumps(stored, JSON_COMPACT) : NULL, why[CRON_EXPR_WHY_SIZE];
+	char why[CRON_EXPR_WHY_SIZE];
 	struct record record;
 	const char *problem;
+
+	if (!stored)
+		return false;
+
+	char *text = json_dumps(stored, JSON_COMPACT);
 	const bool is_valid = text && record_decode(arena, REC_SCHEDULE, text, strlen(text), &record, &problem) &&
 	    schedule_calendar(&record.schedule, name, &calendar->times, &calendar->zone, why);
 
@@ -53,7 +58,9 @@ find_next_day(const struct calendar *calendar, int64_t now_s)
 {
 	const int64_t next_s = calendar_next(&calendar->times, &calendar->zone, now_s);
 
-	return next_s == CALENDAR_NEVER ? INT64_MAX : day_of(calendar, next_s);
+	if (next_s == CALENDAR_NEVER)
+		return INT64_MAX;
+	return day_of(calendar, next_s);
 }
 
 static bool
@@ -70,6 +77,7 @@ static int64_t
 find_last_time_ms(const struct calendar *calendar, int64_t day)
 {
 	const int64_t local_end_s = (day + 1) * DAY_SECONDS - 1;
+	/* The UTC offset depends on the time that is sought, so a first estimate selects it. */
 	const int64_t about_end_s = local_end_s - zone_at(&calendar->zone, local_end_s).offset_s;
 	const int64_t end_s = local_end_s - zone_at(&calendar->zone, about_end_s).offset_s;
 	const int64_t last_s = calendar_latest(&calendar->times, &calendar->zone, end_s);
@@ -88,6 +96,7 @@ add_days_without_run(struct zkq_call *call, const struct rec_cursor *table, cons
 	for (int64_t day = find_next_day(old, now_s); day <= today && day < find_next_day(new, now_s); day++) {
 		if (has_row_on(table, old, day))
 			continue;
+
 		json_t *item = add_value(ensure_array(call->reply, "days_without_run"), json_object());
 
 		put_format(item, "date", "%.10s", start_rule_time(&call->arena, day * DAY_SECONDS * 1000));
@@ -103,8 +112,10 @@ describe_effects(struct zkq_call *call, const char *queue, const char *name, con
 	struct waiting_tries waiting = { 0 };
 	struct loaded_schedule schedule;
 	struct calendar before, after;
-	int error = is_redefined ? waiting_tries_read(call, queue, &waiting) : ZKQ_OK;
+	int error = ZKQ_OK;
 
+	if (is_redefined)
+		error = waiting_tries_read(call, queue, &waiting);
 	if (error == ZKQ_OK)
 		error = schedule_load(call, queue, name, &schedule);
 	if (error == ZKQ_OK && is_redefined)

@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * list.c: reads schedules and describes their past and upcoming runs.
+ *
+ * The names are listed first, then the znodes of all schedules are read together, and then each becomes an item. The
+ * tables of runs are private copies, to which rows are added for display. An invalid or unreadable record is reported
+ * in its item, and does not hide the other schedules.
  */
 #include "config.h"
 
@@ -45,7 +49,8 @@ struct reading {
 	struct schedule_query query;
 	struct schedule_znodes *schedules;
 	int count, room;
-	bool queue_found, denied;
+	bool queue_found;
+	bool denied; /* the schedules of some queue could not be listed */
 };
 
 static int
@@ -55,7 +60,9 @@ compare_schedules(const void *a, const void *b)
 	const struct node *other = &((const struct schedule_znodes *)b)->node;
 	const int order = strcmp(one->queue, other->queue);
 
-	return order ? order : strcmp(one->schedule, other->schedule);
+	if (order)
+		return order;
+	return strcmp(one->schedule, other->schedule);
 }
 
 static void
@@ -68,19 +75,22 @@ on_names(void *context, const struct zk_reply *reply)
 	EACH_CHILD (child, reply, NODE_SCHEDULE) {
 		if (only && strcmp(child->schedule, only) != 0)
 			continue;
+
 		struct schedule_znodes *added =
 		    array_add(&reading->schedules, &reading->count, &reading->room, sizeof *added);
 		added->node = *child;
 	}
+
 	if (reading->count == 0)
 		return;
+
 	qsort(reading->schedules, (size_t)reading->count, sizeof *reading->schedules, compare_schedules);
 	for (int i = 0; i < reply->child_count; i++) {
 		const struct schedule_znodes key = { .node = reply->children[i] };
 		struct schedule_znodes *schedule =
 		    bsearch(&key, reading->schedules, (size_t)reading->count, sizeof key, compare_schedules);
-		if (schedule)
-			schedule->paused |= key.node.kind == NODE_SCHEDULE_PAUSE;
+		if (schedule && key.node.kind == NODE_SCHEDULE_PAUSE)
+			schedule->paused = true;
 	}
 }
 
@@ -110,8 +120,10 @@ on_znode(void *context, const struct zk_reply *reply)
 		schedule->text = "";
 		schedule->problem = "ignored, because a client without the access key may have changed it";
 	}
+
 	if (reply->rc != RC_OK)
 		return;
+
 	const size_t len = reply->record.bytes.len;
 	const char *text = arena_copy(&reading->arena, reply->record.bytes.data, len);
 	if (kind == NODE_SCHEDULE) {
@@ -135,17 +147,33 @@ select_followers(struct reading *reading)
 
 	for (int i = 0; i < reading->count; i++)
 		plan_get(&reading->call->plan, 0, (uint64_t)i, reading->schedules[i].node, REC_BYTES, false);
+
 	const int error = call_read(reading->call, on_znode, reading);
 
 	for (int i = 0; i < reading->count; i++) {
 		const struct schedule_znodes *schedule = &reading->schedules[i];
-		json_auto_t *record = schedule->text ? parse_json(schedule->text, JSON_ALLOW_NUL, NULL) : NULL;
+		if (!schedule->text)
+			continue;
 
+		json_auto_t *record = parse_json(schedule->text, JSON_ALLOW_NUL, NULL);
 		if (has_string(record, "follows", reading->query.follows) && !get_bool(record, "removed"))
 			reading->schedules[count++] = *schedule;
 	}
 	reading->count = count;
 	return error;
+}
+
+static int
+read_waiting_tries(struct reading *reading)
+{
+	for (int i = 0; i < reading->count; i++) {
+		struct schedule_znodes *schedule = &reading->schedules[i];
+		const int error = waiting_tries_read(reading->call, schedule->node.queue, &schedule->waiting);
+
+		if (error != ZKQ_OK)
+			return error;
+	}
+	return ZKQ_OK;
 }
 
 static int
@@ -155,9 +183,8 @@ read_znodes(struct reading *reading)
 	struct rec_cursor **tables = arena_alloc(&reading->arena, ((size_t)reading->count + 1) * sizeof *tables);
 	int error = ZKQ_OK;
 
-	for (int i = 0; i < reading->count && reading->query.waiting && error == ZKQ_OK; i++)
-		error =
-		    waiting_tries_read(reading->call, reading->schedules[i].node.queue, &reading->schedules[i].waiting);
+	if (reading->query.waiting)
+		error = read_waiting_tries(reading);
 	if (error != ZKQ_OK)
 		return error;
 	for (int i = 0; i < reading->count; i++) {
@@ -170,12 +197,16 @@ read_znodes(struct reading *reading)
 			plan_get(plan, 0, (uint64_t)i, node_schedule(NODE_SCHEDULE_PAUSE, node->queue, node->schedule),
 			    REC_BYTES, false);
 	}
+
 	error = call_read(reading->call, on_znode, reading);
 	for (int i = 0; i < reading->count; i++) {
 		tables[i] = &reading->schedules[i].cursor;
 		*tables[i] = run_table_copy(&reading->arena, tables[i]);
 	}
-	return error == ZKQ_OK ? tables_update(reading->call, &reading->arena, tables, reading->count) : error;
+
+	if (error != ZKQ_OK)
+		return error;
+	return tables_update(reading->call, &reading->arena, tables, reading->count);
 }
 
 /* ---- items ---- */
@@ -192,7 +223,8 @@ describe_schedule_settings(json_t *item, const struct rec_schedule *record)
 	put_string(item, "follows", record->follows);
 	if (record->job)
 		put_int(item, "size", record->job->size);
-	put_string(item, "description", record->task.hooks ? record->task.hooks->description : NULL);
+	if (record->task.hooks)
+		put_string(item, "description", record->task.hooks->description);
 	put_string(item, "by", record->by);
 	if (record->removed)
 		put_bool(item, "removed", true);
@@ -239,8 +271,9 @@ describe_row(const struct schedule_znodes *schedule, const struct rec_run *run, 
 
 	if (!live && !waiting)
 		return describe_run(run, zone);
-	json_t *row =
-	    describe_run(&(struct rec_run){ run->at_ms, .origin = live ? live->origin : waiting->turn.origin }, zone);
+
+	const struct rec_run unfinished = { .at_ms = run->at_ms, .origin = live ? live->origin : waiting->turn.origin };
+	json_t *row = describe_run(&unfinished, zone);
 
 	put_id(row, "id", live ? &live->id : &waiting->id);
 	put_string(row, "state", live ? "waiting" : "blocked");
@@ -256,6 +289,7 @@ has_gap(const struct rec_cursor *table, const struct calendar *calendar, int64_t
 {
 	if (!calendar || older_ms >= table->since_ms)
 		return false;
+
 	/* After a change of the times, the first new time may correspond to either row. */
 	const int64_t next_s = calendar_next(&calendar->times, &calendar->zone, older_ms / 1000);
 
@@ -272,19 +306,23 @@ stands_for(struct arena *arena, const struct calendar *calendar, int64_t row_ms,
 	    strcmp(schedule_date(arena, zone, row_ms), schedule_date(arena, zone, at_ms)) == 0;
 }
 
+/* Adds a missed row for each scheduled time between two rows, unless there are too many. */
 static void
 fill_gap(struct arena *arena, struct rec_cursor *table, const struct calendar *calendar, int64_t older_ms,
     int64_t newer_ms)
 {
 	const int64_t end_s = MIN(newer_ms, table->since_ms) / 1000;
 	int64_t times[GAP_TIMES_MAX];
+	int64_t at_s = calendar_next(&calendar->times, &calendar->zone, older_ms / 1000);
 	int count = 0;
 
-	for (int64_t at_s = older_ms / 1000; (at_s = calendar_next(&calendar->times, &calendar->zone, at_s)) < end_s;) {
+	while (at_s < end_s) {
 		if (count == GAP_TIMES_MAX)
 			return;
 		times[count++] = at_s * 1000;
+		at_s = calendar_next(&calendar->times, &calendar->zone, at_s);
 	}
+
 	for (int i = 0; i < count; i++)
 		if (!stands_for(arena, calendar, older_ms, times[i]) &&
 		    !stands_for(arena, calendar, newer_ms, times[i]))
@@ -309,42 +347,73 @@ fill_gaps(struct arena *arena, struct rec_cursor *table, const struct calendar *
 	}
 }
 
+/* Adds the ids of the live and waiting tries. Those that wait in a backfill get a list of their own. */
+static void
+describe_unfinished(struct arena *arena, json_t *item, const struct schedule_znodes *schedule)
+{
+	json_t *unfinished = put_value(item, "unfinished", json_array());
+
+	for (int i = 0; i < schedule->cursor.live_count; i++)
+		add_string(unfinished, task_id_format(arena, &schedule->cursor.live[i].id));
+
+	for (int i = 0; i < schedule->waiting.count; i++) {
+		const struct waiting_try *try = &schedule->waiting.list[i];
+
+		if (strcmp(try->turn.schedule, schedule->node.schedule) != 0)
+			continue;
+		if (try->turn.backfill)
+			add_string(ensure_array(item, "backfill"), task_id_format(arena, &try->id));
+		else
+			add_string(unfinished, task_id_format(arena, &try->id));
+	}
+}
+
+/* Appends the latest count rows of the table, beginning with the newest. calendar may be NULL. */
+static void
+describe_history(json_t *rows, const struct schedule_znodes *schedule, const struct calendar *calendar, size_t count)
+{
+	const struct zone *zone = calendar ? &calendar->zone : NULL;
+	const struct rec_cursor *table = &schedule->cursor;
+	int64_t newer_ms = 0;
+
+	for (int i = table->run_count - 1; i >= 0 && json_array_size(rows) < count; i--) {
+		const struct rec_run *run = &table->runs[i];
+		json_t *row = add_value(rows, describe_row(schedule, run, zone));
+
+		if (run->origin == RUN_MANUAL)
+			continue;
+		if (has_gap(table, calendar, run->at_ms, newer_ms))
+			put_bool(row, "before_gap", true);
+		newer_ms = run->at_ms;
+	}
+}
+
 /* calendar is NULL if the schedule is invalid. */
 static void
 describe_table(struct reading *reading, json_t *item, struct schedule_znodes *schedule, const struct calendar *calendar)
 {
 	const struct zone *zone = calendar ? &calendar->zone : NULL;
 	struct rec_cursor *table = &schedule->cursor;
-	json_t *rows = put_value(item, "last", json_array()), *unfinished = put_value(item, "unfinished", json_array());
-	int64_t skipped = table->skipped, newer_ms = 0;
+	json_t *rows = put_value(item, "last", json_array());
+	int64_t skipped = table->skipped;
 
-	for (int i = 0; i < table->live_count; i++)
-		add_string(unfinished, task_id_format(&reading->arena, &table->live[i].id));
-	for (int i = 0; i < schedule->waiting.count; i++) {
-		const struct waiting_try *try = &schedule->waiting.list[i];
-
-		if (strcmp(try->turn.schedule, schedule->node.schedule) == 0)
-			add_string(try->turn.backfill ? ensure_array(item, "backfill") : unfinished,
-			    task_id_format(&reading->arena, &try->id));
-	}
+	describe_unfinished(&reading->arena, item, schedule);
 	run_table_hide_old_rows(table);
 	put_int(item, "gaps", run_table_count_gaps(table));
 	table_add_unfinished(&reading->arena, table, &schedule->waiting, schedule->node.schedule);
 	if (reading->query.gaps)
 		fill_gaps(&reading->arena, table, calendar);
+
+	describe_history(rows, schedule, calendar, (size_t)reading->query.history);
 	for (int i = table->run_count - 1; i >= 0; i--) {
 		const struct rec_run *run = &table->runs[i];
-		const bool is_shown = json_array_size(rows) < (size_t)reading->query.history;
-		json_t *row = is_shown ? add_value(rows, describe_row(schedule, run, zone)) : NULL;
 
-		if (row && run->origin != RUN_MANUAL && has_gap(table, calendar, run->at_ms, newer_ms))
-			put_bool(row, "before_gap", true);
-		if (run->origin != RUN_MANUAL)
-			newer_ms = run->at_ms;
 		if (run->open && reading->query.history > 0)
 			add_value(ensure_array(item, "open_failures"), describe_run(run, zone));
-		skipped -= run->reason == NO_TASK_WAITING;
+		if (run->reason == NO_TASK_WAITING)
+			skipped--;
 	}
+
 	put_zoned_time(item, "last_done", table->done_ms, zone);
 	put_zoned_time(item, "forgotten", table->forgotten_ms, zone);
 	put_zoned_time(item, "zone_changed", table->zone_changed_ms, zone);
@@ -363,8 +432,8 @@ describe_blocked_runs(struct arena *arena, json_t *item, const struct schedule_z
 
 		if (!has_string(row, "state", "blocked") || (try && try->turn.wait != TURN_WAIT))
 			continue;
-		const char *wait = describe_wait(arena, follower, followed, at_ms);
 
+		const char *wait = describe_wait(arena, follower, followed, at_ms);
 		if (wait) {
 			put_string(row, "detail", wait);
 			put_bool(row, "waits_for_followed", true);
@@ -387,7 +456,8 @@ has_blocked_run(const json_t *item)
 static int
 describe_following(struct reading *reading, json_t *item, const struct schedule_znodes *schedule)
 {
-	const char *name = get_string(item, "follows"), *queue = schedule->node.queue;
+	const char *name = get_string(item, "follows");
+	const char *queue = schedule->node.queue;
 	struct zkq_call *call = reading->call;
 	const struct zk_reply *znode = call_exists(call, node_schedule(NODE_SCHEDULE, queue, name));
 	struct loaded_schedule own, other;
@@ -397,11 +467,13 @@ describe_following(struct reading *reading, json_t *item, const struct schedule_
 		put_string(item, "missing_schedule", name);
 	if (error != ZKQ_OK || (!has_blocked_run(item) && !reading->query.upcoming))
 		return error;
+
 	error = schedule_load(call, queue, schedule->node.schedule, &own);
 	if (error == ZKQ_OK)
 		error = schedule_load(call, queue, name, &other);
 	if (error != ZKQ_OK)
 		return error;
+
 	const struct followed followed = schedule_as_followed(&reading->arena, name, &other, &schedule->waiting);
 
 	describe_blocked_runs(&reading->arena, item, schedule, &own, &followed);
@@ -421,6 +493,7 @@ describe_future(json_t *item, const struct schedule_znodes *schedule, const stru
 	    schedule_overdue_ms(&calendar->times, &calendar->zone, cursor, schedule->set_ms) <= now_ms);
 	if (next_s == CALENDAR_NEVER)
 		return;
+
 	put_zoned_time(item, "next", next_s * 1000, &calendar->zone);
 	if (next_s * 1000 <= cursor->late_ms)
 		put_bool(item, "catching_up", true);
@@ -431,23 +504,33 @@ static void
 describe_upcoming_series(json_t *item, const struct calendar *calendar, int64_t now_ms)
 {
 	/* The end is a full hour, so that it does not move all the time. */
-	const int64_t until_s = (now_ms / HOUR_MS + 25) * (HOUR_MS / 1000), every_s = calendar->times.every_s;
-	int64_t at_s = calendar_next(&calendar->times, &calendar->zone, now_ms / 1000), total = 0;
-	json_t *ahead = put_value(item, "upcoming_series", json_array());
+	const int64_t until_s = (now_ms / HOUR_MS + 25) * (HOUR_MS / 1000);
+	const int64_t every_s = calendar->times.every_s;
+	int64_t at_s = calendar_next(&calendar->times, &calendar->zone, now_ms / 1000);
+	int64_t total = 0;
+	json_t *series = put_value(item, "upcoming_series", json_array());
 
-	while (at_s <= until_s && json_array_size(ahead) < SERIES_MAX && total < UPCOMING_RUNS_MAX) {
+	while (at_s <= until_s && json_array_size(series) < SERIES_MAX && total < UPCOMING_RUNS_MAX) {
 		const json_int_t first_s = at_s;
-		json_int_t count = every_s ? (until_s - at_s) / every_s + 1 : 1, step_s = every_s;
+		json_int_t step_s = every_s;
+		json_int_t count = 1;
 
+		/* The runs of a fixed interval need not be visited one by one. */
+		if (every_s)
+			count += (until_s - first_s) / every_s;
 		at_s = calendar_next(&calendar->times, &calendar->zone, first_s + (count - 1) * step_s);
-		for (; at_s <= until_s && total + count < UPCOMING_RUNS_MAX &&
-		     (!step_s || at_s == first_s + count * step_s);
-		     count++) {
-			step_s = step_s ? step_s : at_s - first_s;
+
+		/* Otherwise the second run sets the step, and the first one that deviates begins the next series. */
+		while (at_s <= until_s && total + count < UPCOMING_RUNS_MAX) {
+			if (step_s == 0)
+				step_s = at_s - first_s;
+			else if (at_s != first_s + count * step_s)
+				break;
+			count++;
 			at_s = calendar_next(&calendar->times, &calendar->zone, at_s);
 		}
 		total += count;
-		add_value(ahead, json_pack("[III]", first_s, step_s, count));
+		add_value(series, json_pack("[III]", first_s, step_s, count));
 	}
 }
 
@@ -463,11 +546,11 @@ describe_schedule(struct reading *reading, json_t *item, struct schedule_znodes 
 	    record_decode(&reading->arena, REC_SCHEDULE, schedule->text, schedule->len, &record, &problem)) {
 		describe_schedule_settings(item, &record.schedule);
 		schedule_restart_cursor(&record.schedule, schedule->set_ms, false, &schedule->cursor);
-		problem =
-		    schedule_calendar(&record.schedule, schedule->node.schedule, &calendar.times, &calendar.zone, why)
-		    ? NULL
-		    : why;
+		problem = NULL;
+		if (!schedule_calendar(&record.schedule, schedule->node.schedule, &calendar.times, &calendar.zone, why))
+			problem = why;
 	}
+
 	const struct zone *zone = problem ? NULL : &calendar.zone;
 	put_string(item, "invalid_reason", problem);
 	put_zoned_time(item, "set", schedule->set_ms, zone);
@@ -489,7 +572,7 @@ describe_schedule(struct reading *reading, json_t *item, struct schedule_znodes 
 }
 
 static void
-take_state(void *context, int index, json_t *task)
+on_task(void *context, int index, json_t *task)
 {
 	copy_members(json_array_get(context, (size_t)index), task, "state ended");
 }
@@ -504,7 +587,7 @@ read_states(struct zkq_call *call, const json_t *items)
 		EACH_ITEM (run, json_object_get(item, "last"))
 			if (get_bool(run, "live") && has_string(run, "state", "waiting"))
 				json_array_append(runs, run);
-	get_tasks_of_rows(call, runs, take_state);
+	get_tasks_of_rows(call, runs, on_task);
 }
 
 static int
@@ -512,7 +595,10 @@ read_names(struct reading *reading)
 {
 	const struct tree *tree = reading->query.tree;
 
-	if (!tree) {
+	if (tree) {
+		for (const struct queue *queue = tree->queues; queue; queue = queue->hh.next)
+			plan_names(reading, queue->name);
+	} else {
 		const struct zk_reply *queues = call_list(reading->call, node_plain(NODE_QUEUES));
 		const int error = call_await_tree(reading->call, queues);
 
@@ -521,14 +607,15 @@ read_names(struct reading *reading)
 		EACH_CHILD (child, queues, NODE_QUEUE)
 			plan_names(reading, child->queue);
 	}
-	for (const struct queue *queue = tree ? tree->queues : NULL; queue; queue = queue->hh.next)
-		plan_names(reading, queue->name);
+
 	const int error = call_read(reading->call, on_names, reading);
 	if (error != ZKQ_OK || reading->queue_found)
 		return error;
 	if (reading->query.queue)
 		return ZKQ_ENOQUEUE;
-	return !tree && call_is_limited(reading->call) ? call_fail_no_visible_queue(reading->call) : ZKQ_OK;
+	if (!tree && call_is_limited(reading->call))
+		return call_fail_no_visible_queue(reading->call);
+	return ZKQ_OK;
 }
 
 int
@@ -549,6 +636,7 @@ describe_schedules(struct zkq_call *call, struct schedule_query query, json_t **
 
 		if (complete && !schedule->text)
 			continue;
+
 		json_t *item = add_value(*array, json_object());
 		put_string(item, "name", schedule->node.schedule);
 		put_string(item, "queue", schedule->node.queue);
@@ -565,13 +653,18 @@ describe_schedules(struct zkq_call *call, struct schedule_query query, json_t **
 		if (error == ZKQ_OK && get_string(item, "follows") && query.history > 0)
 			error = describe_following(&reading, item, schedule);
 	}
+
 	if (error == ZKQ_OK && !query.no_states)
 		read_states(call, *array);
+
 	for (int i = 0; i < reading.count; i++)
 		free(reading.schedules[i].waiting.list);
+
 	free(reading.schedules);
 	arena_free(&reading.arena);
-	return error == ZKQ_OK && reading.denied && json_array_size(*array) == 0 ? ZKQ_ENOAUTH : error;
+	if (error == ZKQ_OK && reading.denied && json_array_size(*array) == 0)
+		return ZKQ_ENOAUTH;
+	return error;
 }
 
 int
@@ -584,6 +677,7 @@ fail_no_schedule(struct zkq_call *call, const char *name)
 	for (int i = 0; i < reading.count; i++)
 		if (strcmp(reading.schedules[i].node.schedule, name) != 0)
 			nearest_consider(&nearest, reading.schedules[i].node.schedule);
+
 	free(reading.schedules);
 	error_put_suggestion(call->error, &nearest, "cron");
 	return call_fail(call, ZKQ_ENOENT, "%s: no such schedule", name);

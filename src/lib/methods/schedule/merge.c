@@ -30,14 +30,18 @@ void
 merge_definition(struct zkq_call *call, const json_t *stored)
 {
 	json_t *request = call->request;
-	/* Another client may have written a record without "given". */
-	const json_t *given = json_object_get(stored, "given") ? json_object_get(stored, "given") : stored;
-	json_auto_t *earlier = json_copy(json_object_get(given, "options"));
+	const json_t *given = json_object_get(stored, "given");
 
+	/* Another client may have written a record without "given". */
+	if (!given)
+		given = stored;
+
+	json_auto_t *earlier = json_copy(json_object_get(given, "options"));
 	if (!json_object_get(request, "task") && !json_object_get(request, "job"))
 		copy_members(request, given, "task job local");
 	else if (!json_object_get(request, "job"))
 		delete_members(earlier, "max_running max_fails"); /* a task replaces a job */
+
 	json_t *options = definition_correct_options(earlier, json_object_get(request, "options"));
 	put_kept_fields(call->reply, options, json_object_get(request, "options"));
 	put_value(request, "options", options);
@@ -48,22 +52,30 @@ merge_run_arguments(struct zkq_call *call, const char *name, json_t *task, const
 {
 	if (json_array_size(args) == 0)
 		return ZKQ_OK;
+
 	/* The codec accepts a script only if the task has files. */
 	json_auto_t *command =
 	    definition_replace_fields(json_pack("{sb}", "job_files", true), task, definition_is_command);
-	const char **words = arena_alloc(&call->arena, (json_array_size(args) + 1) * sizeof *words), *why;
+	const char **words = arena_alloc(&call->arena, (json_array_size(args) + 1) * sizeof *words);
+	const char *why;
 	char *text = xcheck(json_dumps(command, JSON_COMPACT));
 	struct task_spec spec;
 	size_t len;
 
 	EACH_ITEM (word, args)
 		words[word_index] = json_string_value(word);
+
 	const bool valid = task_decode(&call->arena, text, strlen(text), &spec, &why);
 	free(text);
-	/* The references may be in other fields. */
-	spec.expand_variables = get_bool(task, "expand_variables");
-	if (!valid || (why = template_append_arguments(&call->arena, &spec, words)))
+	if (!valid)
 		return call_fail(call, ZKQ_EINVAL, "%s: %s", name, why);
+
+	/* The references to variables may be in fields other than the command. */
+	spec.expand_variables = get_bool(task, "expand_variables");
+	why = template_append_arguments(&call->arena, &spec, words);
+	if (why)
+		return call_fail(call, ZKQ_EINVAL, "%s: %s", name, why);
+
 	json_auto_t *extended = parse_json(task_encode(&call->arena, &spec, &len), 0, NULL);
 	definition_replace_fields(task, extended, definition_is_command);
 	return ZKQ_OK;

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * record.c: validates and encodes schedules, and implements the method schedule.check.
+ *
+ * A record has all that the leader needs to start a run: the rules of its time zone, and the task or job in its normal
+ * form. Its member "given" keeps the definition and the options apart, so that a later request can replace either.
  */
 #include "config.h"
 
@@ -20,18 +23,19 @@
 #include "lib/methods/task/submit.h"
 
 #define UPCOMING_SHOWN 3
+#define TIME_TEXT_SIZE 64
 
 /* ---- times ---- */
 
 /* Formats a local time with strftime(). local_s is in seconds since 1970, with the zone's UTC offset already added. */
 static const char *
-format_local(int64_t local_s, const char *format, char text[64])
+format_local(int64_t local_s, const char *format, char text[TIME_TEXT_SIZE])
 {
 	const time_t seconds = (time_t)local_s;
 	struct tm tm = { 0 };
 
 	gmtime_r(&seconds, &tm);
-	strftime(text, 64, format, &tm);
+	strftime(text, TIME_TEXT_SIZE, format, &tm);
 	return text;
 }
 
@@ -44,9 +48,11 @@ local_seconds(const struct zone *zone, int64_t at_s)
 void
 put_zoned_time(json_t *object, const char *key, int64_t wall_ms, const struct zone *zone)
 {
-	const int minutes = zone && wall_ms > 0 ? zone_at(zone, wall_ms / 1000).offset_s / 60 : 0;
-	char text[64];
+	int minutes = 0;
+	char text[TIME_TEXT_SIZE];
 
+	if (zone && wall_ms > 0)
+		minutes = zone_at(zone, wall_ms / 1000).offset_s / 60;
 	if (minutes == 0)
 		put_time(object, key, wall_ms);
 	else
@@ -88,7 +94,7 @@ put_clock_change(json_t *run, const struct calendar *calendar, int64_t after_s, 
 	const int64_t skipped_s = find_skipped_time(calendar, after_s, at_s);
 	const int64_t shown_s = local_seconds(&calendar->zone, at_s);
 	const bool each = calendar->times.each;
-	char minute[64], day[64], instead[64];
+	char minute[TIME_TEXT_SIZE], day[TIME_TEXT_SIZE], instead[TIME_TEXT_SIZE];
 
 	format_local(skipped_s ? skipped_s : shown_s, "%H:%M", minute);
 	format_local(skipped_s ? skipped_s : shown_s, "%-d %B", day);
@@ -113,6 +119,7 @@ put_upcoming(json_t *object, const struct calendar *calendar, int64_t after_ms, 
 
 		if (at_s == CALENDAR_NEVER)
 			return;
+
 		json_t *run = add_value(runs, json_object());
 		put_zoned_time(run, "at", at_s * 1000, &calendar->zone);
 		if (!calendar->times.every_s)
@@ -138,9 +145,10 @@ suggest_zone(struct arena *arena, const char *name)
 	const char *offset = prefixed ? name + 3 : name;
 	char *end;
 	const long hours = strtol(offset, &end, 10);
+	const bool has_sign = *offset == '+' || *offset == '-';
+	const bool is_whole_hours = !*end || strcmp(end, ":00") == 0;
 
-	if ((*offset == '+' || *offset == '-') && hours && hours >= -12 && hours <= 14 &&
-	    (!*end || strcmp(end, ":00") == 0))
+	if (has_sign && is_whole_hours && hours != 0 && hours >= -12 && hours <= 14)
 		return arena_printf(arena, "; %ld hours %s UTC all year is Etc/GMT%+ld, with the sign inverted",
 		    labs(hours), hours > 0 ? "ahead of" : "behind", -hours);
 	if (strstr(name, "Beijing") || strstr(name, "Peking"))
@@ -180,17 +188,20 @@ encode_zone(struct zkq_call *call, const json_t *request, struct rec_schedule *r
 
 	if (schedule_add_zone(call, named) != ZKQ_OK)
 		return ZKQ_EINVAL;
+
 	record->zone = arena_string(arena, get_string(named, "zone"));
 	const char *problem = zones_read(record->zone, &zone);
 	if (problem)
 		return reject(call, "zone",
 		    arena_printf(arena, "'%s' %s%s", record->zone, problem, suggest_zone(arena, record->zone)));
+
 	struct rec_exception *exceptions = arena_alloc(arena, sizeof *exceptions * (size_t)zone.exception_count);
 	for (int i = 0; i < zone.exception_count; i++) {
 		const struct zone_exception *one = &zone.exceptions[i];
 
 		exceptions[i] = (struct rec_exception){ one->from_s * 1000, one->until_s * 1000, one->offset_s };
 	}
+
 	record->rule = arena_string(arena, zone.rule);
 	record->exceptions = exceptions;
 	record->exception_count = zone.exception_count;
@@ -205,15 +216,18 @@ encode_times(struct zkq_call *call, const json_t *request, struct rec_schedule *
 	record->times = get_string(request, "times");
 	if (!record->times)
 		return reject(call, "times", "missing");
+
 	const int error = encode_zone(call, request, record);
 	if (error != ZKQ_OK)
 		return error;
+
 	calendar->times.no_such_date = false;
 	if (!schedule_calendar(record, get_string(request, "name"), &calendar->times, &calendar->zone, why)) {
 		if (calendar->times.no_such_date)
 			put_string(call->error, "code", "NoSuchDate");
 		return reject(call, "times", why);
 	}
+
 	if (calendar_next(&calendar->times, &calendar->zone, link_wall_ms() / 1000) == CALENDAR_NEVER)
 		return reject(call, "times", "never match any date");
 	return ZKQ_OK;
@@ -258,10 +272,13 @@ check_repeatable(struct zkq_call *call, const char *field, const char *key, bool
 static int
 check_output_files(struct zkq_call *call, const struct rec_schedule *record, const char *task_text)
 {
-	const char *why =
-	    record->overlap == OVERLAP_ALLOW ? job_check_overlapping_output(&call->arena, task_text) : NULL;
+	if (record->overlap != OVERLAP_ALLOW)
+		return ZKQ_OK;
 
-	return why ? submit_reject(call, why) : ZKQ_OK;
+	const char *why = job_check_overlapping_output(&call->arena, task_text);
+	if (why)
+		return submit_reject(call, why);
+	return ZKQ_OK;
 }
 
 static int
@@ -274,6 +291,7 @@ check_job(struct zkq_call *call, const struct job_plan *plan)
 		    "a job of %d tasks is too large for a schedule, which can start at most %d, and fewer if they "
 		    "are large or have dependencies; let each task process several items",
 		    plan->size, SCHEDULE_JOB_MAX);
+
 	for (const struct job_part *part = plan->parts; part < plan->parts + plan->part_count; part++)
 		for (int i = 0; i < part->member_count; i++)
 			has_start_rule |= has_start_condition(part->members[i].stage->conditions,
@@ -285,33 +303,43 @@ check_job(struct zkq_call *call, const struct job_plan *plan)
 static int
 prepare_stages(struct zkq_call *call, const char *name, json_t *numbered)
 {
-	json_t *shared = json_pack("{ss}", "schedule", name), *stage;
-	size_t i;
+	json_t *shared = json_pack("{ss}", "schedule", name);
+	json_t *own = json_object_get(numbered, "shared");
 
-	json_object_update_missing(shared, json_object_get(numbered, "shared"));
+	if (own)
+		json_object_update_missing(shared, own);
 	put_value(numbered, "shared", shared);
-	json_array_foreach (json_object_get(numbered, "stages"), i, stage) {
-		if (get_string(json_object_get(stage, "task"), "restart"))
+
+	EACH_ITEM (stage, json_object_get(numbered, "stages")) {
+		json_t *task = json_object_get(stage, "task");
+
+		if (get_string(task, "restart"))
 			return reject_service(call);
-		if (get_string(json_object_get(stage, "task"), "date"))
+		if (get_string(task, "date"))
 			return reject_date(call);
-		put_bool(json_object_get(stage, "task"), "job_files", true);
-		put_string(json_object_get(stage, "task"), "schedule", name); /* for lists and results */
+		put_bool(task, "job_files", true);
+		put_string(task, "schedule", name); /* for lists and results */
 	}
 	return ZKQ_OK;
 }
 
 /*
- * Returns the job of the request, or an object with its task as "defaults", with the layers collected that the task or
- * job and the options make up. Returns NULL after call_fail().
+ * Returns a new object whose "defaults" are the layers of the request (definition_collect_layers()). For a job, this is
+ * a copy of the job. A single task becomes one of the layers. Returns NULL after call_fail().
  */
 static json_t *
 collect_layers(struct zkq_call *call, const json_t *request)
 {
-	json_t *job = json_object_get(request, "job"), *options = json_object_get(request, "options");
-	json_auto_t *holder = job ? json_copy(job) : json_pack("{sO}", "defaults", json_object_get(request, "task"));
+	json_t *job = json_object_get(request, "job");
+	json_t *options = json_object_get(request, "options");
+	json_auto_t *holder = NULL;
 	const bool is_numbered = json_object_get(job, "stages");
 	const char *why = NULL;
+
+	if (job)
+		holder = json_copy(job);
+	else
+		holder = json_pack("{sO}", "defaults", json_object_get(request, "task"));
 
 	if (json_object_get(job, "options"))
 		why = "options: give them next to the job, so that the schedule can keep them";
@@ -321,9 +349,11 @@ collect_layers(struct zkq_call *call, const json_t *request)
 		why = "options: files belong to the task or job; give that again, with all of its files";
 	else if (!is_numbered)
 		why = definition_collect_layers(copy_members(holder, request, "options"), job != NULL);
-	if (why)
+	if (why) {
 		submit_reject(call, why);
-	return why ? NULL : json_incref(holder);
+		return NULL;
+	}
+	return json_incref(holder);
 }
 
 static int
@@ -343,6 +373,7 @@ encode_job(struct zkq_call *call, const json_t *request, struct rec_schedule *re
 		    "not possible for a schedule, because workers added later would be left out");
 	if (!json_object_get(job, "name"))
 		put_string(job, "name", get_string(request, "name"));
+
 	int error = job_prepare(call, queue, job, TASK_TEMPLATE, &plan, &numbered);
 	if (error == ZKQ_OK)
 		error = prepare_stages(call, get_string(request, "name"), numbered);
@@ -350,6 +381,7 @@ encode_job(struct zkq_call *call, const json_t *request, struct rec_schedule *re
 		error = job_prepare(call, queue, numbered, TASK_TEMPLATE, &plan, NULL);
 	if (error == ZKQ_OK)
 		error = check_job(call, &plan);
+
 	const json_t *stages = json_object_get(numbered, "stages");
 	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(stages); i++) {
 		char *task = xcheck(json_dumps(json_object_get(json_array_get(stages, i), "task"), JSON_COMPACT));
@@ -357,6 +389,7 @@ encode_job(struct zkq_call *call, const json_t *request, struct rec_schedule *re
 		error = check_output_files(call, record, task);
 		free(task);
 	}
+
 	char *text = xcheck(json_dumps(numbered, JSON_COMPACT | JSON_SORT_KEYS));
 	record->job_text = arena_string(&call->arena, text);
 	free(text);
@@ -372,13 +405,19 @@ encode_task(struct zkq_call *call, const json_t *request, struct rec_schedule *r
 
 	if (!task)
 		return reject(call, "task", "missing");
-	json_auto_t *layers = json_is_object(task) ? collect_layers(call, request) : NULL;
-	if (json_is_object(task) && !layers)
-		return ZKQ_EINVAL;
-	json_auto_t *merged = layers ? definition_complete(json_object_get(layers, "defaults"), NULL) : NULL;
-	task = merged ? merged : task;
-	if (merged && !json_object_get(task, "name"))
-		put_string(task, "name", get_string(request, "name"));
+
+	json_auto_t *merged = NULL;
+	if (json_is_object(task)) {
+		json_auto_t *layers = collect_layers(call, request);
+
+		if (!layers)
+			return ZKQ_EINVAL;
+		merged = definition_complete(json_object_get(layers, "defaults"), NULL);
+		if (!json_object_get(merged, "name"))
+			put_string(merged, "name", get_string(request, "name"));
+		task = merged;
+	}
+
 	/* A string is the stored task of an existing schedule. */
 	int error = submit_prepare(call, task, json_is_string(task) ? TASK_STORED : TASK_TEMPLATE, &prepared);
 	if (error == ZKQ_OK)
@@ -389,6 +428,7 @@ encode_task(struct zkq_call *call, const json_t *request, struct rec_schedule *r
 		return reject_service(call);
 	if (get_string(task, "date"))
 		return reject_date(call);
+
 	record->task = (struct rec_task){ .text = prepared.text, .len = prepared.len };
 	return check_repeatable(call, "task", prepared.key,
 	    has_start_condition(prepared.conditions, prepared.condition_count));
@@ -398,58 +438,94 @@ encode_task(struct zkq_call *call, const json_t *request, struct rec_schedule *r
 static const char *
 encode_given(struct arena *arena, const json_t *request)
 {
-	json_t *stored = json_object_get(request, "given"), *options = json_object_get(request, "options");
-	json_auto_t *given = stored ? json_incref(stored) : copy_members(json_object(), request, "task job local");
+	json_t *stored = json_object_get(request, "given");
+	json_t *options = json_object_get(request, "options");
+	json_auto_t *given = NULL;
 
-	if (!json_is_object(given))
+	if (stored && !json_is_object(stored))
 		return NULL;
-	if (!stored && json_object_size(options))
-		put_value(given, "options", definition_merge(NULL, options, ZKQ_MERGE_PARTIAL));
+	if (stored) {
+		given = json_incref(stored);
+	} else {
+		given = copy_members(json_object(), request, "task job local");
+		if (json_object_size(options))
+			put_value(given, "options", definition_merge(NULL, options, ZKQ_MERGE_PARTIAL));
+	}
+
 	char *dump = xcheck(json_dumps(given, JSON_COMPACT | JSON_SORT_KEYS));
 	const char *text = arena_string(arena, dump);
 	free(dump);
 	return text;
 }
 
+static int
+encode_settings(struct zkq_call *call, const json_t *request, struct rec_schedule *record)
+{
+	const char *follows = get_string_or(request, "follows", "");
+
+	record->start_within_ms = get_ms(request, "start_within_seconds", 0);
+	for (int i = 0; i < OVERLAPS; i++)
+		if (has_string(request, "overlap", overlap_word((enum overlap)i)))
+			record->overlap = (enum overlap)i;
+
+	for (int i = 0; i < CATCH_UPS; i++)
+		if (has_string(request, "catch_up", catch_up_word((enum catch_up)i)))
+			record->catch_up = (enum catch_up)i;
+
+	if (!*follows)
+		return ZKQ_OK;
+	if (!worker_name_ok(follows))
+		return reject(call, "follows", "must be the name of one schedule of the same queue");
+	record->follows = follows;
+	return ZKQ_OK;
+}
+
+/* Encodes the task or job, after moving its large input to the store. */
+static int
+encode_definition(struct zkq_call *call, const json_t *request, struct rec_schedule *record)
+{
+	const bool is_dry_run = call->reads || get_bool(request, "dry_run");
+	json_auto_t *spilled = xcheck(json_copy((json_t *)request));
+	int error = attach_spill(call, get_string_or(request, "queue", "default"), spilled, is_dry_run);
+
+	if (error != ZKQ_OK)
+		return error;
+
+	if (json_object_get(request, "job"))
+		error = encode_job(call, spilled, record);
+	else
+		error = encode_task(call, spilled, record);
+	if (error == ZKQ_OK)
+		record->given = encode_given(&call->arena, spilled);
+	return error;
+}
+
 int
 schedule_encode(struct zkq_call *call, const json_t *request, const char **text)
 {
-	struct record record = { .kind = REC_SCHEDULE,
-		.schedule = { .start_within_ms = get_ms(request, "start_within_seconds", 0),
-		    .by = call->by,
-		    .at_wall_ms = link_wall_ms() } };
+	struct record record = { .kind = REC_SCHEDULE, .schedule = { .by = call->by, .at_wall_ms = link_wall_ms() } };
 	struct calendar calendar;
 	const char *why;
 	size_t len;
 
-	for (int i = 0; i < OVERLAPS; i++)
-		if (has_string(request, "overlap", overlap_word((enum overlap)i)))
-			record.schedule.overlap = (enum overlap)i;
-	for (int i = 0; i < CATCH_UPS; i++)
-		if (has_string(request, "catch_up", catch_up_word((enum catch_up)i)))
-			record.schedule.catch_up = (enum catch_up)i;
-	if (*get_string_or(request, "follows", ""))
-		record.schedule.follows = get_string(request, "follows");
-	if (record.schedule.follows && !worker_name_ok(record.schedule.follows))
-		return reject(call, "follows", "must be the name of one schedule of the same queue");
-	int error = encode_times(call, request, &record.schedule, &calendar);
-	json_auto_t *spilled = xcheck(json_copy((json_t *)request));
+	int error = encode_settings(call, request, &record.schedule);
 	if (error == ZKQ_OK)
-		error = attach_spill(call, get_string_or(request, "queue", "default"), spilled,
-		    call->reads || get_bool(request, "dry_run"));
+		error = encode_times(call, request, &record.schedule, &calendar);
 	if (error == ZKQ_OK)
-		error = (json_object_get(request, "job") ? encode_job : encode_task)(call, spilled, &record.schedule);
+		error = encode_definition(call, request, &record.schedule);
 	if (error != ZKQ_OK)
 		return error;
-	record.schedule.given = encode_given(&call->arena, spilled);
+
 	*text = record_encode(&call->arena, &record, &len);
 	if (len > REQUEST_BYTES_MAX)
 		return call_fail(call, ZKQ_ESIZE,
 		    "the schedule would take %zu bytes, and at most %d are allowed; use fewer or smaller stages", len,
 		    REQUEST_BYTES_MAX);
+
 	/* The member "given" is a copy of the request, parts of which nothing else has validated. */
 	if (!record_decode(&call->arena, REC_SCHEDULE, *text, len, &(struct record){ 0 }, &why))
 		return call_fail(call, ZKQ_EINVAL, "invalid schedule: %s", why);
+
 	put_string(call->reply, "name", get_string(request, "name"));
 	put_string(call->reply, "zone", record.schedule.zone);
 	put_upcoming(call->reply, &calendar, link_wall_ms(), UPCOMING_SHOWN);
@@ -476,11 +552,15 @@ const struct method method_schedule_check = {
 const char *
 schedule_keep_creation(struct arena *arena, const char *text, const char *old, int64_t ctime_ms)
 {
-	json_auto_t *before = parse_json(old, JSON_ALLOW_NUL, NULL), *after = parse_json(text, JSON_ALLOW_NUL, NULL);
-	const int64_t created_ms = get_time(before, "created") ? get_time(before, "created") : ctime_ms;
+	json_auto_t *before = parse_json(old, JSON_ALLOW_NUL, NULL);
+	json_auto_t *after = parse_json(text, JSON_ALLOW_NUL, NULL);
+	int64_t created_ms = get_time(before, "created");
 
+	if (!created_ms)
+		created_ms = ctime_ms;
 	if (!created_ms || !json_is_object(after))
 		return text;
+
 	put_time(after, "created", created_ms);
 	char *dump = xcheck(json_dumps(after, JSON_COMPACT));
 	text = arena_string(arena, dump);

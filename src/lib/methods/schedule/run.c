@@ -2,11 +2,16 @@
 /*
  * run.c: submits tries of a schedule's runs. Each is an ordinary task or job that waits until the leader gives it its
  * turn, so a backfill continues without its client.
+ *
+ * A run is the work for one scheduled time, and a try is one task or job that does it. A request first chooses its
+ * times, then the unfinished tries that it replaces, and then submits one try for each time. It writes nothing before
+ * that last step, and leaves it to the caller to cancel the replaced tries.
  */
 #include "config.h"
 
 #include "lib/methods/schedule/run.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -22,14 +27,18 @@
 #include "lib/reader/get.h"
 
 #define DAY_SECONDS 86400
+/* A change of the clocks makes a day shorter or longer, by a multiple of CLOCK_STEP_MS. */
+#define SHORTEST_DAY_MS (22 * HOUR_MS)
+#define CLOCK_STEP_MS (HOUR_MS / 4)
 
 struct runs {
 	struct zkq_call *call;
 	const char *queue, *name;
 	int64_t now_ms;
 	bool is_dated; /* the request has a time or a range */
-	struct loaded_schedule schedule, other;
-	struct followed followed; /* refers to "other" */
+	struct loaded_schedule schedule;
+	struct loaded_schedule other; /* the one that it follows, if any */
+	struct followed followed;     /* refers to "other" */
 	struct waiting_tries waiting;
 	struct turn turn;                     /* the fields that all tries share */
 	int64_t times[RUN_TIMES_KEPT + 1];    /* ascending */
@@ -65,7 +74,8 @@ previous_time(const struct runs *runs, int64_t at_ms)
 static bool
 is_only_time_of_day(const struct runs *runs, int64_t at_ms)
 {
-	const int64_t day = local_day(runs, at_ms), next_ms = next_time(runs, at_ms);
+	const int64_t day = local_day(runs, at_ms);
+	const int64_t next_ms = next_time(runs, at_ms);
 
 	return (next_ms == NEVER || local_day(runs, next_ms) != day) &&
 	    local_day(runs, previous_time(runs, at_ms)) != day;
@@ -88,7 +98,8 @@ day_has_former_time(const struct runs *runs, int64_t at_ms)
 static int
 compare_times(const void *a, const void *b)
 {
-	const int64_t *one = a, *other = b;
+	const int64_t *one = a;
+	const int64_t *other = b;
 
 	return *one < *other ? -1 : *one > *other;
 }
@@ -99,17 +110,26 @@ find_times(struct runs *runs, int64_t since_ms, int64_t until_ms)
 {
 	const struct rec_cursor *table = &runs->schedule.table;
 
-	for (const struct rec_run *run = table->runs; run < table->runs + table->run_count; run++)
-		if (run->origin != RUN_MANUAL && run->at_ms >= since_ms && run->at_ms < until_ms &&
-		    runs->count <= RUN_TIMES_KEPT)
+	/* The rows come first, because they also have the times of earlier versions of the schedule. */
+	for (int i = 0; i < table->run_count && runs->count <= RUN_TIMES_KEPT; i++) {
+		const struct rec_run *run = &table->runs[i];
+
+		if (run->origin != RUN_MANUAL && run->at_ms >= since_ms && run->at_ms < until_ms)
 			runs->times[runs->count++] = run->at_ms;
+	}
+
 	for (int64_t at_ms = next_time(runs, since_ms - 1); at_ms < until_ms && runs->count <= RUN_TIMES_KEPT;
 	     at_ms = next_time(runs, at_ms)) {
 		const bool is_only_time = is_only_time_of_day(runs, at_ms);
 
-		if (!is_only_time && run_table_excludes(table, at_ms))
+		if (!is_only_time && run_table_excludes(table, at_ms)) {
 			at_ms = table->at_ms; /* the rows are complete up to there */
-		else if (!run_table_find(table, at_ms) && !(is_only_time && day_has_former_time(runs, at_ms)))
+			continue;
+		}
+		/* A daily run that has moved to another time of day is still the same run. */
+		if (is_only_time && day_has_former_time(runs, at_ms))
+			continue;
+		if (!run_table_find(table, at_ms))
 			runs->times[runs->count++] = at_ms;
 	}
 	qsort(runs->times, (size_t)runs->count, sizeof *runs->times, compare_times);
@@ -127,7 +147,8 @@ static int
 check_scheduled(struct runs *runs, int64_t at_ms)
 {
 	const struct calendar *calendar = &runs->schedule.calendar;
-	const int64_t before_ms = previous_time(runs, at_ms), after_ms = next_time(runs, at_ms - 1);
+	const int64_t before_ms = previous_time(runs, at_ms);
+	const int64_t after_ms = next_time(runs, at_ms - 1);
 	struct arena *arena = &runs->call->arena;
 
 	if (after_ms == at_ms || run_table_find(&runs->schedule.table, at_ms))
@@ -162,14 +183,22 @@ choose_present_time(struct runs *runs)
 	const struct rec_run *retried = find_retried_failure(runs);
 	json_t *reply = runs->call->reply;
 
-	runs->turn.origin = retried ? retried->origin : RUN_MANUAL;
-	runs->times[runs->count++] = retried ? retried->at_ms : runs->now_ms | 1;
+	if (retried) {
+		runs->turn.origin = retried->origin;
+		runs->times[runs->count++] = retried->at_ms;
+	} else {
+		/* An odd number of milliseconds cannot be a scheduled time. */
+		runs->turn.origin = RUN_MANUAL;
+		runs->times[runs->count++] = runs->now_ms | 1;
+	}
+
 	put_bool(reply, "is_retry", retried != NULL);
 	for (int i = table->run_count - 1; i >= 0; i--) {
 		const struct rec_run *run = &table->runs[i];
 
 		if (!run->open || run == retried || run->origin == RUN_MANUAL || run_table_find_live(table, run->at_ms))
 			continue;
+
 		json_t *failure = add_value(ensure_array(reply, "other_failures"), json_object());
 
 		put_zoned_time(failure, "scheduled_time", run->at_ms, &runs->schedule.calendar.zone);
@@ -177,30 +206,28 @@ choose_present_time(struct runs *runs)
 }
 
 static int
-choose_single_time(struct runs *runs)
+choose_given_time(struct runs *runs, int64_t given_ms)
 {
-	const int64_t day_ms = get_time(runs->call->request, "day");
-	const int64_t given_ms = get_time(runs->call->request, "scheduled_time");
-	int64_t end_ms = day_ms + 22 * HOUR_MS;
+	if (given_ms > runs->now_ms)
+		return reject_future(runs, given_ms);
+	runs->times[runs->count++] = given_ms / 1000 * 1000;
+	return check_scheduled(runs, runs->times[0]);
+}
 
-	if (!runs->is_dated) {
-		choose_present_time(runs);
-		return ZKQ_OK;
-	}
-	if (given_ms) {
-		runs->times[runs->count++] = given_ms / 1000 * 1000;
-		if (given_ms > runs->now_ms)
-			return reject_future(runs, given_ms);
-		return check_scheduled(runs, runs->times[0]);
-	}
-	/* A change of the clocks makes a day shorter or longer. */
+/* Chooses the only scheduled time of the day that begins at day_ms. */
+static int
+choose_time_of_day(struct runs *runs, int64_t day_ms)
+{
+	int64_t end_ms = day_ms + SHORTEST_DAY_MS;
+
 	while (local_day(runs, end_ms) == local_day(runs, day_ms))
-		end_ms += HOUR_MS / 4;
+		end_ms += CLOCK_STEP_MS;
+
 	find_times(runs, day_ms, end_ms);
 	if (day_ms > runs->now_ms || (runs->count == 1 && runs->times[0] > runs->now_ms))
 		return reject_future(runs, runs->count ? runs->times[0] : day_ms);
-	const char *date = schedule_date(&runs->call->arena, &runs->schedule.calendar.zone, day_ms);
 
+	const char *date = schedule_date(&runs->call->arena, &runs->schedule.calendar.zone, day_ms);
 	if (runs->count == 0)
 		return call_fail(runs->call, ZKQ_EINVAL,
 		    "%s has no run on that day; to list its times, add --dry-run and give a range of days", runs->name);
@@ -234,8 +261,12 @@ is_held_up(const struct runs *runs, int64_t at_ms)
 {
 	const struct rec_run *run = run_table_find(&runs->schedule.table, at_ms);
 	const struct waiting_try *try = waiting_tries_find(&runs->waiting, runs->name, at_ms);
-	const bool may_wait = try ? try->turn.wait != TURN_NO_WAIT : run && run->reason == NO_TASK_WAITING;
+	bool may_wait;
 
+	if (try)
+		may_wait = try->turn.wait != TURN_NO_WAIT;
+	else
+		may_wait = run && run->reason == NO_TASK_WAITING;
 	if (!may_wait || run_table_find_live(&runs->schedule.table, at_ms))
 		return false;
 	return describe_wait(&runs->call->arena, &runs->schedule, &runs->followed, at_ms) != NULL;
@@ -276,9 +307,13 @@ find_exclusion(const struct runs *runs, int64_t at_ms)
 
 	if (replaces_tries(runs, at_ms))
 		return NULL;
+	if (run_table_find_live(table, at_ms) || waiting_tries_find(&runs->waiting, runs->name, at_ms))
+		return "unfinished";
+	if (run && run->reason == NO_TASK_WAITING)
+		return "unfinished";
+
 	/* A time after the cursor is about to get its regular run. */
-	if (run_table_find_live(table, at_ms) || waiting_tries_find(&runs->waiting, runs->name, at_ms) ||
-	    (run ? run->reason == NO_TASK_WAITING : at_ms > table->at_ms))
+	if (!run && at_ms > table->at_ms)
 		return "unfinished";
 	if (get_bool(runs->call->request, "again"))
 		return NULL;
@@ -300,13 +335,14 @@ check_room(struct runs *runs)
 
 	if (error != ZKQ_OK || !has_record(queue))
 		return error;
-	long long room = queue->record.queue.waiting_max - runs->waiting.queue_tasks;
 
+	long long room = queue->record.queue.waiting_max - runs->waiting.queue_tasks;
 	if (job) {
 		const int64_t bytes = MIN(budget_job_room(&budget), budget_job_limit(&budget));
 
 		room = MIN(room, bytes / budget_job_bytes(job) * (job->size + 1));
 	}
+
 	room = MAX(room, 0);
 	if (needed <= room)
 		return ZKQ_OK;
@@ -340,8 +376,10 @@ load_schedules(struct runs *runs)
 
 	free(runs->waiting.list);
 	runs->waiting = (struct waiting_tries){ 0 };
-	int error = runs->is_dated ? waiting_tries_read(call, runs->queue, &runs->waiting) : ZKQ_OK;
 
+	int error = ZKQ_OK;
+	if (runs->is_dated)
+		error = waiting_tries_read(call, runs->queue, &runs->waiting);
 	if (error == ZKQ_OK)
 		error = schedule_load(call, runs->queue, runs->name, &runs->schedule);
 	if (error != ZKQ_OK)
@@ -349,8 +387,8 @@ load_schedules(struct runs *runs)
 	if (!runs->schedule.is_valid)
 		return ZKQ_ENOENT;
 	table_add_unfinished(&call->arena, &runs->schedule.table, &runs->waiting, runs->name);
-	const char *follows = runs->schedule.record.follows;
 
+	const char *follows = runs->schedule.record.follows;
 	if (follows) {
 		error = schedule_load(call, runs->queue, follows, &runs->other);
 		runs->followed = schedule_as_followed(&call->arena, follows, &runs->other, &runs->waiting);
@@ -362,27 +400,34 @@ load_schedules(struct runs *runs)
 static int
 read_backfill_state(struct runs *runs)
 {
-	int error = ZKQ_OK;
+	if (!get_bool(runs->call->request, "dry_run")) {
+		for (int i = 0; i < runs->count; i++) {
+			call_progress(runs->call);
 
-	for (int i = 0; i < runs->count && error == ZKQ_OK && !get_bool(runs->call->request, "dry_run"); i++) {
-		call_progress(runs->call);
-		error = find_unused_key(runs, runs->times[i], &runs->keys[i]);
+			const int error = find_unused_key(runs, runs->times[i], &runs->keys[i]);
+			if (error != ZKQ_OK)
+				return error;
+		}
 	}
-	return error == ZKQ_OK ? load_schedules(runs) : error;
+	return load_schedules(runs);
 }
 
 static int
 choose_range(struct runs *runs)
 {
 	struct zkq_call *call = runs->call;
-	const int64_t since_ms = get_time(call->request, "since"), until_ms = get_time(call->request, "until");
+	const int64_t since_ms = get_time(call->request, "since");
+	const int64_t until_ms = get_time(call->request, "until");
 	int count = 0;
 
 	if (until_ms <= since_ms || !since_ms)
 		return call_fail(call, ZKQ_EINVAL,
 		    "%s: the range needs a beginning and a later end; give the earlier date first", runs->name);
-	if (since_ms > runs->now_ms || local_day(runs, until_ms - 1) > local_day(runs, runs->now_ms))
-		return reject_future(runs, since_ms > runs->now_ms ? since_ms : until_ms - 1000);
+	if (since_ms > runs->now_ms)
+		return reject_future(runs, since_ms);
+	if (local_day(runs, until_ms - 1) > local_day(runs, runs->now_ms))
+		return reject_future(runs, until_ms - 1000);
+
 	find_times(runs, since_ms, MIN(until_ms, runs->now_ms));
 	if (runs->count > RUN_TIMES_KEPT)
 		return call_fail(call, ZKQ_ESIZE, "%s: the range has more than %d scheduled times; give a shorter one",
@@ -390,24 +435,47 @@ choose_range(struct runs *runs)
 	if (runs->count == 0)
 		return call_fail(call, ZKQ_EINVAL, "%s: the range has no past scheduled time; see 'zkq cron show %s'",
 		    runs->name, runs->name);
-	const int error = read_backfill_state(runs);
 
+	const int error = read_backfill_state(runs);
 	if (error != ZKQ_OK)
 		return error;
 	for (int i = 0; i < runs->count; i++) {
 		const char *excluded = find_exclusion(runs, runs->times[i]);
 
 		if (excluded) {
-			put_int(call->reply, excluded, get_count(call->reply, excluded) + 1);
+			add_int(call->reply, excluded, 1);
 			continue;
 		}
 		runs->keys[count] = runs->keys[i];
 		runs->times[count++] = runs->times[i];
 	}
+
 	runs->count = count;
 	runs->turn.backfill = runs->now_ms;
 	runs->turn.width = (int)get_int(call->request, "max_running", 1);
 	return check_room(runs);
+}
+
+static bool
+has_range(const json_t *request)
+{
+	return get_time(request, "since") || get_time(request, "until");
+}
+
+static int
+choose_times(struct runs *runs)
+{
+	const json_t *request = runs->call->request;
+
+	assert(runs->count == 0);
+	if (has_range(request))
+		return choose_range(runs);
+	if (get_time(request, "scheduled_time"))
+		return choose_given_time(runs, get_time(request, "scheduled_time"));
+	if (get_time(request, "day"))
+		return choose_time_of_day(runs, get_time(request, "day"));
+	choose_present_time(runs);
+	return ZKQ_OK;
 }
 
 /* ---- replacing ---- */
@@ -416,7 +484,8 @@ choose_range(struct runs *runs)
 static json_t *
 copy_set_variables(json_t *env)
 {
-	json_t *copy = json_object(), *value;
+	json_t *copy = json_object();
+	json_t *value;
 	const char *name;
 
 	json_object_foreach (env, name, value)
@@ -430,7 +499,8 @@ static bool
 has_same_options(const json_t *request, const json_t *task)
 {
 	const json_t *lineage = json_object_get(json_object_get(task, "task"), "lineage");
-	const json_t *old_args = json_object_get(lineage, "args"), *new_args = json_object_get(request, "args");
+	const json_t *old_args = json_object_get(lineage, "args");
+	const json_t *new_args = json_object_get(request, "args");
 	json_auto_t *old_env = copy_set_variables(json_object_get(json_object_get(lineage, "corrections"), "env"));
 	json_auto_t *new_env = copy_set_variables(json_object_get(request, "env"));
 
@@ -482,7 +552,10 @@ read_old_tries(struct runs *runs, struct old_tries *tries)
 			tries->list[index] = (struct old_try){ .id = ids[index], .at_ms = runs->times[i] };
 		}
 	}
-	return tries->count ? get_tasks(runs->call, ids, tries->count, on_old_try, tries) : ZKQ_OK;
+
+	if (tries->count)
+		return get_tasks(runs->call, ids, tries->count, on_old_try, tries);
+	return ZKQ_OK;
 }
 
 /* A new try replaces only those whose work it does. Fails if the time has only others. */
@@ -504,6 +577,7 @@ choose_replaced_at(struct runs *runs, const struct old_tries *tries, int64_t at_
 			other = try;
 		}
 	}
+
 	if (found || !other)
 		return ZKQ_OK;
 	if (strcmp(other->date, date) != 0)
@@ -558,24 +632,29 @@ submit_job(struct runs *runs, const char *key, json_t *times, json_t *item)
 	if (get_element(call->request, "args", 0) && get_element(job, "stages", 1))
 		return call_fail(call, ZKQ_EINVAL, "%s runs several stages; pass a variable instead of arguments",
 		    runs->name);
+
 	prepare_try(call, &runs->turn, times, job);
 	json_object_update_missing(times, json_object_get(job, "shared"));
 	json_object_set(job, "shared", times);
+
 	int error = job_count_layer(call, job, json_object_get(call->request, "env"));
 
 	EACH_ITEM (stage, json_object_get(job, "stages"))
 		if (error == ZKQ_OK)
 			error = merge_run_options(call, json_object_get(stage, "task"));
+
 	if (error == ZKQ_OK)
 		error = job_prepare(call, runs->queue, job, TASK_STORED, &plan, NULL);
 	call->json_bytes = bytes_before; /* a backfill holds only one job at a time */
-	if (error == ZKQ_OK && key) {
+	if (error != ZKQ_OK || get_bool(call->request, "dry_run"))
+		return error;
+
+	if (key) {
 		plan.entry.key = key;
 		plan.entry.idempotency_hash = text_hash(key, strlen(key));
 		plan.fingerprint = 0;
 	}
-	return error == ZKQ_OK && !get_bool(call->request, "dry_run") ? job_submit(call, runs->queue, &plan, item)
-								      : error;
+	return job_submit(call, runs->queue, &plan, item);
 }
 
 static int
@@ -588,20 +667,25 @@ submit_task(struct runs *runs, const char *key, json_t *times, json_t *item)
 
 	json_object_del(task, "sig");
 	prepare_try(call, &runs->turn, times, task);
-	int error = merge_run_options(call, task);
 
+	int error = merge_run_options(call, task);
 	if (error == ZKQ_OK)
 		error = submit_prepare(call, task, TASK_STORED, &prepared);
 	if (error != ZKQ_OK || get_bool(call->request, "dry_run"))
 		return error;
+
 	prepared.key = key;
 	prepared.idempotency_hash = key ? text_hash(key, strlen(key)) : 0;
-	json_auto_t *items = submit_tasks(call, runs->queue, &prepared, 1, &error);
 
-	if (get_bool(json_array_get(items, 0), "existed"))
+	json_auto_t *items = submit_tasks(call, runs->queue, &prepared, 1, &error);
+	const json_t *outcome = json_array_get(items, 0);
+
+	if (get_bool(outcome, "existed"))
 		put_bool(item, "existed", true);
-	put_string(item, "id", get_string(json_array_get(items, 0), "id"));
-	return error == ZKQ_OK ? error : submit_fail(call, json_array_get(items, 0), error);
+	put_string(item, "id", get_string(outcome, "id"));
+	if (error != ZKQ_OK)
+		return submit_fail(call, outcome, error);
+	return ZKQ_OK;
 }
 
 /* Like describe_wait(), but also warns if the regular run of this time is still to come. */
@@ -633,7 +717,9 @@ submit_try(struct runs *runs, int index, json_t *item)
 	if (runs->turn.wait == TURN_WAIT)
 		put_string(item, "detail", describe_new_wait(runs, at_ms));
 	put_zoned_time(item, "scheduled_time", at_ms / 1000 * 1000, zone);
-	return runs->schedule.record.job ? submit_job(runs, key, times, item) : submit_task(runs, key, times, item);
+	if (runs->schedule.record.job)
+		return submit_job(runs, key, times, item);
+	return submit_task(runs, key, times, item);
 }
 
 static int
@@ -649,7 +735,7 @@ submit_range(struct runs *runs)
 		call_progress(call);
 		error = submit_try(runs, i, item);
 		if (get_bool(item, "existed"))
-			put_int(call->reply, "unfinished", get_count(call->reply, "unfinished") + 1);
+			add_int(call->reply, "unfinished", 1);
 		else
 			json_array_append(items, item);
 		if (error != ZKQ_OK && i > 0)
@@ -664,7 +750,7 @@ int
 submit_runs(struct zkq_call *call, const char *queue, const char *name)
 {
 	const json_t *request = call->request;
-	const bool is_range = get_time(request, "since") || get_time(request, "until");
+	const bool is_range = has_range(request);
 	const int dates = is_range + !!get_time(request, "day") + !!get_time(request, "scheduled_time");
 	struct runs *runs = arena_alloc(&call->arena, sizeof *runs);
 
@@ -673,19 +759,23 @@ submit_runs(struct zkq_call *call, const char *queue, const char *name)
 	if (dates > 1)
 		return call_fail(call, ZKQ_EREQUEST,
 		    "day, scheduled_time and a range cannot be combined; give one of them");
+
 	*runs = (struct runs){
 		.call = call, .queue = queue, .name = name, .is_dated = dates > 0, .turn.origin = RUN_DATED
 	};
 	strcpy(runs->turn.schedule, name);
+
 	int error = load_schedules(runs);
 
 	runs->now_ms = ensemble_clock_now(call->handle);
 	if (error == ZKQ_OK)
-		error = is_range ? choose_range(runs) : choose_single_time(runs);
+		error = choose_times(runs);
 	if (error == ZKQ_OK)
 		error = choose_replaced(runs);
-	if (error == ZKQ_OK)
-		error = is_range ? submit_range(runs) : submit_try(runs, 0, call->reply);
+	if (error == ZKQ_OK && is_range)
+		error = submit_range(runs);
+	else if (error == ZKQ_OK)
+		error = submit_try(runs, 0, call->reply);
 	free(runs->waiting.list);
 	return error;
 }

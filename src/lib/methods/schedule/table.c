@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * table.c: the client's view of the table of a schedule's runs.
+ *
+ * Only the leader writes a table, and it may lag behind the results. A client brings its own copy up to date by the
+ * same rules, so that a run that a user has seen end is also shown as ended.
  */
 #include "config.h"
 
@@ -32,9 +35,12 @@ on_live_result(void *context, const struct zk_reply *reply)
 static void
 on_open_failure(void *context, const struct zk_reply *reply)
 {
-	struct rec_cursor *table = ((const struct update *)context)->tables[reply->arg >> 32];
+	const struct update *update = context;
+	struct rec_cursor *table = update->tables[reply->arg >> 32];
+	const bool is_dismissed = reply->node.kind == NODE_LABEL && reply->rc == RC_OK;
+	const bool is_result_gone = reply->node.kind != NODE_LABEL && reply->rc == RC_NONODE;
 
-	if (reply->rc == (reply->node.kind == NODE_LABEL ? RC_OK : RC_NONODE))
+	if (is_dismissed || is_result_gone)
 		run_table_dismiss(table, &table->runs[(uint32_t)reply->arg]);
 }
 
@@ -48,10 +54,11 @@ tables_update(struct zkq_call *call, struct arena *arena, struct rec_cursor *con
 		for (int j = 0; j < tables[i]->live_count; j++)
 			plan_get(&call->plan, 0, (uint64_t)i << 32, node_result(&tables[i]->live[j].id), REC_RESULT,
 			    false);
-	const int error = call_read(call, on_live_result, &update);
 
+	const int error = call_read(call, on_live_result, &update);
 	if (error != ZKQ_OK)
 		return error;
+
 	for (int i = 0; i < count; i++)
 		for (int row = 0; row < tables[i]->run_count; row++) {
 			const struct rec_run *run = &tables[i]->runs[row];
@@ -78,11 +85,14 @@ schedule_load(struct zkq_call *call, const char *queue, const char *name, struct
 	if (error != ZKQ_OK || !has_record(znode) || znode->record.schedule.removed ||
 	    !schedule_calendar(&znode->record.schedule, name, &calendar->times, &calendar->zone, why))
 		return error;
+
 	schedule->is_valid = true;
 	schedule->record = znode->record.schedule;
 	schedule->table = run_table_copy(&call->arena, has_record(cursor) ? &cursor->record.cursor : NULL);
 	schedule_restart_cursor(&schedule->record, znode->stat.mtime_ms, false, &schedule->table);
-	return tables_update(call, &call->arena, &(struct rec_cursor *){ &schedule->table }, 1);
+
+	struct rec_cursor *const tables[] = { &schedule->table };
+	return tables_update(call, &call->arena, tables, 1);
 }
 
 const char *
@@ -99,6 +109,7 @@ struct search {
 	struct waiting_tries *tries;
 };
 
+/* Gets the list of the segments, and then the children of each. */
 static void
 on_listing(void *context, const struct zk_reply *reply)
 {
@@ -108,6 +119,7 @@ on_listing(void *context, const struct zk_reply *reply)
 
 	EACH_CHILD (segment, reply, NODE_SEGMENT)
 		plan_list(&search->call->plan, 0, 0, *segment, false);
+
 	tries->queue_tasks += reply_count_children(reply, NODE_TASK);
 	EACH_CHILD (node, reply, NODE_CONDITION) {
 		if (node->condition.kind != CONDITION_TURN || !turn_parse(node->condition.text, &try.turn))
@@ -138,6 +150,7 @@ table_add_unfinished(struct arena *arena, struct rec_cursor *table, const struct
 {
 	for (int i = 0; i < table->live_count; i++)
 		run_table_ensure_row(arena, table, table->live[i].at_ms, STATE_WAITING);
+
 	for (int i = 0; i < tries->count; i++)
 		if (strcmp(tries->list[i].turn.schedule, name) == 0)
 			run_table_ensure_row(arena, table, tries->list[i].turn.at_ms, STATE_WAITING);
@@ -176,6 +189,7 @@ schedule_as_followed(struct arena *arena, const char *name, const struct loaded_
 {
 	if (!schedule->is_valid)
 		return (struct followed){ 0 };
+
 	int64_t *times = arena_alloc(arena, ((size_t)tries->count + 1) * sizeof *times);
 	int count = 0;
 
@@ -196,6 +210,7 @@ describe_wait(struct arena *arena, const struct loaded_schedule *follower, const
 
 	if (!name)
 		return NULL;
+
 	const int64_t needed_ms = followed_needed_ms(followed, at_ms);
 	const int64_t obstacle_ms = followed_find_obstacle(followed, &follower->table, &follower->calendar, at_ms);
 

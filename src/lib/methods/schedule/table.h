@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * table.h: reads the tables of runs (core/time/run_table.h), and the tries that wait to enter them. The functions
- * return ZKQ_OK or an error of call_read().
+ * table.h: reads the tables of runs (core/time/run_table.h), and the tries that wait for their turn. A table lists
+ * such a try only after the leader has released it. The functions that return an int block, and return ZKQ_OK or an
+ * error of call_read().
  */
 #pragma once
 

@@ -35,7 +35,7 @@ find_candidates(struct candidates *candidates, const struct tree_snapshot *snaps
 	}
 }
 
-/* Returns NULL if a candidate can run the class. */
+/* Returns what must change so that a candidate can run the class, or NULL if one can or the class is invalid. */
 static const char *
 check_class(const struct candidates *candidates, const char *text)
 {
@@ -54,8 +54,10 @@ check_class(const struct candidates *candidates, const char *text)
 			return NULL;
 		served |= refusal != REFUSAL_QUEUE;
 	}
-	return served ? refusal_text_remedy(candidates->arena, candidates->workers, candidates->count, &class)
-		      : reason_remedy(REASON_NO_WORKER);
+
+	if (served)
+		return refusal_text_remedy(candidates->arena, candidates->workers, candidates->count, &class);
+	return reason_remedy(REASON_NO_WORKER);
 }
 
 static const char *
@@ -79,13 +81,16 @@ schedule_check_workers(struct zkq_call *call, const char *queue, const char *tex
 	struct tree_snapshot snapshot = { .conf.no_queues = true };
 	struct candidates candidates = { .arena = &call->arena, .queue = queue };
 	struct record record;
-	const char *why, *remedy = NULL;
+	const char *why;
+	const char *remedy = NULL;
 
 	if (record_decode(&call->arena, REC_SCHEDULE, text, strlen(text), &record, &why) &&
 	    tree_snapshot_load(call, &snapshot) == ZKQ_OK) {
 		find_candidates(&candidates, &snapshot);
-		remedy = record.schedule.job ? check_job(&candidates, record.schedule.job)
-					     : check_class(&candidates, record.schedule.task.class_text);
+		if (record.schedule.job)
+			remedy = check_job(&candidates, record.schedule.job);
+		else
+			remedy = check_class(&candidates, record.schedule.task.class_text);
 	}
 	tree_snapshot_free(&snapshot);
 	return remedy;

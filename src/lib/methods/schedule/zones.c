@@ -36,21 +36,28 @@ zones_read(const char *name, struct zone *zone)
 	static const char unknown[] =
 	    "is not a time zone known to this machine; use a name from /usr/share/zoneinfo (package tzdata), such "
 	    "as Europe/Berlin or UTC";
+
 	const char *directory = getenv("TZDIR");
 	unsigned char bytes[FILE_MAX];
 	char path[4096];
 
-	if (!is_valid_name(name) ||
-	    snprintf(path, sizeof path, "%s/%s", directory && *directory ? directory : "/usr/share/zoneinfo", name) >=
-		(int)sizeof path)
+	if (!is_valid_name(name))
 		return unknown;
+	if (!directory || !*directory)
+		directory = "/usr/share/zoneinfo";
+	if (snprintf(path, sizeof path, "%s/%s", directory, name) >= (int)sizeof path)
+		return unknown;
+
 	FILE *file = fopen(path, "re");
 	if (!file)
 		return errno == ENOENT || errno == ENOTDIR ? unknown : "has a zone file that cannot be opened";
+
 	const size_t len = fread(bytes, 1, sizeof bytes, file);
 	const bool is_directory = ferror(file) && errno == EISDIR;
 	fclose(file);
-	return is_directory ? unknown : zone_file_read(bytes, len, zone);
+	if (is_directory)
+		return unknown;
+	return zone_file_read(bytes, len, zone);
 }
 
 bool
@@ -63,6 +70,7 @@ zones_local(char name[ZONE_NAME_MAX + 1])
 	strcpy(name, "UTC");
 	if (len < 0)
 		return errno == ENOENT;
+
 	path[len] = '\0';
 	const char *found = strstr(path, directory);
 	if (!found || !is_valid_name(found + strlen(directory)))
@@ -78,8 +86,10 @@ zones_differ(const char *name, const struct zone *zone, int64_t now_s)
 
 	if (zones_read(name, &here))
 		return false;
+
 	for (int64_t at_s = now_s; at_s < now_s + YEAR_S;) {
-		const struct zone_period one = zone_at(zone, at_s), other = zone_at(&here, at_s);
+		const struct zone_period one = zone_at(zone, at_s);
+		const struct zone_period other = zone_at(&here, at_s);
 
 		if (one.offset_s != other.offset_s)
 			return true;

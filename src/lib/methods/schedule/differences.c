@@ -1,0 +1,137 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * differences.c: compares two records of a schedule by the fields that a user knows.
+ *
+ * Each record is flattened into an object with an array of values for each such field, wherever and under whichever
+ * name the record stores them. A field has changed if its two arrays differ.
+ */
+#include "config.h"
+
+#include "lib/methods/schedule/differences.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/words.h"
+#include "core/util/alloc.h"
+#include "lib/handle/method.h"
+#include "lib/methods/store/input.h"
+
+/* The members of a task or job that are not reported under their own names. */
+#define INTERNAL_FIELDS "v inputs intermediate lineage stages shared schedule job_files job_size script script_returns"
+
+static const struct {
+	const char *field;  /* as it is reported */
+	const char *member; /* of the record */
+} settings[] = {
+	{ "times", "times" },
+	{ "zone", "zone" },
+	{ "zone", "rule" },
+	{ "zone", "exceptions" },
+	{ "overlap", "overlap" },
+	{ "catch_up", "catch_up" },
+	{ "start_within", "start_within" },
+	{ "follows", "follows" },
+};
+
+static bool
+differs(const json_t *old, const json_t *new, const char *key)
+{
+	const json_t *one = json_object_get(old, key);
+	const json_t *other = json_object_get(new, key);
+
+	return (one || other) && !json_equal(one, other);
+}
+
+/* Appends a value to the array of its field. The fields of a job's tasks have one value for each stage. */
+static void
+add_field(json_t *fields, const char *key, json_t *value)
+{
+	if (value)
+		json_array_append(ensure_array(fields, key), value);
+}
+
+/* Adds the members of a task or job that a user can set. */
+static void
+add_fields(json_t *fields, json_t *object)
+{
+	const char *key;
+	json_t *value;
+
+	EACH_ITEM (input, json_object_get(object, "inputs"))
+		add_field(fields, input_is(input, INPUT_STDIN) ? "stdin" : "files", input);
+
+	json_object_foreach (object, key, value) {
+		if (has_word(INTERNAL_FIELDS, key))
+			continue;
+
+		char *name = xstrdup(key);
+		char *encoding = strrchr(name, '_');
+		if (encoding && has_word("_base64 _digest", encoding))
+			*encoding = '\0';
+		add_field(fields, name, value);
+		free(name);
+	}
+}
+
+/* Returns a new object with the fields of a schedule's record and those of its task or job. */
+static json_t *
+list_fields(const json_t *stored)
+{
+	json_auto_t *record = json_deep_copy(stored);
+	json_t *job = json_object_get(record, "job");
+	json_t *fields = json_object();
+
+	task_strip_archives(record);
+	for (size_t i = 0; i < sizeof settings / sizeof *settings; i++)
+		add_field(fields, settings[i].field, json_object_get(record, settings[i].member));
+
+	add_fields(fields, json_object_get(record, "task"));
+	add_fields(fields, job);
+	add_fields(fields, json_object_get(job, "shared"));
+	EACH_ITEM (stage, json_object_get(job, "stages")) {
+		json_auto_t *layout = json_copy(stage);
+
+		json_object_del(layout, "task");
+		add_field(fields, "members", layout);
+		add_fields(fields, json_object_get(stage, "task"));
+	}
+	return fields;
+}
+
+static void
+put_changed_fields(json_t *reply, const json_t *old_record, const json_t *new_record)
+{
+	json_t *old = list_fields(old_record);
+	json_t *new = list_fields(new_record);
+	json_t *value;
+	json_t *changes = put_value(reply, "changes", json_array());
+	json_t *removed = put_value(reply, "removed_fields", json_array());
+	const char *key;
+
+	json_object_foreach (new, key, value)
+		if (differs(old, new, key))
+			add_string(changes, key);
+
+	json_object_foreach (old, key, value)
+		if (!json_object_get(new, key))
+			add_string(removed, key);
+	json_decref(old);
+	json_decref(new);
+}
+
+void
+differences_describe(json_t *reply, const json_t *before)
+{
+	const json_t *old = json_object_get(before, "schedule");
+	const json_t *new = json_object_get(reply, "schedule");
+	const int64_t next_ms = get_time(before, "next");
+
+	put_changed_fields(reply, old, new);
+	put_bool(reply, "paused", get_bool(before, "paused"));
+	/* Changing the times restarts the schedule, so runs that were due but have no task yet are dropped. */
+	if (next_ms && next_ms <= link_wall_ms() && (differs(old, new, "times") || differs(old, new, "zone"))) {
+		put_string(reply, "dropped_since", get_string(before, "next"));
+		put_string(reply, "dropped_zone", get_string(before, "zone"));
+	}
+}
