@@ -2,6 +2,8 @@
 /*
  * graph.c: orders the tasks of a job so that each comes after those that it waits for, numbers them, and replaces
  * labels by member numbers. Tasks keep their order unless a dependency moves them forward.
+ *
+ * So a member waits only for members with lower numbers, and the final tasks have the highest ones.
  */
 #include "config.h"
 
@@ -62,6 +64,7 @@ reject(const struct graph *graph, const struct vertex *vertex, const char *forma
 	char *why = xvasprintf(format, list);
 	va_end(list);
 	put_int(graph->call->error, "index", vertex - graph->vertices);
+
 	const int error = submit_reject(graph->call, why);
 	free(why);
 	return error;
@@ -81,9 +84,13 @@ looks_like_id(const char *text)
 static struct vertex *
 find_label(const struct graph *graph, const json_t *name)
 {
-	const json_t *position = json_is_string(name) ? json_object_get(graph->labels, json_string_value(name)) : NULL;
+	if (!json_is_string(name))
+		return NULL;
 
-	return position ? &graph->vertices[json_integer_value(position)] : NULL;
+	const json_t *position = json_object_get(graph->labels, json_string_value(name));
+	if (!position)
+		return NULL;
+	return &graph->vertices[json_integer_value(position)];
 }
 
 static int
@@ -113,6 +120,7 @@ check_dependencies(const struct graph *graph, const struct vertex *vertex, const
 		return reject(graph, vertex, "%s: must be an array of labels or ids, such as [\"extract\"]", key);
 	if (json_array_size(names) && get_bool(vertex->given, "final") && has_word("after after_fail", key))
 		return reject(graph, vertex, "%s: a final task runs in any case, so it can only have after_any", key);
+
 	EACH_ITEM (name, names) {
 		const struct vertex *source = find_label(graph, name);
 		const char *text = json_string_value(name);
@@ -133,7 +141,8 @@ check_dependencies(const struct graph *graph, const struct vertex *vertex, const
 static int
 check_task(const struct graph *graph, const struct vertex *vertex)
 {
-	const json_t *array = json_object_get(vertex->given, "array"), *items = json_object_get(vertex->given, "items");
+	const json_t *array = json_object_get(vertex->given, "array");
+	const json_t *items = json_object_get(vertex->given, "items");
 	int error = ZKQ_OK;
 
 	if (json_object_get(vertex->given, "needs") || json_object_get(vertex->given, "needs_any"))
@@ -147,6 +156,7 @@ check_task(const struct graph *graph, const struct vertex *vertex)
 		    "array: must be ascending numbers and ranges up to 9999999, such as \"1,5-9,20-100:5\"");
 	if (items && json_array_size(items) == 0)
 		return reject(graph, vertex, "items: must be an array that is not empty");
+
 	for (size_t i = 0; error == ZKQ_OK && edge_keys[i]; i++)
 		error = check_dependencies(graph, vertex, edge_keys[i]);
 	return error;
@@ -165,6 +175,7 @@ complete_task(struct graph *graph, struct vertex *vertex, const json_t *layers)
 		inputs_move(task, INPUT_ARCHIVE, graph->shared);
 		put_bool(task, "job_files", true);
 	}
+
 	if (get_bool(task, "final") && !json_object_get(own, "start_by"))
 		json_object_del(task, "start_by");
 	if (!json_object_get(own, "name"))
@@ -184,15 +195,16 @@ compare_ranges(const void *a, const void *b)
 static void
 replace_labels(const struct graph *graph, json_t *task, const char *key, const char *needs_key)
 {
-	json_t *names = json_object_get(task, key), *name;
+	json_t *names = json_object_get(task, key);
 	struct number_list needs = { 0 };
-	size_t i, count = 0;
+	size_t count = 0;
 
 	if (!json_is_array(names))
 		return;
+
 	struct number_range *ranges = xcalloc(json_array_size(names), sizeof *ranges);
 	json_t *ids = json_array();
-	json_array_foreach (names, i, name) {
+	EACH_ITEM (name, names) {
 		const struct vertex *source = find_label(graph, name);
 
 		if (source)
@@ -200,12 +212,15 @@ replace_labels(const struct graph *graph, json_t *task, const char *key, const c
 		else
 			add_value(ids, json_incref(name));
 	}
+
 	qsort(ranges, count, sizeof *ranges, compare_ranges);
-	for (i = 0; i < count; i++)
+	for (size_t i = 0; i < count; i++)
 		if (i == 0 || ranges[i].first != ranges[i - 1].first)
 			numbers_add(&graph->call->arena, &needs, ranges[i].first, ranges[i].last);
+
 	put_string(task, needs_key, needs.text);
-	if (json_array_size(put_value(task, key, ids)) == 0)
+	put_value(task, key, ids);
+	if (json_array_size(ids) == 0)
 		json_object_del(task, key);
 	free(ranges);
 }
@@ -225,14 +240,17 @@ add_dependency(json_t *object, const char *key, json_t *name)
 static bool
 has_same_indexes(const json_t *stage, const json_t *other)
 {
-	struct numbers ours = { .rest = get_string(stage, "numbers") },
-		       theirs = { .rest = get_string(other, "numbers") };
-	bool same = get_bool(other, "expand") && numbers_count(ours.rest) == numbers_count(theirs.rest);
+	struct numbers ours = { .rest = get_string(stage, "numbers") };
+	struct numbers theirs = { .rest = get_string(other, "numbers") };
 	uint32_t our, their;
 
-	while (same && numbers_next(&ours, &our) && numbers_next(&theirs, &their))
-		same = our - get_count(stage, "offset") == their - get_count(other, "offset");
-	return same;
+	if (!get_bool(other, "expand") || numbers_count(ours.rest) != numbers_count(theirs.rest))
+		return false;
+
+	while (numbers_next(&ours, &our) && numbers_next(&theirs, &their))
+		if (our - get_count(stage, "offset") != their - get_count(other, "offset"))
+			return false;
+	return true;
 }
 
 /* Handles one name in the field "key" of the task, which is one of receive_keys. An id is put back into that field. */
@@ -251,6 +269,7 @@ add_source(const struct graph *graph, const struct vertex *vertex, json_t *task,
 		add_value(ensure_array(task, key), json_incref(name));
 		return ZKQ_OK; /* the whole job waits for it */
 	}
+
 	add_dependency(task, optional ? "after_any" : "after", name);
 	if (!source && optional)
 		return reject(graph, vertex, "%s: requires that %s succeeds, which contradicts final and after_any",
@@ -259,11 +278,13 @@ add_source(const struct graph *graph, const struct vertex *vertex, json_t *task,
 		add_value(ensure_array(task, key), json_incref(name));
 		return ZKQ_OK;
 	}
+
 	if (json_array_size(json_object_get(json_object_get(source->stage, "task"), "return")) == 0)
 		return reject(graph, vertex, "%s: %s " NO_FILES_MESSAGE, key, text);
 	if (each && !has_same_indexes(vertex->stage, source->stage))
 		return reject(graph, vertex, "%s: %s must be an array with the same indexes; items count from 1", key,
 		    text);
+
 	put_bool(json_object_get(source->stage, "task"), "intermediate", true);
 	json_t *entry = add_value(ensure_array(task, "receive_stages"), json_pack("{sO}", "label", name));
 	copy_members(entry, source->stage, each ? "numbers offset" : "numbers");
@@ -272,11 +293,27 @@ add_source(const struct graph *graph, const struct vertex *vertex, json_t *task,
 	return ZKQ_OK;
 }
 
+/* Returns from how many members of its job one member of the task receives files. */
+static int64_t
+count_sources(const json_t *task)
+{
+	int64_t count = 0;
+
+	EACH_ITEM (entry, json_object_get(task, "receive_stages")) {
+		const bool is_receive_each = json_object_get(entry, "offset") != NULL;
+
+		if (is_receive_each)
+			count++;
+		else
+			count += numbers_count(get_string_or(entry, "numbers", ""));
+	}
+	return count;
+}
+
 /* Moves the labels that the task receives from to "receive_stages", and makes the task wait for all its sources. */
 static int
 add_sources(const struct graph *graph, const struct vertex *vertex, json_t *task)
 {
-	int64_t count = 0;
 	int error = ZKQ_OK;
 
 	for (const char *const *key = receive_keys; *key; key++) {
@@ -291,14 +328,13 @@ add_sources(const struct graph *graph, const struct vertex *vertex, json_t *task
 			if (error == ZKQ_OK)
 				error = add_source(graph, vertex, task, *key, name);
 	}
-	EACH_ITEM (entry, json_object_get(task, "receive_stages"))
-		count += json_object_get(entry, "offset") ? 1 : numbers_count(get_string_or(entry, "numbers", ""));
-	if (error == ZKQ_OK && count > SOURCES_MAX)
+
+	if (error == ZKQ_OK && count_sources(task) > SOURCES_MAX)
 		return reject(graph, vertex, TOO_MANY_SOURCES_MESSAGE, SOURCES_MAX);
 	return error;
 }
 
-/* Returns the indices plus offset, as a new string. */
+/* Returns the indices plus offset, as a new string. Sets vertex->last to the highest of these numbers. */
 static json_t *
 shift_indices(const char *indices, uint32_t offset, struct vertex *vertex)
 {
@@ -310,12 +346,18 @@ shift_indices(const char *indices, uint32_t offset, struct vertex *vertex)
 	while (*indices && numbers_read(&indices, &range)) {
 		vertex->last = range.last + offset;
 		fprintf(out, "%u", range.first + offset);
-		if (range.last > range.first)
-			fprintf(out, range.step > 1 ? "-%u:%u" : "-%u", vertex->last, range.step);
-		fputs(*indices ? "," : "", out);
+		if (range.last > range.first) {
+			fprintf(out, "-%u", vertex->last);
+			if (range.step > 1)
+				fprintf(out, ":%u", range.step);
+		}
+		if (*indices)
+			fputc(',', out);
 	}
+
 	if (fclose(out) != 0)
 		out_of_memory();
+
 	json_t *numbers = json_string(text);
 	free(text);
 	return numbers;
@@ -328,34 +370,45 @@ shift_indices(const char *indices, uint32_t offset, struct vertex *vertex)
 static int
 add_stage(struct graph *graph, struct vertex *vertex)
 {
-	json_t *items = json_object_get(vertex->given, "items"), *stage = add_value(graph->stages, json_object());
+	json_t *items = json_object_get(vertex->given, "items");
+	json_t *stage = add_value(graph->stages, json_object());
 	const char *array = get_string(vertex->given, "array");
 	char range[32];
 
 	assert(vertex->state == VERTEX_OPEN);
 	snprintf(range, sizeof range, "1-%zu", items ? json_array_size(items) : 1);
-	const int64_t first_index = array ? atoi(array) : 1;
-	const uint32_t offset = first_index > graph->last ? 0 : (uint32_t)(graph->last + 1 - first_index);
-	put_value(stage, "numbers", shift_indices(array ? array : range, offset, vertex));
+
+	const char *indices = array ? array : range;
+	const int64_t first_index = atoi(indices);
+	uint32_t offset = 0;
+
+	if (first_index <= graph->last)
+		offset = (uint32_t)(graph->last + 1 - first_index);
+	put_value(stage, "numbers", shift_indices(indices, offset, vertex));
 	if (vertex->last > MEMBER_NUMBER_MAX || json_array_size(items) > MEMBER_NUMBER_MAX)
 		return reject(graph, vertex, "the members of the job would have numbers above %d", MEMBER_NUMBER_MAX);
+
 	vertex->first = (uint32_t)first_index + offset;
 	vertex->state = VERTEX_NUMBERED;
 	graph->last = vertex->last;
 	put_int(stage, "index", vertex - graph->vertices);
 	graph->call->json_bytes += estimate_memory(stage);
+
 	json_t *task = put_value(stage, "task", json_incref(vertex->given));
 	if (array || items) {
 		put_bool(stage, "expand", true);
 		put_int(stage, "offset", offset);
 	}
+
 	if (items)
 		put_value(stage, "items", json_incref(items));
 	delete_members(task, "array items");
 	vertex->stage = stage;
+
 	const int error = add_sources(graph, vertex, task);
 	if (error != ZKQ_OK)
 		return error;
+
 	replace_labels(graph, task, "after", "needs");
 	replace_labels(graph, task, "after_any", "needs_any");
 	return call_check_memory(graph->call);
@@ -384,7 +437,8 @@ next_dependency(const struct graph *graph, struct vertex *vertex)
 static int
 reject_cycle(const struct graph *graph, const struct vertex *vertex, const struct vertex *source)
 {
-	const char *start = get_string(source->given, "label"), *path = start;
+	const char *start = get_string(source->given, "label");
+	const char *path = start;
 	const struct vertex *at = vertex;
 
 	assert(source->state == VERTEX_OPEN && start);
@@ -406,11 +460,28 @@ add_with_dependencies(struct graph *graph, struct vertex *vertex)
 
 		if (source && source->state == VERTEX_OPEN)
 			return reject_cycle(graph, vertex, source);
-		if (source)
+		if (source) {
 			source->parent = vertex;
-		else
+			vertex = source;
+		} else {
 			error = add_stage(graph, vertex);
-		vertex = source ? source : vertex->parent;
+			vertex = vertex->parent;
+		}
+	}
+	return error;
+}
+
+/* Numbers either the final tasks or all others. */
+static int
+number_tasks(struct graph *graph, bool final)
+{
+	int error = ZKQ_OK;
+
+	for (size_t i = 0; error == ZKQ_OK && i < graph->count; i++) {
+		struct vertex *vertex = &graph->vertices[i];
+
+		if (vertex->state == VERTEX_NEW && get_bool(vertex->given, "final") == final)
+			error = add_with_dependencies(graph, vertex);
 	}
 	return error;
 }
@@ -422,17 +493,17 @@ add_stages(struct graph *graph, const json_t *layers)
 
 	for (size_t i = 0; error == ZKQ_OK && i < graph->count; i++)
 		error = add_label(graph, &graph->vertices[i]);
+
 	for (size_t i = 0; error == ZKQ_OK && i < graph->count; i++)
 		error = complete_task(graph, &graph->vertices[i], layers);
+
 	for (size_t i = 0; error == ZKQ_OK && i < graph->count; i++)
 		error = check_task(graph, &graph->vertices[i]);
-	for (int final = 0; final <= 1; final++)
-		for (size_t i = 0; error == ZKQ_OK && i < graph->count; i++) {
-			struct vertex *vertex = &graph->vertices[i];
 
-			if (vertex->state == VERTEX_NEW && get_bool(vertex->given, "final") == final)
-				error = add_with_dependencies(graph, vertex);
-		}
+	if (error == ZKQ_OK)
+		error = number_tasks(graph, false);
+	if (error == ZKQ_OK)
+		error = number_tasks(graph, true);
 	return error;
 }
 
@@ -455,8 +526,11 @@ graph_number(struct zkq_call *call, json_t *job)
 
 	if (why)
 		return submit_reject(call, why);
-	const json_t *tasks = json_object_get(job, "tasks"), *layers = json_object_get(job, "defaults");
-	json_auto_t *defaults = zkq_merge(layers, 0), *completed = json_array();
+
+	const json_t *tasks = json_object_get(job, "tasks");
+	const json_t *layers = json_object_get(job, "defaults");
+	json_auto_t *defaults = zkq_merge(layers, 0);
+	json_auto_t *completed = json_array();
 	struct graph graph = {
 		.call = call, .defaults = defaults, .tasks = completed, .count = json_array_size(tasks), .last = -1
 	};
@@ -468,12 +542,14 @@ graph_number(struct zkq_call *call, json_t *job)
 				    "receive: as a default for all tasks, it takes at most 100 ids, and no labels");
 			add_dependency(job, "after", id);
 		}
+
 	graph.stages = put_value(job, "stages", json_array());
 	graph.shared = put_value(job, "shared", json_object());
 	graph.labels = json_object();
 	graph.vertices = xcalloc(graph.count, sizeof *graph.vertices);
 	for (size_t i = 0; i < graph.count; i++)
 		graph.vertices[i].given = json_array_get(tasks, i);
+
 	const int error = add_stages(&graph, layers);
 	if (error == ZKQ_OK)
 		add_job_size(graph.stages);

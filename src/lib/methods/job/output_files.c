@@ -48,7 +48,8 @@ name_member(const struct path_check *check, int64_t number)
 static void
 check_path(struct path_check *check, const char *field, uint32_t number, const char *file)
 {
-	char hash[17], *path = output_path_canonical(file, check->current);
+	char hash[17];
+	char *path = output_path_canonical(file, check->current);
 
 	snprintf(hash, sizeof hash, "%" PRIx64, text_hash(path, strlen(path)));
 	const int64_t writer = get_int(check->writers, hash, number);
@@ -75,6 +76,7 @@ on_member(void *context, struct arena *scratch, uint32_t number, const struct ta
 		if (files[i] && !is_private(spec, files[i]))
 			check_path(check, i ? "stderr" : "stdout", number, files[i]);
 	}
+
 	if (!check->why && call_check_memory(check->call) != ZKQ_OK)
 		check->why = "interrupted";
 	return !check->why;
@@ -85,10 +87,10 @@ job_check_output_files(struct zkq_call *call, const json_t *job, int *index)
 {
 	const json_t *stages = json_object_get(job, "stages");
 	json_auto_t *names = names_make_stages(job);
-	struct path_check check = { .call = call,
-		.names = names,
-		.writers = json_object(),
-		.current = call->handle->flags & ZKQ_NO_LOCAL_FILES ? NULL : get_current_dir_name() };
+	struct path_check check = { .call = call, .names = names, .writers = json_object() };
+
+	if (!(call->handle->flags & ZKQ_NO_LOCAL_FILES))
+		check.current = get_current_dir_name();
 
 	for (size_t i = 0; !check.why && i < json_array_size(stages); i++) {
 		json_t *stage = json_array_get(stages, i);
@@ -98,6 +100,7 @@ job_check_output_files(struct zkq_call *call, const json_t *job, int *index)
 			job_stage_visit_specs(stage, on_member, &check);
 		*index = (int)i;
 	}
+
 	json_decref(check.writers);
 	free(check.current);
 	return check.why;
@@ -112,6 +115,7 @@ job_check_overlapping_output(struct arena *arena, const char *text)
 
 	if (!task_decode(arena, text, strlen(text), &spec, &why))
 		return why;
+
 	for (int run = 0; run < 2; run++)
 		task_output_files(arena, &spec, &ids[run], 1, NULL, files[run]);
 	for (int i = 0; i < 2; i++) {

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * submit.c: the method job.submit.
+ * submit.c: the methods job.submit and job.expand.
+ *
+ * A job is validated and compiled completely before its first znode is written. It is then sent in the steps JOB_BEGIN,
+ * JOB_PART and JOB_COMMIT. Only the commit accepts it, so only that step can leave the outcome unknown.
  */
 #include "config.h"
 
@@ -37,16 +40,24 @@
 
 /* ---- validating ---- */
 
+static bool
+is_field_of_job(const char *key)
+{
+	const struct field_rules *rules = definition_find_field(key);
+
+	if (!rules)
+		return has_word("stages shared", key);
+	return rules->job || rules->also_job;
+}
+
 static int
-check_members(struct zkq_call *call, json_t *job)
+check_fields(struct zkq_call *call, json_t *job)
 {
 	const json_t *value;
 	const char *key;
 
 	json_object_foreach (job, key, value) {
-		const struct field_rules *rules = definition_find_field(key);
-
-		if (rules ? !rules->job && !rules->also_job : !has_word("stages shared", key))
+		if (!is_field_of_job(key))
 			return call_fail(call, ZKQ_EINVAL, "%s: not a member of a job; see zkq-api(7)", key);
 	}
 	return ZKQ_OK;
@@ -62,24 +73,34 @@ blame_stage(struct zkq_call *call, const json_t *job, size_t index)
 		put_int(call->error, "index", get_int(stage, "index", (int64_t)index));
 }
 
-/*
- * Normalizes the task of the stage at index. An index beyond the stages means the job's entry, the task that represents
- * the job as a whole.
- */
+/* Replaces the stage at index by a copy that has the normal form of the task. */
 static int
-normalize_stage(struct zkq_call *call, json_t *job, size_t index, const json_t *task, enum task_source source)
+normalize_stage(struct zkq_call *call, json_t *stages, size_t index, const json_t *task, enum task_source source)
 {
-	json_t *stages = json_object_get(job, "stages"), *stage = json_array_get(stages, index);
 	int error;
 
-	if (stage && get_string(task, "idempotency_key"))
+	if (get_string(task, "idempotency_key"))
 		return call_fail(call, ZKQ_EINVAL,
 		    "idempotency_key: a job is accepted as a whole, so give the key to the job and not to its tasks");
-	json_t *normal = submit_normalize(call, task, stage || source == TASK_TEMPLATE ? source : TASK_NEW, &error);
-	if (normal && stage) {
-		json_array_set_new(stages, index, stage = xcheck(json_copy(stage)));
-		put_value(stage, "task", normal);
-	} else if (normal) {
+
+	json_t *normal = submit_normalize(call, task, source, &error);
+	if (!normal)
+		return error;
+
+	json_t *stage = xcheck(json_copy(json_array_get(stages, index)));
+	put_value(stage, "task", normal);
+	json_array_set_new(stages, index, stage);
+	return error;
+}
+
+/* Gives the job the normal form of its entry, the task that represents the job as a whole. */
+static int
+normalize_entry(struct zkq_call *call, json_t *job, const json_t *entry, enum task_source source)
+{
+	int error;
+	json_t *normal = submit_normalize(call, entry, source == TASK_TEMPLATE ? TASK_TEMPLATE : TASK_NEW, &error);
+
+	if (normal) {
 		delete_members(normal, "noop v priority"); /* normalizing a template has added the priority */
 		json_object_update_new(job, normal);
 	}
@@ -90,17 +111,29 @@ static int
 normalize_job(struct zkq_call *call, json_t *job, enum task_source source)
 {
 	json_t *stages = put_value(job, "stages", xcheck(json_copy(json_object_get(job, "stages"))));
-	json_auto_t *tasks = json_array(), *found = json_object();
+	json_auto_t *tasks = json_array(); /* those of the stages, and then the entry */
+	json_auto_t *found = json_object();
+	int error = ZKQ_OK;
 
-	EACH_ITEM (stage, stages)
-		add_value(tasks,
-		    json_object_get(stage, "task") ? json_incref(json_object_get(stage, "task")) : json_null());
+	EACH_ITEM (stage, stages) {
+		json_t *task = json_object_get(stage, "task");
+
+		if (task)
+			add_value(tasks, json_incref(task));
+		else
+			add_value(tasks, json_null());
+	}
 	add_value(tasks, job_entry_of(job));
-	int error = source == TASK_NEW ? dependencies_find(call, tasks, found) : ZKQ_OK;
+
+	if (source == TASK_NEW)
+		error = dependencies_find(call, tasks, found);
+
 	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(tasks); i++) {
 		error = dependencies_expand(call, tasks, i, found);
-		if (error == ZKQ_OK)
-			error = normalize_stage(call, job, i, json_array_get(tasks, i), source);
+		if (error == ZKQ_OK && i < json_array_size(stages))
+			error = normalize_stage(call, stages, i, json_array_get(tasks, i), source);
+		else if (error == ZKQ_OK)
+			error = normalize_entry(call, job, json_array_get(tasks, i), source);
 		if (error != ZKQ_OK)
 			blame_stage(call, job, i);
 	}
@@ -111,15 +144,18 @@ normalize_job(struct zkq_call *call, json_t *job, enum task_source source)
 static const char *
 check_hooks(const json_t *job, int *index)
 {
-	const json_t *stages = json_object_get(job, "stages");
+	const bool has_hooks = get_string(job, "on_fail") || get_string(job, "on_done") || get_string(job, "on_end") ||
+	    json_object_get(job, "notify");
 
-	if (!get_string(job, "on_fail") && !get_string(job, "on_done") && !get_string(job, "on_end") &&
-	    !json_object_get(job, "notify"))
+	if (!has_hooks)
 		return NULL;
-	for (*index = 0; *index < (int)json_array_size(stages); ++*index)
-		if (get_string(json_object_get(json_array_get(stages, (size_t)*index), "task"), "restart"))
-			return "restart: a service never ends, so the hooks of its job would not run; "
-			       "omit one of the two";
+
+	EACH_ITEM (stage, json_object_get(job, "stages")) {
+		if (!get_string(json_object_get(stage, "task"), "restart"))
+			continue;
+		*index = (int)stage_index;
+		return "restart: a service never ends, so the hooks of its job would not run; omit one of the two";
+	}
 	return NULL;
 }
 
@@ -137,11 +173,13 @@ compile_job(struct zkq_call *call, json_t *job, struct job_plan *plan)
 
 	if (!get_string(job, "name"))
 		put_string(job, "name", get_string(first, "name"));
+
 	const char *why = job_compile(&call->arena, job, link_wall_ms(), plan, &index, may_proceed, call);
 	if (!why)
 		why = job_check_output_files(call, job, &index);
 	if (!why)
 		why = check_hooks(job, &index);
+
 	const int error = call_check_memory(call);
 	if (error != ZKQ_OK || !why)
 		return error;
@@ -159,13 +197,17 @@ job_count_layer(struct zkq_call *call, const json_t *job, const json_t *layer)
 int
 job_normalize(struct zkq_call *call, json_t *job, enum task_source source)
 {
-	int error = json_object_get(job, "stages") ? ZKQ_OK : graph_number(call, job);
+	int error = ZKQ_OK;
 
+	if (!json_object_get(job, "stages"))
+		error = graph_number(call, job);
 	if (error == ZKQ_OK && !json_is_array(json_object_get(job, "stages")))
 		error = call_fail(call, ZKQ_EINVAL, "stages: must be an array");
 	if (error == ZKQ_OK && source != TASK_STORED)
-		error = check_members(call, job);
-	return error == ZKQ_OK ? normalize_job(call, job, source) : error;
+		error = check_fields(call, job);
+	if (error != ZKQ_OK)
+		return error;
+	return normalize_job(call, job, source);
 }
 
 static bool
@@ -218,7 +260,9 @@ add_lineage(struct zkq_call *call, const char *queue, json_t *job)
 
 	put_value(lineage, "digests", lineage_make_table(stages, &digests));
 	free(digests.members);
-	return error == ZKQ_OK ? lineage_store_stages(call, queue, stages, lineage) : error;
+	if (error != ZKQ_OK)
+		return error;
+	return lineage_store_stages(call, queue, stages, lineage);
 }
 
 int
@@ -266,11 +310,13 @@ read_key(struct job_submission *job)
 
 	if (!wanted)
 		return ZKQ_OK;
+
 	const struct zk_reply *znode =
 	    call_get(call, node_of_hash(NODE_KEY, job->queue, job->plan->entry.idempotency_hash), REC_KEY);
 	const int error = call_await(call);
 	if (error != ZKQ_OK || znode->rc != RC_OK)
 		return error;
+
 	const struct rec_key *key = znode->bad ? NULL : &znode->record.key;
 	const char *conflict = key_conflict(&call->arena, job->queue, key, wanted, job->plan->fingerprint);
 	if (key_is_stored(key, wanted))
@@ -292,11 +338,13 @@ static int
 run_steps(struct job_submission *job, enum job_step_kind kind, int first, int count)
 {
 	struct submit_task tasks[PARTS_TOGETHER];
-	int errors[PARTS_TOGETHER], error = ZKQ_OK;
+	int errors[PARTS_TOGETHER];
+	int error = ZKQ_OK;
 
 	assert(count > 0 && count <= PARTS_TOGETHER);
 	for (int i = 0; i < count; i++)
 		tasks[i] = submit_job_step(kind, job->plan, job->id.token, first + i, job->part_segs);
+
 	json_auto_t *items = submit_tasks(job->call, job->queue, tasks, count, errors);
 	for (int i = 0; error == ZKQ_OK && i < count; i++) {
 		const json_t *item = json_array_get(items, (size_t)i);
@@ -306,9 +354,11 @@ run_steps(struct job_submission *job, enum job_step_kind kind, int first, int co
 			error = call_check(job->call) == ZKQ_ECANCELLED ? ZKQ_ECANCELLED : ZKQ_EUNREACHABLE;
 		} else if (errors[i] != ZKQ_OK) {
 			error = submit_fail(job->call, item, errors[i]);
-		} else if (id_parse(get_string(item, "id"), &id) && kind == JOB_PART) {
+		} else if (kind == JOB_PART) {
+			id_parse(get_string(item, "id"), &id);
 			job->part_segs[first + i] = id.seg;
 		} else {
+			id_parse(get_string(item, "id"), &id);
 			job->id = id;
 			job->existed = get_bool(item, "existed");
 		}
@@ -343,11 +393,14 @@ create_job(struct job_submission *job)
 		json_object_clear(job->call->error);
 		error = run_steps(job, JOB_BEGIN, 0, 1);
 	}
+
 	if (error != ZKQ_OK)
 		return error;
+
 	const struct task_id begun = job->id;
 	for (int first = 0; error == ZKQ_OK && first < parts; first += PARTS_TOGETHER)
 		error = run_steps(job, JOB_PART, first, MIN(parts - first, PARTS_TOGETHER));
+
 	if (error == ZKQ_OK)
 		error = run_steps(job, JOB_COMMIT, 0, 1);
 	if (error != ZKQ_OK || job->existed) {
@@ -376,6 +429,7 @@ job_submit(struct zkq_call *call, const char *queue, const struct job_plan *plan
 		error = create_job(&job);
 	if (error != ZKQ_OK)
 		return error;
+
 	id_write(&job.id, id);
 	put_string(reply, "id", id);
 	put_int(reply, "size", plan->size);
@@ -401,9 +455,10 @@ emit_member(void *context, uint32_t number, const struct rec_task *task, const c
 		put_bytes(member, "item", item, strlen(item));
 	put_string(member, "command", task->command);
 	put_json(member, "task", task->text, task->len);
-	if (emitter->stages)
-		names_describe(emitter->stages,
-		    copy_members(member, json_object_get(member, "task"), "needs needs_any"));
+	if (emitter->stages) {
+		copy_members(member, json_object_get(member, "task"), "needs needs_any");
+		names_describe(emitter->stages, member);
+	}
 	call_emit(emitter->call, member);
 	return may_proceed(emitter->call);
 }
@@ -411,7 +466,10 @@ emit_member(void *context, uint32_t number, const struct rec_task *task, const c
 static int
 emit_members(struct zkq_call *call, const json_t *numbered)
 {
-	json_auto_t *stages = json_object_get(numbered, "lineage") ? names_make_stages(numbered) : NULL;
+	json_auto_t *stages = NULL;
+
+	if (json_object_get(numbered, "lineage"))
+		stages = names_make_stages(numbered);
 
 	EACH_ITEM (stage, json_object_get(numbered, "stages"))
 		if (call_check(call) == ZKQ_OK)
@@ -423,16 +481,21 @@ static void
 warn_about_templates(struct zkq_call *call, const json_t *job)
 {
 	json_t *warnings = json_array();
+	json_t *earlier = json_object_get(call->reply, "warnings");
 
-	json_array_extend(warnings, json_object_get(call->reply, "warnings"));
+	if (earlier)
+		json_array_extend(warnings, earlier);
+
 	EACH_ITEM (task, json_object_get(job, "tasks")) {
 		if (!json_object_get(task, "items") && !json_object_get(task, "array"))
 			continue;
 		if (call_yield(call) != ZKQ_OK)
 			break;
+
 		json_auto_t *template = definition_complete(json_object_get(job, "defaults"), task);
 		foreign_check_template(warnings, template);
 	}
+
 	if (json_array_size(warnings))
 		put_value(call->reply, "warnings", json_incref(warnings));
 	json_decref(warnings);
@@ -442,18 +505,23 @@ static int
 run_submit(struct zkq_call *call, const json_t *request)
 {
 	const char *queue = get_string_or(request, "queue", "default");
-	json_auto_t *job = xcheck(json_copy(json_object_get(request, "job"))), *numbered = NULL;
+	json_auto_t *job = xcheck(json_copy(json_object_get(request, "job")));
+	json_auto_t *numbered = NULL;
 	struct job_plan plan;
 	int error = attach_spill(call, queue, job, get_bool(request, "dry_run"));
 
 	if (error != ZKQ_OK)
 		return error;
+
 	set_default_date(job);
 	lineage_keep_options(lineage_edit(job), json_object_get(job, "options"));
-	const char *why = json_object_get(job, "stages") ? NULL : definition_collect_layers(job, true);
+	if (!json_object_get(job, "stages")) {
+		const char *why = definition_collect_layers(job, true);
 
-	if (why)
-		return submit_reject(call, why);
+		if (why)
+			return submit_reject(call, why);
+	}
+
 	json_object_del(lineage_edit(job), "first_try"); /* only a retry continues another job */
 	if (get_bool(request, "hold"))
 		put_bool(job, "hold", true);
@@ -466,13 +534,15 @@ run_submit(struct zkq_call *call, const json_t *request)
 		warn_about_templates(call, job);
 	if (error == ZKQ_OK && get_bool(request, "members"))
 		error = emit_members(call, numbered);
-	if (error == ZKQ_OK && get_bool(request, "dry_run")) {
-		put_int(call->reply, "size", plan.size);
-		put_value(call->reply, "job", json_incref(numbered));
-	} else if (error == ZKQ_OK) {
-		error = job_submit(call, queue, &plan, call->reply);
-	}
-	return error;
+	if (error != ZKQ_OK)
+		return error;
+
+	if (!get_bool(request, "dry_run"))
+		return job_submit(call, queue, &plan, call->reply);
+
+	put_int(call->reply, "size", plan.size);
+	put_value(call->reply, "job", json_incref(numbered));
+	return ZKQ_OK;
 }
 
 const struct method method_job_submit = {

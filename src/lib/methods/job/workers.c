@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * workers.c: expands "all_workers" into one task for each suitable worker.
+ *
+ * No worker that the request selects is missed silently. It gets a member, even if it is down; or it is reported as
+ * left out, if it can never run the task; or the job is refused, if the worker is draining or unhealthy.
  */
 #include "config.h"
 
@@ -12,18 +15,27 @@
 #include "codec/hash.h"
 #include "core/tree/match.h"
 #include "core/util/alloc.h"
+#include "core/util/array.h"
 #include "lib/definition/definition.h"
 #include "lib/handle/connect.h"
 #include "lib/methods/cluster/worker.h"
 #include "lib/methods/task/submit.h"
+
+/* The strings are in the arena of the call. At most one of the members after the name is set. */
+struct selected_worker {
+	const char *name;
+	const char *mismatch;    /* why it can never run the task */
+	const char *unavailable; /* why it takes no tasks at present */
+	bool is_down;
+};
 
 struct selection {
 	struct zkq_call *call;
 	struct tree_snapshot snapshot;
 	struct place_class class;
 	const char *tag; /* the tag for this job's drains; NULL = it drains no workers */
-	/* {"name"} for each selected worker; with "down", "unavailable", or a "reason" if it cannot get a task */
-	json_t *found;
+	struct selected_worker *workers;
+	int count, room;
 };
 
 /* ---- the task ---- */
@@ -76,11 +88,13 @@ prepare_task(struct selection *selection, const char *queue, const json_t *job, 
 		return submit_reject(call,
 		    "restart: a service moves between workers, so it cannot be bound to each of them; "
 		    "omit one of the two");
+
 	/* Unlike the task's own placing, that of its class includes the secrets and the image. */
 	const char *class_text = class_text_of(&call->arena, &spec);
 	struct record record;
 	record_decode(&call->arena, REC_CLASS, class_text, strlen(class_text), &record, &why);
 	place_class_init(&selection->class, queue, &record.class.placing);
+
 	/* The tag depends only on the task, so the same command continues with the workers that it left drained. */
 	if (get_bool(job, "drained"))
 		selection->tag = arena_printf(&call->arena, "%016llx", (unsigned long long)hash);
@@ -94,8 +108,8 @@ prepare_task(struct selection *selection, const char *queue, const json_t *job, 
 
 /* ---- the workers ---- */
 
-/* Returns a new element of selection->found, or NULL if where or not_on exclude the worker. */
-static json_t *
+/* Returns a new element of selection->workers, or NULL if where or not_on exclude the worker. */
+static struct selected_worker *
 select_worker(struct selection *selection, const char *name, const struct labels *labels)
 {
 	const struct place_class *class = &selection->class;
@@ -103,39 +117,38 @@ select_worker(struct selection *selection, const char *name, const struct labels
 	for (int i = 0; i < class->placing.not_on_count; i++)
 		if (strcmp(class->placing.not_on[i], name) == 0)
 			return NULL;
+
 	if (class->where.count && !where_holds(&class->where, labels))
 		return NULL;
-	return add_value(selection->found, json_pack("{ss}", "name", name));
-}
 
-static void
-leave_out(json_t *item, const char *reason)
-{
-	put_string(item, "reason_code", "NoMatch");
-	put_string(item, "reason", reason);
+	struct selected_worker *selected =
+	    array_add(&selection->workers, &selection->count, &selection->room, sizeof *selected);
+	*selected = (struct selected_worker){ .name = arena_string(&selection->call->arena, name) };
+	return selected;
 }
 
 static void
 add_running(struct selection *selection, const struct worker *worker, const struct rec_drain *drain)
 {
 	struct arena *arena = &selection->call->arena;
-	const char *unhealthy = tree_snapshot_unhealthy(&selection->snapshot, worker), *what = NULL;
+	const char *unhealthy = tree_snapshot_unhealthy(&selection->snapshot, worker);
+	const char *what = NULL;
 	const enum refusal refusal = place_match(&selection->class, &worker->place, &what);
 	const bool own_drain = selection->tag && drain->tag && strcmp(drain->tag, selection->tag) == 0;
-	json_t *item = select_worker(selection, worker->name, &worker->labels);
+	struct selected_worker *selected = select_worker(selection, worker->name, &worker->labels);
 
-	if (!item)
+	if (!selected)
 		return;
 	if (refusal == REFUSAL_QUEUE)
-		leave_out(item, arena_printf(arena, "not serving queue %s", selection->class.queue));
+		selected->mismatch = arena_printf(arena, "not serving queue %s", selection->class.queue);
 	else if (refusal == REFUSAL_FEATURE)
-		leave_out(item, arena_printf(arena, "not configured for %.*s", (int)strcspn(what, ","), what));
+		selected->mismatch = arena_printf(arena, "not configured for %.*s", (int)strcspn(what, ","), what);
 	else if (refusal != REFUSAL_NONE)
-		leave_out(item, arena_printf(arena, "too small (%s)", what));
+		selected->mismatch = arena_printf(arena, "too small (%s)", what);
 	else if (worker->draining && !own_drain)
-		put_string(item, "unavailable", "draining");
+		selected->unavailable = "draining";
 	else if (unhealthy)
-		put_format(item, "unavailable", "unhealthy (%s)", unhealthy);
+		selected->unavailable = arena_printf(arena, "unhealthy (%s)", unhealthy);
 }
 
 static bool
@@ -156,13 +169,18 @@ add_remembered(void *context, const struct zk_reply *entry)
 
 	if (!has_record(entry) || match_worker(tree_snapshot_tree(&selection->snapshot), name))
 		return;
+
 	labels_of(name, &entry->record.worker, &labels);
-	json_t *item = select_worker(selection, name, &labels);
+	struct selected_worker *selected = select_worker(selection, name, &labels);
+	if (!selected)
+		return;
+
 	/* Its member fails unless the worker returns, so the job cannot succeed without it. */
-	if (item && serves_queue(&entry->record.worker, selection->class.queue))
-		put_bool(item, "down", true);
-	else if (item)
-		leave_out(item, arena_printf(&selection->call->arena, "not serving queue %s", selection->class.queue));
+	if (serves_queue(&entry->record.worker, selection->class.queue))
+		selected->is_down = true;
+	else
+		selected->mismatch =
+		    arena_printf(&selection->call->arena, "not serving queue %s", selection->class.queue);
 }
 
 static int
@@ -174,6 +192,7 @@ find_workers(struct selection *selection)
 		error = tree_snapshot_load(selection->call, &selection->snapshot);
 	if (error != ZKQ_OK)
 		return error;
+
 	const struct tree *tree = tree_snapshot_tree(&selection->snapshot);
 	for (const struct worker *worker = tree->workers; worker; worker = worker->hh.next) {
 		const struct snapshot_record *record = tree_snapshot_record(&selection->snapshot, worker);
@@ -188,10 +207,12 @@ find_workers(struct selection *selection)
 static int
 compare_names(const void *a, const void *b)
 {
-	const json_t *one = *(json_t *const *)a, *other = *(json_t *const *)b;
-	const int order = get_bool(one, "down") - get_bool(other, "down");
+	const struct selected_worker *one = a;
+	const struct selected_worker *other = b;
 
-	return order ? order : strverscmp(get_string(one, "name"), get_string(other, "name"));
+	if (one->is_down != other->is_down)
+		return one->is_down ? 1 : -1;
+	return strverscmp(one->name, other->name);
 }
 
 /* The member for a draining or unhealthy worker could wait forever, and leaving it out would hide a missed worker. */
@@ -199,60 +220,101 @@ static int
 check_available(const struct selection *selection)
 {
 	struct arena *arena = &selection->call->arena;
-	const char *names = NULL, *states = NULL;
+	const char *names = NULL;
+	const char *states = "";
 
-	EACH_ITEM (item, selection->found) {
-		const char *name = get_string(item, "name"), *state = get_string(item, "unavailable");
+	for (int i = 0; i < selection->count; i++) {
+		const struct selected_worker *worker = &selection->workers[i];
 
-		if (!state)
+		if (!worker->unavailable)
 			continue;
-		names = names ? arena_printf(arena, "%s,%s", names, name) : name;
-		states = arena_printf(arena, "%sworker %s is %s; ", states ? states : "", name, state);
+		if (names)
+			names = arena_printf(arena, "%s,%s", names, worker->name);
+		else
+			names = worker->name;
+		states = arena_printf(arena, "%sworker %s is %s; ", states, worker->name, worker->unavailable);
 	}
+
 	if (!names)
 		return ZKQ_OK;
 	return call_fail(selection->call, ZKQ_ENOENT, "%sresume or repair %s, or add --not-on=%s", states,
 	    strchr(names, ',') ? "them" : "it", names);
 }
 
+static void
+warn_worker_down(json_t *reply, const char *name)
+{
+	json_t *warning = add_value(ensure_array(reply, "warnings"), json_object());
+
+	put_string(warning, "code", "WorkerDown");
+	put_format(warning, "message",
+	    "worker %s is down, so the job fails unless it returns in time; to leave it out, use --not-on=%s", name,
+	    name);
+}
+
+static int
+fail_no_worker(const struct selection *selection)
+{
+	struct zkq_call *call = selection->call;
+	const struct selected_worker *first = selection->workers;
+	const char *others = "";
+
+	put_string(call->error, "hint", "see 'zkq worker list --all -o name,state,queues,labels'");
+	if (selection->count == 0)
+		return call_fail(call, ZKQ_ENOENT, "no worker %s",
+		    selection->class.where.count ? "matches" : "is running");
+
+	if (selection->count > 1)
+		others = arena_printf(&call->arena, ", and %d more are excluded", selection->count - 1);
+	return call_fail(call, ZKQ_ENOENT, "no worker can run the task: %s is %s%s", first->name, first->mismatch,
+	    others);
+}
+
 static int
 add_tasks(struct selection *selection, json_t *job)
 {
-	struct zkq_call *call = selection->call;
-	const size_t count = json_array_size(selection->found);
-	json_t **sorted = arena_alloc(&call->arena, (count + 1) * sizeof *sorted);
+	json_t *reply = selection->call->reply;
 	json_t *tasks = put_value(job, "tasks", json_array());
-	json_t *names = put_value(call->reply, "workers", json_array());
-	json_t *left_out = put_value(call->reply, "left_out", json_array());
+	json_t *names = put_value(reply, "workers", json_array());
+	json_t *left_out = put_value(reply, "left_out", json_array());
 
-	for (size_t i = 0; i < count; i++)
-		sorted[i] = json_array_get(selection->found, i);
-	qsort(sorted, count, sizeof *sorted, compare_names);
-	for (size_t i = 0; i < count; i++) {
-		const char *name = get_string(sorted[i], "name");
+	if (selection->count > 0)
+		qsort(selection->workers, (size_t)selection->count, sizeof *selection->workers, compare_names);
+	for (int i = 0; i < selection->count; i++) {
+		const struct selected_worker *worker = &selection->workers[i];
 
-		if (get_string(sorted[i], "reason")) {
-			add_value(left_out, json_incref(sorted[i]));
+		if (worker->mismatch) {
+			json_t *item = add_value(left_out, json_object());
+
+			put_string(item, "name", worker->name);
+			put_string(item, "reason_code", "NoMatch");
+			put_string(item, "reason", worker->mismatch);
 			continue;
 		}
-		if (get_bool(sorted[i], "down"))
-			add_value(ensure_array(call->reply, "warnings"),
-			    json_pack("{ss so}", "code", "WorkerDown", "message",
-				json_sprintf("worker %s is down, so the job fails unless it returns in time; "
-					     "to leave it out, use --not-on=%s",
-				    name, name)));
-		add_string(names, name);
-		add_value(tasks, json_pack("{ss}", "on", name));
+		if (worker->is_down)
+			warn_worker_down(reply, worker->name);
+		add_string(names, worker->name);
+		add_value(tasks, json_pack("{ss}", "on", worker->name));
 	}
-	if (json_array_size(tasks))
-		return ZKQ_OK;
-	put_string(call->error, "hint", "see 'zkq worker list --all -o name,state,queues,labels'");
-	if (count == 0)
-		return call_fail(call, ZKQ_ENOENT, "no worker %s",
-		    selection->class.where.count ? "matches" : "is running");
-	return call_fail(call, ZKQ_ENOENT, "no worker can run the task: %s is %s%s", get_string(sorted[0], "name"),
-	    get_string(sorted[0], "reason"),
-	    count > 1 ? arena_printf(&call->arena, ", and %zu more are excluded", count - 1) : "");
+
+	if (json_array_size(tasks) == 0)
+		return fail_no_worker(selection);
+	return ZKQ_OK;
+}
+
+/* Replaces the tasks of the job by one for each of the present workers. */
+static int
+expand_to_workers(struct selection *selection, json_t *job)
+{
+	int error = find_workers(selection);
+
+	if (error == ZKQ_OK)
+		error = check_available(selection);
+	if (error == ZKQ_OK)
+		error = add_tasks(selection, job);
+	tree_snapshot_free(&selection->snapshot);
+	free(selection->workers);
+	return error;
 }
 
 static int
@@ -262,26 +324,28 @@ expand_job(struct zkq_call *call, const char *queue, json_t *job, json_t *earlie
 
 	if (json_array_size(tasks) != 1 || !json_is_object(json_array_get(tasks, 0)))
 		return submit_reject(call, "all_workers: the job must have exactly one task");
-	struct selection selection = { .call = call, .snapshot.conf.no_queues = true, .found = json_array() };
+
+	struct selection selection = { .call = call, .snapshot.conf.no_queues = true };
 	json_t *task = definition_complete(json_object_get(job, "defaults"), json_array_get(tasks, 0));
 	json_auto_t *own = json_object();
 
 	put_value(job, "defaults", task);
 	int error = prepare_task(&selection, queue, job, task);
-	json_object_set(job, "tasks", earlier);
-	if (error == ZKQ_OK && !earlier)
-		error = find_workers(&selection);
-	if (error == ZKQ_OK && !earlier)
-		error = check_available(&selection);
-	if (error == ZKQ_OK && !earlier)
-		error = add_tasks(&selection, job);
+	if (error != ZKQ_OK)
+		return error;
+
+	if (earlier)
+		json_object_set(job, "tasks", earlier);
+	else
+		error = expand_to_workers(&selection, job);
+	if (error != ZKQ_OK)
+		return error;
+
 	/* In the defaults, fields such as on_fail would apply to the job. */
 	definition_move_job_fields(task, own);
-	EACH_ITEM (each, error == ZKQ_OK ? json_object_get(job, "tasks") : NULL)
+	EACH_ITEM (each, json_object_get(job, "tasks"))
 		json_object_update(each, own);
-	tree_snapshot_free(&selection.snapshot);
-	json_decref(selection.found);
-	return error;
+	return ZKQ_OK;
 }
 
 int
