@@ -19,6 +19,14 @@
 
 /* ---- items ---- */
 
+static bool
+is_prevented_by_state(const struct task_verdict *verdict)
+{
+	if (verdict->error == ZKQ_EENDED)
+		return true;
+	return verdict->code && (strcmp(verdict->code, "NotWaiting") == 0 || strcmp(verdict->code, "NotRunning") == 0);
+}
+
 /*
  * Counts the outcome of a member that was named by the id of its job. Returns false if it needs an item of its own. It
  * is normal for a job that some members are running or have ended, so that is no error.
@@ -26,41 +34,54 @@
 static bool
 count_member(struct change *change, const struct target *target, const struct task_verdict *verdict)
 {
-	const bool left = verdict->error == ZKQ_EENDED ||
-	    (verdict->code && (strcmp(verdict->code, "NotWaiting") == 0 || strcmp(verdict->code, "NotRunning") == 0));
-	const bool requested = verdict->applied || target->stage >= STAGE_REQUESTED;
-	const char *outcome = "unchanged";
+	const char *outcome;
 
-	if (!left && verdict->pending)
-		outcome = "pending";
-	else if (!left && requested)
-		outcome = "changed";
-
-	if (!target->selected->implied || (verdict->error && !left) || get_bool(change->call->request, "dry_run"))
+	if (!target->selected->implied || get_bool(change->call->request, "dry_run"))
 		return false;
-	json_t *total = json_object_get(change->totals, target->selected->job_id);
 
+	if (is_prevented_by_state(verdict))
+		outcome = "unchanged";
+	else if (verdict->error)
+		return false;
+	else if (verdict->pending)
+		outcome = "pending";
+	else if (verdict->applied || target->stage >= STAGE_REQUESTED)
+		outcome = "changed";
+	else
+		outcome = "unchanged";
+
+	json_t *total = json_object_get(change->totals, target->selected->job_id);
 	if (!total)
 		total = put_value(change->totals, target->selected->job_id,
 		    json_pack("{si si si}", "changed", 0, "pending", 0, "unchanged", 0));
-	put_int(total, outcome, get_int(total, outcome, 0) + 1);
+	add_int(total, outcome, 1);
 	return true;
 }
 
 void
 change_emit_total(const struct change *change, const char *id, json_t *total)
 {
-	const long long changed = get_int(total, "changed", 0), pending = get_int(total, "pending", 0),
-			unchanged = get_int(total, "unchanged", 0);
-	const char *message = arena_printf(&change->call->arena, "%lld member%s %s%s%s", changed,
-	    changed == 1 ? "" : "s", change->wait == NO_WAIT && change->to ? "will move" : change->kind->member,
-	    pending ? arena_printf(&change->call->arena, "; %lld requested, but not done yet", pending) : "",
-	    unchanged ? arena_printf(&change->call->arena, "; %lld unchanged because of their state", unchanged) : "");
-	json_t *item = changed || pending ? json_pack("{ss ss}", "id", id, "message", message)
-					  : error_item(change->call->handle, id, ZKQ_EBUSY, message);
+	struct arena *arena = &change->call->arena;
+	const long long changed = get_count(total, "changed");
+	const long long pending = get_count(total, "pending");
+	const long long unchanged = get_count(total, "unchanged");
+	const bool is_requested = changed > 0 || pending > 0;
+	const bool moves_later = change->wait == NO_WAIT && change->to;
+	const char *verb = moves_later ? "will move" : change->kind->member;
+	const char *message = arena_printf(arena, "%lld member%s %s", changed, changed == 1 ? "" : "s", verb);
+	json_t *item;
 
-	put_bool(item, "requested", changed || pending);
-	put_bool(item, change->kind->member, changed && !pending && !(change->wait == NO_WAIT && change->to));
+	if (pending)
+		message = arena_printf(arena, "%s; %lld requested, but not done yet", message, pending);
+	if (unchanged)
+		message = arena_printf(arena, "%s; %lld unchanged because of their state", message, unchanged);
+
+	if (is_requested)
+		item = json_pack("{ss ss}", "id", id, "message", message);
+	else
+		item = error_item(change->call->handle, id, ZKQ_EBUSY, message);
+	put_bool(item, "requested", is_requested);
+	put_bool(item, change->kind->member, changed && !pending && !moves_later);
 	put_string(item, "to", change->to);
 	if (pending)
 		put_bool(item, "pending", true);
@@ -72,12 +93,16 @@ static json_t *
 describe_verdict(const struct change *change, const struct target *target, struct task_verdict verdict)
 {
 	const char *id = target->selected->text;
-	json_t *item = verdict.error ? error_item(change->call->handle, id, verdict.error, verdict.message)
-				     : json_pack("{ss}", "id", id);
-	if (verdict.error)
+	json_t *item;
+
+	if (verdict.error) {
+		item = error_item(change->call->handle, id, verdict.error, verdict.message);
 		put_string(json_object_get(item, "error"), "code", verdict.code);
-	else
+	} else {
+		item = json_pack("{ss}", "id", id);
 		put_format(item, "message", "%s", verdict.message);
+	}
+
 	if (verdict.error != ZKQ_EUNKNOWN)
 		put_bool(item, "requested", verdict.applied || target->stage >= STAGE_REQUESTED);
 	put_bool(item, change->kind->member, verdict.applied);
@@ -99,7 +124,10 @@ change_finish(struct change *change, struct target *target, struct task_verdict 
 		json_decref(verdict.task);
 		return;
 	}
-	json_t *item = count_member(change, target, &verdict) ? NULL : describe_verdict(change, target, verdict);
+
+	json_t *item = NULL;
+	if (!count_member(change, target, &verdict))
+		item = describe_verdict(change, target, verdict);
 
 	json_decref(verdict.task);
 	target->stage = STAGE_FINISHED;
@@ -107,6 +135,12 @@ change_finish(struct change *change, struct target *target, struct task_verdict 
 	call_progress(change->call);
 	if (item)
 		call_emit(change->call, item);
+}
+
+struct task_verdict
+verdict_of_success(const struct change *change)
+{
+	return (struct task_verdict){ .applied = true, .message = change->kind->applied };
 }
 
 struct task_verdict
@@ -128,16 +162,21 @@ struct task_verdict
 verdict_of_result(const struct change *change, const struct target *target, json_t *task)
 {
 	struct arena *arena = &change->call->arena;
-	const char *worker = get_string(task, "worker"), *to = change->to;
+	const char *worker = get_string(task, "worker");
+	const char *to = change->to;
 	const bool requested = target->stage >= STAGE_REQUESTED;
+	const bool is_cancelled = requested && change->wanted.cancel && has_string(task, "state", "cancelled");
+	const bool sets_only_time_limit = change->wait == WAIT_UPDATED && change->poll;
+	const bool has_time_limit = get_ms(task, "time_limit_seconds", -1) == change->wanted.time_limit_ms;
 	struct task_verdict verdict = { .applied = true, .task = task };
 
-	if (requested && change->wanted.cancel && has_string(task, "state", "cancelled"))
-		verdict.message = worker ? arena_printf(arena, "cancelled (was on %s)", worker) : change->kind->applied;
+	if (is_cancelled && worker)
+		verdict.message = arena_printf(arena, "cancelled (was on %s)", worker);
+	else if (is_cancelled)
+		verdict.message = change->kind->applied;
 	else if (requested && to && has_string(task, "worker", to))
 		verdict.message = arena_printf(arena, "has ended on %s", to);
-	else if (requested && change->wait == WAIT_UPDATED && change->poll &&
-	    get_ms(task, "time_limit_seconds", -1) == change->wanted.time_limit_ms)
+	else if (requested && sets_only_time_limit && has_time_limit)
 		verdict.message = "changed, but the task has ended in the meantime";
 	else
 		verdict = (struct task_verdict){ .error = ZKQ_EENDED, .task = task };
@@ -169,15 +208,18 @@ static bool
 may_still_wait(const struct change *change, const struct target *target, const struct task_verdict *verdict)
 {
 	const bool is_member = token_is_member(target->selected->id.token, NULL, NULL);
+	const bool may_be_job = strlen(target->selected->id.token) == TOKEN_LEN;
+	const bool is_release = change->wanted.hold == 0;
+	const bool starts_now = change->wanted.start_at_ms == 0;
 
 	if (verdict->error || verdict->task || target->selected->implied)
 		return false;
-	if (change->wanted.hold == 0)
-		return is_member || (!verdict->applied && strlen(target->selected->id.token) == TOKEN_LEN);
+	if (is_release)
+		return is_member || (may_be_job && !verdict->applied);
 	if (change->wait != WAIT_UPDATED)
 		return false;
-	if (change->wanted.start_at_ms == 0)
-		return is_member || strlen(target->selected->id.token) == TOKEN_LEN;
+	if (starts_now)
+		return is_member || may_be_job;
 	return is_member && change->wanted.no_deps;
 }
 
@@ -188,6 +230,7 @@ change_accept(struct change *change, struct target *target, struct task_verdict 
 		change_finish(change, target, verdict);
 		return;
 	}
+
 	assert(target->stage == (verdict.applied ? STAGE_REQUESTED : STAGE_NEW));
 	target->stage = STAGE_ANSWERED;
 	target->applied = verdict.applied;
@@ -198,12 +241,18 @@ change_accept(struct change *change, struct target *target, struct task_verdict 
 static void
 count_delayed_members(struct zkq_call *call, const struct found_task *found, void *context)
 {
-	const struct job *job = found->task ? found->task->job : NULL;
 	int *count = context;
 
-	for (uint32_t number = 0; job && number < job->block_count * MULTI_TASKS_MAX; number++)
-		if (job_member(job, number))
-			*count += condition_start_ms(tree_snapshot_tree(found->snapshot), job_member(job, number)) > 0;
+	if (!found->task || !found->task->job)
+		return;
+
+	const struct job *job = found->task->job;
+	for (uint32_t number = 0; number < job->block_count * MULTI_TASKS_MAX; number++) {
+		const struct task *member = job_member(job, number);
+
+		if (member && condition_start_ms(tree_snapshot_tree(found->snapshot), member) > 0)
+			(*count)++;
+	}
 }
 
 static void
@@ -235,10 +284,12 @@ find_other_condition(const struct change *change, const struct target *target, c
 		    target->selected->text);
 	if (!token_is_member(target->selected->id.token, NULL, NULL))
 		return NULL;
-	if (change->wanted.hold == 0)
-		return has_string(task, "state", "held")
-		    ? arena_printf(arena, "its job is held; run 'zkq release %s'", job)
-		    : NULL;
+	if (change->wanted.hold == 0) {
+		if (!has_string(task, "state", "held"))
+			return NULL;
+		return arena_printf(arena, "its job is held; run 'zkq release %s'", job);
+	}
+
 	if (has_string(task, "state", "blocked"))
 		return arena_printf(arena, "its job waits for other tasks; run 'zkq update --no-deps %s'", job);
 	if (has_string(task, "state", "delayed") && !json_object_get(task, "delayed_until"))
@@ -249,9 +300,12 @@ find_other_condition(const struct change *change, const struct target *target, c
 void
 change_finish_answered(struct change *change, struct target *target, const json_t *task)
 {
-	const char *why = task ? find_other_condition(change, target, task) : NULL;
+	const char *why = NULL;
 	struct task_verdict verdict = { .message = target->applied ? change->kind->applied : change->kind->unchanged };
 
+	assert(target->stage == STAGE_ANSWERED);
+	if (task)
+		why = find_other_condition(change, target, task);
 	if (why)
 		verdict = verdict_of_conflict("Blocked", why);
 	verdict.applied = target->applied;
@@ -297,8 +351,12 @@ change_review(struct change *change, enum stage stage, int most, inspect_fn *ins
 			review.targets[count] = &change->targets[i];
 			ids[count++] = change->targets[i].selected->text;
 		}
-	const int error = inspect ? inspect_tasks(change->call, ids, count, inspect, on_task, &review)
-				  : get_tasks(change->call, ids, count, on_task, &review);
+
+	int error;
+	if (inspect)
+		error = inspect_tasks(change->call, ids, count, inspect, on_task, &review);
+	else
+		error = get_tasks(change->call, ids, count, on_task, &review);
 	free(ids);
 	free(review.targets);
 	return error;

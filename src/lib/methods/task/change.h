@@ -13,6 +13,7 @@
 #include "lib/handle/requests.h"
 #include "lib/reader/select.h"
 
+/* How far the change of one task has got. The values are compared, so their order matters. */
 enum stage {
 	STAGE_NEW,       /* the request is certainly not in the tree */
 	STAGE_SENT,      /* the request may be in the tree */
@@ -35,6 +36,7 @@ struct listed_task {
 	int max_running;     /* of a job; -1 = no limit */
 };
 
+/* A selected task of the current page. */
 struct target {
 	const struct selected *selected;
 	enum stage stage;
@@ -116,13 +118,16 @@ int change_review(struct change *change, enum stage stage, int most, inspect_fn 
 /* Emits the item of a job that stands for its members. total is a value of change->totals. */
 void change_emit_total(const struct change *change, const char *id, json_t *total);
 
+/* The change has taken effect. */
+struct task_verdict verdict_of_success(const struct change *change);
 /* The state of the task prevents the change. */
 struct task_verdict verdict_of_conflict(const char *code, const char *message);
 /* ZooKeeper has refused a request. message is used unless rc has an error code of its own. */
 struct task_verdict verdict_of_rc(enum rc rc, const char *message);
+/* The task does not exist. */
 struct task_verdict verdict_of_missing(const struct change *change, const struct target *target);
 /* Takes ownership of task, which has ended. */
 struct task_verdict verdict_of_result(const struct change *change, const struct target *target, json_t *task);
-/* reply has the task's result, which may be invalid. */
+/* Like verdict_of_result(), for the successful read of a result znode. An invalid record gives ZKQ_EINVAL. */
 struct task_verdict verdict_of_record(const struct change *change, const struct target *target,
     const struct zk_reply *reply);

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * dependencies.c: looks up and expands the dependencies of new tasks.
+ *
+ * The dependencies of all tasks of a request are looked up together. The object "found" then has two kinds of keys:
+ * for a complete id, whether that task exists; and for a name such as "JOB[1-3]", the array of its complete ids.
  */
 #include "config.h"
 
@@ -42,7 +45,8 @@ copy_as_object(struct zkq_call *call, json_t *task)
 
 	if (!text)
 		return json_copy(task);
-	for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++)
+
+	for (size_t i = 0; i < KINDS; i++)
 		if (json_scan_has(text, json_string_length(task), kinds[i].field))
 			return call_parse_json(call, text, json_string_length(task), JSON_REJECT_DUPLICATES);
 	return NULL;
@@ -60,15 +64,20 @@ add_dependency(struct zkq_call *call, const char *text, json_t *found)
 		put_bool(found, text, false);
 	if (!strpbrk(text, MEMBER_SEPARATORS))
 		return ZKQ_OK;
+
 	json_t *ids = put_value(found, text, json_array());
 	int error = call_connect(call);
 
 	if (error == ZKQ_OK)
 		error = resolve_member_ids(call, text, AFTER_MAX, ids);
+
 	EACH_ITEM (id, ids)
 		put_bool(found, json_string_value(id), false);
+
 	call->json_bytes += 2 * estimate_memory(ids);
-	return error == ZKQ_OK ? call_check_memory(call) : error;
+	if (error != ZKQ_OK)
+		return error;
+	return call_check_memory(call);
 }
 
 /* Sets the complete ids in found to whether their tasks exist. */
@@ -83,12 +92,16 @@ locate_dependencies(struct zkq_call *call, json_t *found)
 	enum rc rc;
 
 	json_object_foreach (found, text, unused)
-		count += id_parse(text, &tasks[count].id);
-	plan_sync(&call->plan, 0, 0, node_plain(NODE_ROOT));
-	int error = call_result(call, &rc);
+		if (id_parse(text, &tasks[count].id))
+			count++;
 
+	/* A dependency may have just been submitted through another server. */
+	plan_sync(&call->plan, 0, 0, node_plain(NODE_ROOT));
+
+	int error = call_result(call, &rc);
 	if (error == ZKQ_OK)
 		error = locate_tasks(call, tasks, count, REC_BYTES, NULL, NULL);
+
 	for (int i = 0; error == ZKQ_OK && i < count; i++) {
 		if (tasks[i].place == LOCATION_DENIED)
 			return ZKQ_ENOAUTH;
@@ -98,27 +111,40 @@ locate_dependencies(struct zkq_call *call, json_t *found)
 	return error;
 }
 
+static int
+add_dependencies_of(struct zkq_call *call, json_t *task, json_t *found)
+{
+	json_auto_t *object = copy_as_object(call, task);
+
+	for (const struct kind *kind = kinds; kind < kinds + KINDS; kind++) {
+		EACH_ITEM (id, json_object_get(object, kind->field)) {
+			const int error = add_dependency(call, json_string_value(id), found);
+
+			if (error != ZKQ_OK)
+				return error;
+		}
+	}
+	return call_check_memory(call);
+}
+
 int
 dependencies_find(struct zkq_call *call, const json_t *tasks, json_t *found)
 {
 	int error = ZKQ_OK;
 
 	EACH_ITEM (task, tasks) {
-		json_auto_t *object = copy_as_object(call, task);
-
-		for (const struct kind *kind = kinds; kind < kinds + KINDS; kind++)
-			EACH_ITEM (id, json_object_get(object, kind->field))
-				if (error == ZKQ_OK)
-					error = add_dependency(call, json_string_value(id), found);
-		if (error == ZKQ_OK)
-			error = call_check_memory(call);
+		error = add_dependencies_of(call, task, found);
 		if (error != ZKQ_OK)
 			return error;
 	}
+
 	if (json_object_size(found) == 0)
 		return ZKQ_OK;
+
 	error = call_connect(call);
-	return error != ZKQ_OK ? error : locate_dependencies(call, found);
+	if (error != ZKQ_OK)
+		return error;
+	return locate_dependencies(call, found);
 }
 
 /* ---- expanding ---- */
@@ -138,9 +164,7 @@ reject_too_many(struct zkq_call *call, const struct kind *kind, const char *last
 static void
 warn_gone(struct zkq_call *call, size_t index, const char *id)
 {
-	json_t *warnings = json_object_get(call->reply, "warnings");
-	json_t *warning =
-	    add_value(warnings ? warnings : put_value(call->reply, "warnings", json_array()), json_object());
+	json_t *warning = add_value(ensure_array(call->reply, "warnings"), json_object());
 
 	put_string(warning, "code", "DependencyGone");
 	put_format(warning, "message", "%s: " NO_TASK_MESSAGE "; the dependency is treated as ended", id);
@@ -154,7 +178,7 @@ warn_gone(struct zkq_call *call, size_t index, const char *id)
  * *total. Fails if there are too many, or if a required task does not exist.
  */
 static int
-expand_member(struct zkq_call *call, json_t *task, size_t index, const struct kind *kind, const json_t *found,
+expand_field(struct zkq_call *call, json_t *task, size_t index, const struct kind *kind, const json_t *found,
     size_t *total)
 {
 	json_t *given = json_object_get(task, kind->field);
@@ -162,6 +186,7 @@ expand_member(struct zkq_call *call, json_t *task, size_t index, const struct ki
 
 	if (json_array_size(given) == 0)
 		return ZKQ_OK;
+
 	json_incref(given);
 	json_t *expanded = put_value(task, kind->field, json_array());
 	EACH_ITEM (id, given) {
@@ -172,6 +197,7 @@ expand_member(struct zkq_call *call, json_t *task, size_t index, const struct ki
 			json_array_extend(expanded, members);
 		else
 			json_array_append(expanded, id);
+
 		/* Several members come from listings, so only a single id can be gone. */
 		const char *complete = json_string_value(json_array_get(expanded, json_array_size(expanded) - 1));
 		const bool gone = json_is_false(json_object_get(found, complete));
@@ -188,6 +214,7 @@ expand_member(struct zkq_call *call, json_t *task, size_t index, const struct ki
 		if (gone)
 			warn_gone(call, index, text);
 	}
+
 	*total += json_array_size(expanded);
 	json_decref(given);
 	return error;
@@ -196,13 +223,21 @@ expand_member(struct zkq_call *call, json_t *task, size_t index, const struct ki
 int
 dependencies_expand(struct zkq_call *call, json_t *tasks, size_t index, const json_t *found)
 {
+	if (json_object_size(found) == 0)
+		return ZKQ_OK;
+
 	json_t *given = json_array_get(tasks, index);
-	json_auto_t *task = json_object_size(found) ? copy_as_object(call, given) : NULL;
-	size_t awaited = 0, received = 0;
+	json_auto_t *task = copy_as_object(call, given);
+	size_t awaited = 0;
+	size_t received = 0;
 	int error = ZKQ_OK;
 
+	if (!task)
+		return ZKQ_OK;
+
 	for (const struct kind *kind = kinds; error == ZKQ_OK && kind < kinds + KINDS; kind++)
-		error = expand_member(call, task, index, kind, found, kind->repeats_after ? &received : &awaited);
+		error = expand_field(call, task, index, kind, found, kind->repeats_after ? &received : &awaited);
+
 	const size_t total = awaited + received;
 	if (total && json_is_string(given)) {
 		char *text = xcheck(json_dumps(task, JSON_COMPACT | JSON_REAL_PRECISION(15)));

@@ -12,7 +12,7 @@
 
 struct dismissal {
 	struct zkq_call *call;
-	json_t *tasks;       /* the members that identify each selected failure */
+	json_t *tasks;       /* for each selected failure, the id and the names that its item gets */
 	json_t *jobs;        /* the objects of the selected jobs that have not succeeded */
 	struct job_info job; /* the one that is being handled */
 };
@@ -50,6 +50,7 @@ label_members(struct zkq_call *call, const struct job_info *job, uint32_t label)
 	for (int i = 0; i < job->data.part_count; i++) {
 		const uint32_t seg = job->data.parts[i].seg;
 
+		/* The job's own segment has the original label, and consecutive parts often share a segment. */
 		if (seg == job->id.seg || seg == labelling.id.seg)
 			continue;
 		labelling.id.seg = seg;
@@ -82,6 +83,7 @@ refuse_task(struct zkq_call *call, json_t *task)
 		item = error_item(call->handle, id, ZKQ_EBUSY, "nothing to dismiss: it has not ended");
 		put_string(json_object_get(item, "error"), "code", "NotEnded");
 	}
+
 	put_bool(item, "requested", false);
 	put_bool(item, "dismissed", false);
 	call_emit(call, copy_members(item, task, "job_id job_name member member_name"));
@@ -121,10 +123,13 @@ include_members(struct dismissal *dismissal, json_t *job)
 	struct member_search search = {
 		.job = &dismissal->job, .filter = &filter, .each = keep_member, .context = dismissal
 	};
+
 	const size_t count = json_array_size(dismissal->tasks);
 	struct task_id id;
-	int error = id_parse(get_string(job, "id"), &id) ? job_read(dismissal->call, &id, &dismissal->job) : ZKQ_ENOENT;
+	int error = ZKQ_ENOENT;
 
+	if (id_parse(get_string(job, "id"), &id))
+		error = job_read(dismissal->call, &id, &dismissal->job);
 	if (error == ZKQ_OK && has_failed(job))
 		error = label_members(dismissal->call, &dismissal->job, LABEL_DISMISSED);
 	else if (error == ZKQ_OK)
@@ -132,7 +137,9 @@ include_members(struct dismissal *dismissal, json_t *job)
 	job_info_free(&dismissal->job);
 	if (error == ZKQ_OK && !has_failed(job) && json_array_size(dismissal->tasks) == count)
 		refuse_task(dismissal->call, job);
-	return error == ZKQ_ENOENT && has_failed(job) ? ZKQ_OK : error;
+	if (error == ZKQ_ENOENT && has_failed(job))
+		return ZKQ_OK;
+	return error;
 }
 
 /* ---- the transaction "dismiss" of PROTOCOL.md ---- */
@@ -146,6 +153,7 @@ plan_dismissal(const struct dismissal *dismissal, size_t index)
 
 	if (!id_parse(get_string(json_array_get(dismissal->tasks, index), "id"), &id))
 		return;
+
 	struct zk_request *multi = plan_multi(plan, "dismiss", 0, index);
 
 	add_check(plan, multi, node_of_token(NODE_RESULT, id.queue, id.seg, id.token), ANY_VERSION);
@@ -165,8 +173,12 @@ on_dismissal(void *context, const struct zk_reply *reply)
 		plan_dismissal(dismissal, reply->arg);
 		return;
 	}
-	json_t *item = dismissed ? json_pack("{ss}", "message", "dismissed")
-				 : error_item(dismissal->call->handle, id, error_of_rc(reply->rc), NULL);
+
+	json_t *item;
+	if (dismissed)
+		item = json_pack("{ss}", "message", "dismissed");
+	else
+		item = error_item(dismissal->call->handle, id, error_of_rc(reply->rc), NULL);
 
 	json_object_update(item, task);
 	put_bool(item, "requested", dismissed);
@@ -178,17 +190,21 @@ static int
 dismiss_tasks(struct zkq_call *call, const json_t *request)
 {
 	const struct filter filter = filter_parse(request, SELECT_FAILED);
-	json_auto_t *tasks = json_array(), *jobs = json_array();
+	json_auto_t *tasks = json_array();
+	json_auto_t *jobs = json_array();
 	struct dismissal dismissal = { .call = call, .tasks = tasks, .jobs = jobs };
 	int error = select_check(call, &filter);
 
 	if (error == ZKQ_OK)
 		error = select_objects(call, &filter, true, keep_failure, &dismissal);
+
 	EACH_ITEM (job, jobs)
 		if (error == ZKQ_OK)
 			error = include_members(&dismissal, job);
+
 	if (error != ZKQ_OK)
 		return error;
+
 	for (size_t i = 0; i < json_array_size(tasks); i++)
 		plan_dismissal(&dismissal, i);
 	return call_outcome(call, call_read(call, on_dismissal, &dismissal));

@@ -73,9 +73,11 @@ add_live_paths(json_t *paths, const char *root, const struct found_task *found)
 	if (found->retry.runs > 0)
 		add_path(paths, root, task_retry_node(task));
 	add_path(paths, root, node_of_hash(NODE_CLASS, queue, task->class->hash));
-	for (const struct condition_znode *znode = task->conditions ? task->conditions->znodes : NULL; znode;
-	     znode = znode->next)
-		add_path(paths, root, condition_node(task->conditions, znode));
+	if (task->conditions) {
+		for (const struct condition_znode *znode = task->conditions->znodes; znode; znode = znode->next)
+			add_path(paths, root, condition_node(task->conditions, znode));
+	}
+
 	for (const struct request_item *item = task->requests; item; item = item->later)
 		if (!item->request->own)
 			add_path(paths, root, request_node(item->request));
@@ -90,7 +92,9 @@ describe_drain(struct arena *arena, const struct zkq_call *call, const struct re
 
 	if (!drain->by)
 		return reason;
-	return arena_printf(arena, "%s%sby %s", reason ? reason : "", reason ? ", " : "", drain->by);
+	if (!reason)
+		return arena_printf(arena, "by %s", drain->by);
+	return arena_printf(arena, "%s, by %s", reason, drain->by);
 }
 
 /* Adds "reason", and the details of the refusal. */
@@ -103,6 +107,7 @@ put_refusal(json_t *object, struct arena *arena, const struct found_task *found,
 		[REFUSAL_WHERE] = "where",
 		[REFUSAL_FEATURE] = "feature",
 		[REFUSAL_TOO_SMALL] = "too_small" };
+
 	const struct snapshot_record *record = tree_snapshot_record(found->snapshot, worker);
 	const char *text = refusal_text(arena, &worker->place, &found->task->class->round.place, refusal, resource);
 
@@ -114,6 +119,7 @@ put_refusal(json_t *object, struct arena *arena, const struct found_task *found,
 	} else if (refusal == REFUSAL_QUEUE && record && record->record.unserved) {
 		text = arena_printf(arena, "%s; not %s", text ? text : "queue", record->record.unserved);
 	}
+
 	put_string_or_null(object, "reason", refusal == REFUSAL_NONE ? NULL : refusal_word(refusal));
 	put_string(object, "mismatch", mismatches[refusal]);
 	put_string(object, "detail", text);
@@ -124,16 +130,21 @@ describe_candidate(struct arena *arena, const struct found_task *found, const st
 {
 	const struct task *task = found->task;
 	const struct place_kind kind = task_kind(task);
-	const char *to = condition_bound_worker(task), *resource = NULL;
+	const char *to = condition_bound_worker(task);
+	const char *resource = NULL;
+	const bool is_bound_elsewhere = to && strcmp(worker->name, to) != 0;
+	enum refusal refusal = REFUSAL_LOST;
+
 	/* The record of a lost worker disappeared with its session. */
-	const enum refusal refusal =
-	    worker->place.lost ? REFUSAL_LOST : place_refusal(&kind, &worker->place, false, &resource);
+	if (!worker->place.lost)
+		refusal = place_refusal(&kind, &worker->place, false, &resource);
+
 	/*
 	 * For a task that is to move to another worker, report that as the reason. A mismatch or a lost worker takes
 	 * precedence, because it would also prevent a move to this worker.
 	 */
-	const bool moved = to && strcmp(worker->name, to) != 0 && (refusal == REFUSAL_NONE || refusal > REFUSAL_LOST);
-	const bool pinned_elsewhere = to && strcmp(worker->name, to) != 0 && condition_pins(task);
+	const bool moved = is_bound_elsewhere && (refusal == REFUSAL_NONE || refusal > REFUSAL_LOST);
+	const bool pinned_elsewhere = is_bound_elsewhere && condition_pins(task);
 	json_t *object = json_object();
 
 	put_string(object, "worker", worker->name);
@@ -147,6 +158,7 @@ describe_candidate(struct arena *arena, const struct found_task *found, const st
 	} else {
 		put_refusal(object, arena, found, worker, refusal, resource);
 	}
+
 	put_int(object, "slots", worker->slots);
 	put_int(object, "running", worker->in_use);
 	put_int(object, "claims", worker->unresolved);
@@ -177,6 +189,7 @@ limit_max(const struct found_task *found, const struct limit *limit)
 	return set ? set->max : limit->max;
 }
 
+/* Counts the claims that use a limit: in all queues if it has been set for the cluster, else in that of the task. */
 static int64_t
 limit_claims(const struct found_task *found, const char *name)
 {
@@ -185,12 +198,17 @@ limit_claims(const struct found_task *found, const char *name)
 	int64_t claims = 0;
 
 	HASH_FIND_STR(found->snapshot->limits, name, shared);
-	for (const struct queue *queue = tree_of(found)->queues; queue; queue = queue->hh.next)
-		for (const struct class *class = queue->classes; class; class = class->hh.next)
-			for (int i = 0; i < class->round.place.placing.limit_count; i++)
-				if ((shared || queue == own) &&
-				    strcmp(class->round.place.placing.limits[i].name, name) == 0)
+	for (const struct queue *queue = tree_of(found)->queues; queue; queue = queue->hh.next) {
+		if (!shared && queue != own)
+			continue;
+		for (const struct class *class = queue->classes; class; class = class->hh.next) {
+			const struct placing *placing = &class->round.place.placing;
+
+			for (int i = 0; i < placing->limit_count; i++)
+				if (strcmp(placing->limits[i].name, name) == 0)
 					claims += class->round.claims;
+		}
+	}
 	return claims;
 }
 
@@ -232,12 +250,26 @@ limit_remedy(struct arena *arena, const struct found_task *found)
 	return reason_remedy(REASON_LIMIT);
 }
 
+/* Returns whether the task waits for the drain that it has itself requested of its worker, which may be NULL. */
+static bool
+awaits_own_drain(const struct found_task *found, const struct worker *worker)
+{
+	if (found->reason < REASON_DRAINING || found->reason == REASON_UNHEALTHY)
+		return false;
+	if (worker) {
+		const struct snapshot_record *record = tree_snapshot_record(found->snapshot, worker);
+		const bool operator_drains = record && record->drain.at_wall_ms && !record->drain.task.token[0];
+
+		if (operator_drains)
+			return false;
+	}
+	return condition_find(found->task->conditions, CONDITION_DRAIN) != NULL;
+}
+
 static const char *
 move_remedy(struct arena *arena, const struct found_task *found, const char *to)
 {
 	const struct worker *worker = match_worker(tree_of(found), to);
-	const struct snapshot_record *record = worker ? tree_snapshot_record(found->snapshot, worker) : NULL;
-	const bool operator_drains = record && record->drain.at_wall_ms && !record->drain.task.token[0];
 	const char *change = "must have enough free capacity";
 
 	if (!worker)
@@ -246,8 +278,8 @@ move_remedy(struct arena *arena, const struct found_task *found, const char *to)
 		change = "must be resumed (zkq worker resume)";
 	else if (found->reason == REASON_UNHEALTHY)
 		change = "must become healthy (see zkq worker list)";
-	if (found->reason >= REASON_DRAINING && found->reason != REASON_UNHEALTHY && !operator_drains &&
-	    condition_find(found->task->conditions, CONDITION_DRAIN))
+
+	if (awaits_own_drain(found, worker))
 		return arena_printf(arena,
 		    "worker %s must be drained for this task and finish its other tasks: zkq worker show %s", to, to);
 	if (condition_pins(found->task))
@@ -260,43 +292,83 @@ move_remedy(struct arena *arena, const struct found_task *found, const char *to)
 static const struct condition *
 first_dependency(const struct task *blocked)
 {
-	const struct condition_znode *znode = blocked->conditions ? blocked->conditions->znodes : NULL;
+	if (!blocked->conditions)
+		return NULL;
 
-	while (znode && !condition_is_dependency(&znode->value))
-		znode = znode->next;
-	return znode ? &znode->value : NULL;
+	for (const struct condition_znode *znode = blocked->conditions->znodes; znode; znode = znode->next)
+		if (condition_is_dependency(&znode->value))
+			return &znode->value;
+	return NULL;
+}
+
+/* Returns the live task that a dependency names, or NULL. */
+static const struct task *
+find_awaited(const struct found_task *found, const struct condition *dependency)
+{
+	const struct task_id id = task_id_from_text(dependency->text);
+
+	return tree_snapshot_task(found->snapshot, &id);
+}
+
+/* Follows the first dependency of each blocked task, and returns the last one. */
+static const struct condition *
+follow_dependencies(const struct found_task *found, const struct condition *dependency)
+{
+	for (int length = 1; length < CHAIN_MAX; length++) {
+		const struct task *task = find_awaited(found, dependency);
+
+		if (!task || waiting_state(task) != STATE_BLOCKED || !first_dependency(task))
+			break;
+		dependency = first_dependency(task);
+	}
+	return dependency;
+}
+
+static const char *
+describe_required_end(const struct condition *dependency)
+{
+	if (dependency->kind == CONDITION_AFTER_ANY)
+		return "end";
+	if (dependency->kind == CONDITION_AFTER)
+		return "end as done";
+	return "end, and one after-fail task must fail";
+}
+
+static const char *
+describe_awaited(struct arena *arena, const struct found_task *found, const struct condition *dependency)
+{
+	const struct task *task = find_awaited(found, dependency);
+
+	if (task)
+		return arena_printf(arena, "is %s", task_state_word(waiting_state(task)));
+	if (tree_of(found)->leader_info.present)
+		return "has ended, and the leader is about to read its result";
+	return "has ended, but there is no leader";
 }
 
 /* Names the first dependency and, if that is blocked too, the task at the end of the chain. */
 static const char *
 dependency_remedy(struct arena *arena, const struct found_task *found)
 {
-	const struct condition *const first = first_dependency(found->task), *last = first;
-	const struct task *other = found->task, *run = other->job && other->job->entry ? other->job->entry : other;
-	const char *needed = "end", *state = "has ended, but there is no leader";
+	const struct condition *first = first_dependency(found->task);
+	const struct task *run = found->task;
 
+	if (run->job && run->job->entry)
+		run = run->job->entry;
 	if (!first && condition_find(run->conditions, CONDITION_TURN))
 		return "runs of its schedule must not overlap, or it needs "
 		       "a run of the schedule that is followed; "
 		       "see 'zkq cron show' and 'zkq cron run --ignore-follows'";
 	if (!first)
 		return "the members that it waits for, or the dependencies of its job, must end";
-	for (int i = 0;
-	     i < CHAIN_MAX && other && (i == 0 || waiting_state(other) == STATE_BLOCKED) && first_dependency(other);
-	     i++) {
-		last = first_dependency(other);
-		const struct task_id id = task_id_from_text(last->text);
-		other = tree_snapshot_task(found->snapshot, &id);
-	}
-	if (first->kind != CONDITION_AFTER_ANY)
-		needed = first->kind == CONDITION_AFTER ? "end as done" : "end, and one after-fail task must fail";
-	if (other)
-		state = arena_printf(arena, "is %s", task_state_word(waiting_state(other)));
-	else if (tree_of(found)->leader_info.present)
-		state = "has ended, and the leader is about to read its result";
-	return arena_printf(arena, "%s must %s; %s %s", first->text, needed,
-	    last == first ? "it" : arena_printf(arena, "it is itself blocked, ultimately by %s, which", last->text),
-	    state);
+
+	const struct condition *last = follow_dependencies(found, first);
+	const char *subject = "it";
+
+	if (last != first)
+		subject = arena_printf(arena, "it is itself blocked, ultimately by %s, which", last->text);
+	return arena_printf(arena, "%s must %s; %s %s", first->text, describe_required_end(first), subject,
+	    describe_awaited(arena, found, last));
 }
 
 /* Returns the operand with which a user names a member of this job. */
@@ -306,8 +378,9 @@ name_member(struct arena *arena, const struct found_task *found, const char *job
 	const struct task_id id = task_id_from_text(job_id);
 	const char *name = names_format(arena, names_find(found->snapshot->call, &id), found->task->number);
 
-	return name ? arena_printf(arena, *name == '[' ? "%s%s" : "%s/%s", job_id, name)
-		    : get_string(found->object, "id");
+	if (!name)
+		return get_string(found->object, "id");
+	return arena_printf(arena, "%s%s%s", job_id, *name == '[' ? "" : "/", name);
 }
 
 static const char *
@@ -323,47 +396,63 @@ mismatch_remedy(struct arena *arena, const struct found_task *found)
 }
 
 static const char *
+format_id(struct arena *arena, const struct task *task)
+{
+	const struct task_id id = task_id_of(task->segment->queue->name, task->segment->seg, task->token);
+
+	return task_id_format(arena, &id);
+}
+
+/* entry is that of the task's job, or NULL. */
+static const char *
+hold_remedy(struct arena *arena, const struct found_task *found, const struct task *entry)
+{
+	const char *command = reason_remedy(REASON_HELD); /* lacks its operand */
+
+	if (found->invalid)
+		return arena_printf(arena, "delete that znode, or upgrade the dispatchers: %s", found->invalid);
+	if (entry && condition_holds(entry))
+		return arena_printf(arena, "the job must be released: zkq release %s", format_id(arena, entry));
+	if (entry && entry != found->task)
+		return arena_printf(arena, "%s '%s'", command, name_member(arena, found, format_id(arena, entry)));
+	return arena_printf(arena, "%s %s", command, get_string(found->object, "id"));
+}
+
+/* Returns what must happen before a live task can proceed, or NULL. */
+static const char *
 find_remedy(struct arena *arena, const struct found_task *found)
 {
+	const struct task *task = found->task;
+	const struct tree *tree = tree_of(found);
+	const struct task *entry = task->job ? task->job->entry : NULL;
+	const char *to = condition_bound_worker(task);
 	const enum reason reason = found->reason;
-	const char *to = condition_bound_worker(found->task);
-	const struct task *entry = found->task->job ? found->task->job->entry : NULL;
-	char job_id[ID_MAX + 1] = "";
 
-	if (!entry && found->task->job && found->task->job->status == JOB_ACCEPTED &&
-	    found->task->phase != TASK_CLAIMED)
+	if (task->job && !entry && task->job->status == JOB_ACCEPTED && task->phase != TASK_CLAIMED)
 		return NO_ENTRY_MESSAGE;
-	if (entry) {
-		const struct task_id id = task_id_of(entry->segment->queue->name, entry->segment->seg, entry->token);
-
-		id_write(&id, job_id);
-	}
-	if (entry && reason == REASON_JOB_LIMIT)
+	if (reason == REASON_JOB_LIMIT && entry)
 		return arena_printf(arena, "another member of its job must end; or raise the limit: zkq update -j N %s",
-		    job_id);
-	if (entry && reason == REASON_HELD && !found->invalid && condition_holds(entry))
-		return arena_printf(arena, "the job must be released: zkq release %s", job_id);
-	if (reason == REASON_HELD && found->invalid)
-		return arena_printf(arena, "delete that znode, or upgrade the dispatchers: %s", found->invalid);
-	if (entry && entry != found->task && reason == REASON_HELD)
-		return arena_printf(arena, "%s '%s'", reason_remedy(reason), name_member(arena, found, job_id));
-	/* These two remedies end in a command that needs an argument. */
-	if (reason == REASON_HELD || reason == REASON_QUEUE_PAUSED)
-		return arena_printf(arena, "%s %s", reason_remedy(reason),
-		    get_string(found->object, reason == REASON_HELD ? "id" : "queue"));
+		    format_id(arena, entry));
+	if (reason == REASON_HELD)
+		return hold_remedy(arena, found, entry);
+	if (reason == REASON_QUEUE_PAUSED)
+		return arena_printf(arena, "%s %s", reason_remedy(reason), get_string(found->object, "queue"));
 	if (reason == REASON_DEPENDENCY)
 		return dependency_remedy(arena, found);
-	if (reason == REASON_UNREADABLE && unreadable_of_task(tree_of(found), found->task))
+	if (reason == REASON_UNREADABLE && unreadable_of_task(tree, task))
 		return arena_printf(arena, "the leader must be able to read %s; see its log",
-		    unreadable_of_task(tree_of(found), found->task));
+		    unreadable_of_task(tree, task));
+	if (reason == REASON_UNKNOWN && tree->denied)
+		return "unknown: your access keys do not cover the whole tree; see zkq doctor";
 	if (reason == REASON_UNKNOWN)
-		return tree_of(found)->denied ? "unknown: your access keys do not cover the whole tree; see zkq doctor"
-					      : "unknown: ZooKeeper has not answered all requests; try again";
+		return "unknown: ZooKeeper has not answered all requests; try again";
 	if (reason == REASON_LIMIT)
 		return limit_remedy(arena, found);
 	if (to && reason >= REASON_NO_WORKER && reason < REASON_READY)
 		return move_remedy(arena, found, to);
-	return reason == REASON_NO_MATCH ? mismatch_remedy(arena, found) : reason_remedy(reason);
+	if (reason == REASON_NO_MATCH)
+		return mismatch_remedy(arena, found);
+	return reason_remedy(reason);
 }
 
 /* ---- a waiting task ---- */
@@ -381,6 +470,7 @@ put_position(const struct found_task *found)
 	put_int(found->object, "behind", position.behind);
 	put_int(found->object, "in_other_queues", position.in_other_queues);
 	put_int(found->object, "total_weight", position.total_weight);
+
 	/*
 	 * Report when a worker will start to keep room free for this task. The conditions mirror
 	 * core/placement/round.c.
@@ -395,11 +485,17 @@ put_policy(const struct found_task *found)
 {
 	const struct round_queue *queue = &found->task->segment->queue->round;
 	const struct placing *placing = &found->task->class->round.place.placing;
-	const enum policy policy = placing->policy != POLICY_UNSET ? placing->policy : queue->policy;
+	enum policy policy = POLICY_DEFAULT;
 
-	put_string(found->object, "policy", policy_word(policy != POLICY_UNSET ? policy : POLICY_DEFAULT));
+	if (placing->policy != POLICY_UNSET)
+		policy = placing->policy;
+	else if (queue->policy != POLICY_UNSET)
+		policy = queue->policy;
+
+	put_string(found->object, "policy", policy_word(policy));
 	put_int(found->object, "weight", queue->weight);
-	put_string(found->object, "group", placing->group[0] ? placing->group : NULL);
+	if (placing->group[0])
+		put_string(found->object, "group", placing->group);
 }
 
 static bool
@@ -409,19 +505,33 @@ is_preemptible(const struct class *class)
 }
 
 /* Counts the running tasks that core/leader/preempt.c may stop to make room for the task. */
-static void
-put_preemptible(const struct found_task *found)
+static int
+count_preemptible(const struct found_task *found)
 {
 	const struct task *task = found->task;
 	const bool needs_room = found->reason > REASON_LIMIT && found->reason < REASON_READY && !task->suspect;
 	int count = 0;
 
-	for (const struct worker *worker = tree_of(found)->workers; needs_room && worker; worker = worker->hh.next)
-		for (const struct claim *claim = position_eligible(task, worker) ? worker->claims : NULL; claim;
-		     claim = claim->hh.next)
-			count += is_preemptible(claim->task->class) && claim->task->priority < task->priority;
+	if (!needs_room)
+		return 0;
+
+	for (const struct worker *worker = tree_of(found)->workers; worker; worker = worker->hh.next) {
+		if (!position_eligible(task, worker))
+			continue;
+		for (const struct claim *claim = worker->claims; claim; claim = claim->hh.next)
+			if (is_preemptible(claim->task->class) && claim->task->priority < task->priority)
+				count++;
+	}
+	return count;
+}
+
+static void
+put_preemptible(const struct found_task *found)
+{
+	const int count = count_preemptible(found);
+
 	put_int(found->object, "preemptible_tasks", count);
-	if (count)
+	if (count > 0)
 		put_time(found->object, "preempt_at", get_time(found->object, "submitted") + PREEMPT_AFTER_MS);
 }
 
@@ -440,11 +550,15 @@ state_if_lost(const struct found_task *found)
 	    loss_outcome(class->phase == CLASS_KNOWN ? &rules : NULL, &found->retry, found->started);
 
 	assert(found->task->phase == TASK_CLAIMED);
-	if (fate == FATE_LOST || fate == FATE_FAIL)
-		return fate == FATE_LOST ? STATE_LOST : STATE_FAILED;
+	if (fate == FATE_LOST)
+		return STATE_LOST;
+	if (fate == FATE_FAIL)
+		return STATE_FAILED;
 	if (waiting_state(found->task) == STATE_STOPPING)
 		return STATE_CANCELLED;
-	return fate == FATE_HOLD || json_object_get(found->object, "held") ? STATE_HELD : STATE_WAITING;
+	if (fate == FATE_HOLD || json_object_get(found->object, "held"))
+		return STATE_HELD;
+	return STATE_WAITING;
 }
 
 static void
@@ -473,7 +587,9 @@ find_start_error(const json_t *task)
 
 	if (code && has_word("CannotExecute SpawnFailed Unavailable InputUnavailable", code))
 		return get_string(last, "reason");
-	return status == EXIT_NOT_FOUND || status == EXIT_NOT_EXECUTABLE ? get_string(last, "error_line") : NULL;
+	if (status == EXIT_NOT_FOUND || status == EXIT_NOT_EXECUTABLE)
+		return get_string(last, "error_line");
+	return NULL;
 }
 
 static const char *
@@ -499,8 +615,10 @@ describe_stuck_task(struct arena *arena, const struct found_task *found)
 static void
 put_notice(const struct found_task *found)
 {
-	const json_t *member = json_object_get(found->object, "next_member"), *next = member ? member : found->object;
-	const char *reason = get_string(next, "reason_code"), *remedy = get_string(next, "remedy");
+	const json_t *member = json_object_get(found->object, "next_member");
+	const json_t *next = member ? member : found->object;
+	const char *reason = get_string(next, "reason_code");
+	const char *remedy = get_string(next, "remedy");
 	const char *error = find_start_error(next);
 	struct arena arena = { 0 };
 
@@ -537,26 +655,14 @@ explain_live_task(const struct found_task *found)
 	arena_free(&arena);
 }
 
-/*
- * Explains a job. If the job as a whole waits for something, such as a hold, adds the remedy for that. Otherwise
- * explains a waiting member.
- */
 static void
-explain_job(const struct found_task *job)
+explain_next_member(const struct found_task *job)
 {
 	struct found_task member = { .snapshot = job->snapshot, .task = job->next_member, .reason = job->next_reason };
-	const enum task_state state = waiting_state(job->task);
-	struct arena arena = { 0 };
 
-	if ((state != STATE_WAITING && state != STATE_RUNNING) || job->reason == REASON_CANCELLING) {
-		put_string_or_null(job->object, "remedy", find_remedy(&arena, job));
-		member.task = NULL;
-	}
-	arena_free(&arena);
-	if (!member.task)
-		return;
 	member.object = put_value(job->object, "next_member", describe_live(member.task, member.reason));
 	put_string(member.object, "job_id", get_string(job->object, "id"));
+
 	const struct task_id id = task_id_from_text(get_string(member.object, "id"));
 
 	names_load_for_member(job->snapshot->call, &id);
@@ -567,11 +673,31 @@ explain_job(const struct found_task *job)
 	explain_live_task(&member);
 	if (member.reason != REASON_DELAYED && member.reason != REASON_INPUT)
 		return;
+
 	/* The attempts are only a detail, so an error is ignored. */
 	const struct zk_reply *retry = call_get(job->snapshot->call, task_retry_node(member.task), REC_RETRY);
 	call_await(job->snapshot->call);
 	if (has_record(retry))
 		describe_attempts(member.object, retry->record.retry.attempts, retry->record.retry.attempt_count);
+}
+
+/*
+ * Explains a job. If the job as a whole waits for something, such as a hold, adds the remedy for that. Otherwise
+ * explains a waiting member.
+ */
+static void
+explain_job(const struct found_task *job)
+{
+	const enum task_state state = waiting_state(job->task);
+
+	if ((state != STATE_WAITING && state != STATE_RUNNING) || job->reason == REASON_CANCELLING) {
+		struct arena arena = { 0 };
+
+		put_string_or_null(job->object, "remedy", find_remedy(&arena, job));
+		arena_free(&arena);
+	} else if (job->next_member) {
+		explain_next_member(job);
+	}
 }
 
 static void
@@ -584,7 +710,10 @@ explain_task(struct zkq_call *call, const struct found_task *found, void *contex
 		put_bool(found->object, "has_leader", tree_of(found)->leader_info.present);
 	if (found->task) {
 		add_live_paths(paths, call->handle->root, found);
-		(found->task->is_job ? explain_job : explain_live_task)(found);
+		if (found->task->is_job)
+			explain_job(found);
+		else
+			explain_live_task(found);
 	} else {
 		add_path(paths, call->handle->root, found->node);
 		put_string_or_null(found->object, "remedy", in_inbox ? reason_remedy(found->reason) : NULL);

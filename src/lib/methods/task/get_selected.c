@@ -17,19 +17,30 @@ keep_command(void *job, int index, json_t *member)
 
 /* The entry of a job has no command. That of its first member is left out if it cannot be read. */
 static void
-emit_with_command(void *call, json_t *task)
+add_first_command(struct zkq_call *call, json_t *task)
 {
 	json_t *object = json_object_get(task, "job");
 	struct job_info job = { 0 };
-	struct task_id id;
-	char text[ID_MAX + 1];
+	struct task_id job_id, member_id;
 
-	if (object && id_parse(get_string(task, "id"), &id) && job_read(call, &id, &job) == ZKQ_OK &&
-	    job.data.part_count && job_member_id(&job, job.data.parts[0].first, &id)) {
-		id_write(&id, text);
-		get_tasks(call, &(const char *){ text }, 1, keep_command, object);
+	if (!object || !id_parse(get_string(task, "id"), &job_id))
+		return;
+
+	const bool has_members = job_read(call, &job_id, &job) == ZKQ_OK && job.data.part_count > 0;
+	if (has_members && job_member_id(&job, job.data.parts[0].first, &member_id)) {
+		char text[ID_MAX + 1];
+		const char *ids[] = { text };
+
+		id_write(&member_id, text);
+		get_tasks(call, ids, 1, keep_command, object);
 	}
 	job_info_free(&job);
+}
+
+static void
+emit_with_command(void *call, json_t *task)
+{
+	add_first_command(call, task);
 	job_add_error(call, task);
 	add_job_totals(call, task);
 	emit_task(call, task);

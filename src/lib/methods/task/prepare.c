@@ -37,7 +37,8 @@ submit_reject(struct zkq_call *call, const char *why)
 static bool
 can_retry(const struct retry_policy *policy)
 {
-	const struct end_set *on = &policy->on, *not_on = &policy->not_on;
+	const struct end_set *on = &policy->on;
+	const struct end_set *not_on = &policy->not_on;
 
 	for (size_t i = 0; i < sizeof on->exits / sizeof *on->exits; i++)
 		if (on->exits[i] & ~not_on->exits[i])
@@ -49,7 +50,8 @@ can_retry(const struct retry_policy *policy)
 static bool
 awaits_impossible_failure(const struct submit_task *task)
 {
-	int failures = 0, impossible = 0;
+	int failures = 0;
+	int impossible = 0;
 
 	for (int i = 0; i < task->condition_count; i++) {
 		struct condition success = task->conditions[i];
@@ -59,7 +61,8 @@ awaits_impossible_failure(const struct submit_task *task)
 		failures++;
 		success.kind = CONDITION_AFTER;
 		for (int k = 0; k < task->condition_count; k++)
-			impossible += condition_same(&success, &task->conditions[k]);
+			if (condition_same(&success, &task->conditions[k]))
+				impossible++;
 	}
 	return failures && impossible == failures;
 }
@@ -75,16 +78,28 @@ skip_dot_slash(const char *path)
 static bool
 is_returned(const struct task_spec *spec, const char *path)
 {
-	if (has_prefix(path, "../") || strstr(path, "/../"))
+	if (!spec->returns || has_prefix(path, "../") || strstr(path, "/../"))
 		return false;
-	for (const char *const *each = spec->returns; each && *each; each++) {
+	for (const char *const *each = spec->returns; *each; each++) {
 		const char *pattern = skip_dot_slash(*each);
 
-		if (!*pattern || strcmp(pattern, ".") == 0 || strlen(pattern) * strlen(path) > MATCH_STEPS_MAX ||
-		    fnmatch(pattern, skip_dot_slash(path), FNM_PATHNAME | FNM_PERIOD | FNM_LEADING_DIR) == 0)
+		if (!*pattern || strcmp(pattern, ".") == 0)
+			return true;
+		if (strlen(pattern) * strlen(path) > MATCH_STEPS_MAX)
+			return true;
+		if (fnmatch(pattern, skip_dot_slash(path), FNM_PATHNAME | FNM_PERIOD | FNM_LEADING_DIR) == 0)
 			return true;
 	}
 	return false;
+}
+
+static bool
+may_be_absolute(const struct task_spec *spec, const char *path)
+{
+	/* In the template of a member, the path may begin with an item. */
+	const bool begins_with_item = !spec->has_index && path[0] == '{' && !isalpha((unsigned char)path[1]);
+
+	return path[0] == '/' || begins_with_item;
 }
 
 const char *
@@ -96,11 +111,10 @@ submit_check_scratch_output(struct arena *arena, const struct task_spec *spec)
 
 	if (spec->cwd || (!spec->returns && !spec->receive && !task_has_files(spec) && !spec->job_files))
 		return NULL;
+
 	task_output_files(arena, spec, &id, 1, NULL, files);
-	/* In the template of a member, the path may begin with an item that is absolute. */
 	for (int i = 0; i < 2; i++)
-		if (paths[i] && paths[i][0] != '/' && !is_returned(spec, files[i]) &&
-		    (spec->has_index || paths[i][0] != '{' || isalpha((unsigned char)paths[i][1])))
+		if (paths[i] && !may_be_absolute(spec, paths[i]) && !is_returned(spec, files[i]))
 			return "a relative output file would be removed with the task's scratch directory; "
 			       "use an absolute path, or return the file";
 	return NULL;
@@ -136,6 +150,7 @@ size_without_input(struct arena *arena, struct task_spec spec, size_t len)
 {
 	if (len <= PAYLOAD_DEFAULT_MAX || (!spec.input && !spec.files && !spec.lineage))
 		return len;
+
 	spec.input = spec.files = spec.lineage = NULL;
 	task_encode(arena, &spec, &len);
 	return len;
@@ -147,70 +162,120 @@ normalize(struct zkq_call *call, enum task_source source, struct task_spec spec,
 {
 	task_omit_defaults(&call->arena, &spec);
 	spec.name = task_label(&spec);
-	spec.by = source == TASK_NEW ? call->by : NULL;
-	spec.at_wall_ms = source == TASK_NEW ? link_wall_ms() : 0;
-	/* The priority of a task is in the name of its znode, where an update can change it. */
-	if (source == TASK_NEW)
+	if (source == TASK_NEW) {
+		spec.by = call->by;
+		spec.at_wall_ms = link_wall_ms();
+		/* The priority of a task is in the name of its znode, where an update can change it. */
 		spec.priority = -1;
+	} else {
+		spec.by = NULL;
+		spec.at_wall_ms = 0;
+	}
 	prepared->text = task_encode(&call->arena, &spec, &prepared->len);
 }
 
+/* Sets the text of the prepared task to the JSON of an object or the contents of a string, on one line. */
 static void
 copy_text(struct arena *arena, const json_t *task, struct submit_task *prepared)
 {
-	char *dumped = json_is_string(task) ? NULL : json_dumps(task, JSON_COMPACT | JSON_ENCODE_ANY);
-	const char *source = dumped ? dumped : json_string_value(task);
+	const char *source = json_string_value(task);
+	char *dumped = NULL;
 
-	prepared->len = dumped ? strlen(dumped) : json_string_length(task);
+	prepared->len = json_string_length(task);
+	if (!source)
+		dumped = json_dumps(task, JSON_COMPACT | JSON_ENCODE_ANY);
+	if (dumped) {
+		source = dumped;
+		prepared->len = strlen(dumped);
+	}
+
 	char *text = arena_copy(arena, source, prepared->len);
-	for (char *at = text; (at = strpbrk(at, "\r\n"));)
+	for (char *at = strpbrk(text, "\r\n"); at; at = strpbrk(at, "\r\n"))
 		*at = ' ';
 	prepared->text = text;
 	free(dumped);
+}
+
+/* Returns the JSON of an object with the submitter as "by", in the arena of the call. Takes ownership of object. */
+static const char *
+format_with_submitter(struct zkq_call *call, json_t *object)
+{
+	put_format(object, "by", "%s", call->by);
+
+	char *dumped = xcheck(json_dumps(object, JSON_COMPACT));
+	const char *text = arena_string(&call->arena, dumped);
+
+	free(dumped);
+	json_decref(object);
+	return text;
 }
 
 /* Adds the member "by" to the text of a valid task that names no submitter. */
 static void
 add_submitter(struct zkq_call *call, struct submit_task *prepared)
 {
-	/* The text may have the member with the value null. */
-	const bool replace = json_scan_has(prepared->text, prepared->len, "by");
-	json_auto_t *object =
-	    replace ? parse_json_bytes(prepared->text, prepared->len, JSON_ALLOW_NUL, NULL) : json_object();
+	const char *text = prepared->text;
 
-	put_format(object, "by", "%s", call->by);
-	char *dumped = xcheck(json_dumps(object, JSON_COMPACT));
-	const int members_len = (int)(strrchr(prepared->text, '}') - prepared->text);
+	if (json_scan_has(text, prepared->len, "by")) {
+		/* The member has the value null, and must not appear twice. */
+		json_t *task = parse_json_bytes(text, prepared->len, JSON_ALLOW_NUL, NULL);
 
-	prepared->text = replace ? arena_string(&call->arena, dumped)
-				 : arena_printf(&call->arena, "%.*s,%s", members_len, prepared->text, dumped + 1);
+		prepared->text = format_with_submitter(call, task);
+	} else {
+		/* Joining the texts of the two objects leaves the user's bytes as they are. */
+		const int members_len = (int)(strrchr(text, '}') - text);
+		const char *addition = format_with_submitter(call, json_object());
+
+		prepared->text = arena_printf(&call->arena, "%.*s,%s", members_len, text, addition + strlen("{"));
+	}
 	prepared->len = strlen(prepared->text);
-	free(dumped);
+}
+
+/* Sets *spec, and the text that is to be stored. Only an object from a user is brought into the normal form. */
+static int
+decode_task(struct zkq_call *call, const json_t *task, enum task_source source, struct task_spec *spec,
+    struct submit_task *prepared)
+{
+	json_auto_t *normal = NULL;
+	const char *why;
+	bool is_valid;
+
+	if (source != TASK_STORED && json_is_object(task)) {
+		normal = definition_complete(NULL, task);
+		why = definition_find_invalid(normal);
+		if (why)
+			return submit_reject(call, why);
+	}
+
+	copy_text(&call->arena, normal ? normal : task, prepared);
+	if (prepared->len > PAYLOAD_HARD_MAX)
+		return call_fail(call, ZKQ_ESIZE, "larger than 512 KiB");
+
+	if (source == TASK_STORED)
+		is_valid = task_decode(&call->arena, prepared->text, prepared->len, spec, &why);
+	else
+		is_valid = task_decode_strict(&call->arena, prepared->text, prepared->len, spec, &why);
+	if (!is_valid)
+		return submit_reject(call, why);
+
+	if (normal)
+		normalize(call, source, *spec, prepared);
+	return ZKQ_OK;
 }
 
 int
 submit_prepare(struct zkq_call *call, const json_t *task, enum task_source source, struct submit_task *prepared)
 {
 	struct arena *arena = &call->arena;
-	struct task_spec spec;
-	const char *why;
+	struct task_spec spec = { 0 };
+	int error = call_check_memory(call);
 
 	*prepared = (struct submit_task){ 0 };
-	const int error = call_check_memory(call);
+	if (error == ZKQ_OK)
+		error = decode_task(call, task, source, &spec, prepared);
 	if (error != ZKQ_OK)
 		return error;
-	json_auto_t *normal = source != TASK_STORED && json_is_object(task) ? definition_complete(NULL, task) : NULL;
-	if ((why = definition_find_invalid(normal)))
-		return submit_reject(call, why);
-	task = normal ? normal : task;
-	copy_text(arena, task, prepared);
-	if (prepared->len > PAYLOAD_HARD_MAX)
-		return call_fail(call, ZKQ_ESIZE, "larger than 512 KiB");
-	if (!(source == TASK_STORED ? task_decode : task_decode_strict)(arena, prepared->text, prepared->len, &spec,
-		&why))
-		return submit_reject(call, why);
-	if (normal)
-		normalize(call, source, spec, prepared);
+
 	const size_t size = size_without_input(arena, spec, prepared->len);
 	if (size > PAYLOAD_DEFAULT_MAX && source != TASK_STORED)
 		return call_fail(call, ZKQ_ESIZE,
@@ -218,8 +283,13 @@ submit_prepare(struct zkq_call *call, const json_t *task, enum task_source sourc
 	if (source == TASK_NEW && json_is_string(task) && !spec.by)
 		add_submitter(call, prepared);
 	prepared->condition_count = start_rule_conditions(arena, &spec.when, link_wall_ms(), &prepared->conditions);
-	if (source != TASK_STORED && (why = find_mistake(arena, &spec, prepared)))
-		return submit_reject(call, why);
+	if (source != TASK_STORED) {
+		const char *why = find_mistake(arena, &spec, prepared);
+
+		if (why)
+			return submit_reject(call, why);
+	}
+
 	prepared->priority = spec.priority;
 	prepared->class_text = class_text_of(arena, &spec);
 	prepared->class_hash = text_hash(prepared->class_text, strlen(prepared->class_text));
@@ -237,8 +307,10 @@ submit_normalize(struct zkq_call *call, const json_t *task, enum task_source sou
 {
 	struct submit_task prepared;
 
-	if ((*error = submit_prepare(call, task, source, &prepared)) != ZKQ_OK)
+	*error = submit_prepare(call, task, source, &prepared);
+	if (*error != ZKQ_OK)
 		return NULL;
+
 	json_t *normal = xcheck(parse_json_bytes(prepared.text, prepared.len, JSON_ALLOW_NUL, NULL));
 	return copy_members(normal, task, "priority hold idempotency_key");
 }

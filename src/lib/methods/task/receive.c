@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * receive.c: refuses a submission that could never receive its files. The worker checks the sources again.
+ *
+ * The results of the sources must last until the receiver has run. So the check also collects the segments of all
+ * sources that it visits, and turns them into conditions that keep retention from removing these.
  */
 #include "config.h"
 
@@ -33,13 +36,15 @@ struct check {
 
 /* ---- kept segments ---- */
 
+/* Adds a range, and merges it with those that it touches. If the array is full, it also absorbs the last one. */
 static void
 keep_segments(struct check *check, uint32_t first, uint32_t last)
 {
 	for (int i = check->range_count - 1; i >= 0; i--) {
 		struct segment_range *range = &check->ranges[i];
+		const bool is_apart = range->last + 1 < first || last + 1 < range->first;
 
-		if (check->range_count < RANGES_MAX && (range->last + 1 < first || last + 1 < range->first))
+		if (is_apart && check->range_count < RANGES_MAX)
 			continue;
 		first = MIN(first, range->first);
 		last = MAX(last, range->last);
@@ -58,10 +63,14 @@ static void
 on_job(void *context, const struct job_info *job)
 {
 	struct check *check = context;
-	json_auto_t *stages = job->data.stages ? parse_json(job->data.stages, 0, NULL) : NULL;
+	json_auto_t *stages = NULL;
 	int64_t defined = 0;
 
 	keep_job(check, job);
+
+	if (job->data.stages)
+		stages = parse_json(job->data.stages, 0, NULL);
+
 	EACH_ITEM (stage, stages) {
 		check->may_return |= json_object_get(json_object_get(stage, "task"), "return") != NULL;
 		defined += numbers_count(get_string_or(stage, "numbers", ""));
@@ -98,8 +107,11 @@ select_sources(struct check *check, const char *id, const char *numbers)
 	const int error = call_connect(check->sources.call);
 
 	check->sources.count = 0;
-	check->has_job = check->may_return = false;
-	return error == ZKQ_OK ? sources_add(&check->sources, id, numbers) : error;
+	check->has_job = false;
+	check->may_return = false;
+	if (error != ZKQ_OK)
+		return error;
+	return sources_add(&check->sources, id, numbers);
 }
 
 /* The worker takes the index of a receiver for the number of its source, which holds only in a plain array. */
@@ -111,8 +123,8 @@ check_array(struct zkq_call *call, const char *id)
 
 	if (error == ZKQ_OK)
 		error = get_task(call, id, &task);
-	json_auto_t *stages = names_make_stages(json_object_get(task, "task"));
 
+	json_auto_t *stages = names_make_stages(json_object_get(task, "task"));
 	if (json_array_size(stages) > 1 || json_object_get(task, "member"))
 		return call_fail(call, ZKQ_EINVAL,
 		    "receive_each: %s: expected a whole array, not a pipeline or members of a job; use receive, "
@@ -127,8 +139,10 @@ check_source(struct check *check, const char *id, const char *numbers)
 {
 	struct zkq_call *call = check->sources.call;
 	json_auto_t *task = NULL;
-	int error = numbers ? check_array(call, id) : ZKQ_OK;
+	int error = ZKQ_OK;
 
+	if (numbers)
+		error = check_array(call, id);
 	if (error == ZKQ_OK)
 		error = select_sources(check, id, numbers);
 	if (error != ZKQ_OK)
@@ -138,6 +152,7 @@ check_source(struct check *check, const char *id, const char *numbers)
 	error = get_task(call, id, &task);
 	if (error == ZKQ_ENOENT || has_string(task, "state", "done"))
 		return sources_read(&check->sources, 0, id, false);
+
 	const json_t *definition = json_object_get(task, "task");
 	if (!check->has_job)
 		check->may_return = !definition || json_object_get(definition, "return");
@@ -154,6 +169,7 @@ receive_prepare_task(struct zkq_call *call, const char *queue, struct submit_tas
 
 	if (!json_scan_has(task->text, task->len, "receive"))
 		return ZKQ_OK;
+
 	json_auto_t *fields = parse_json_bytes(task->text, task->len, JSON_ALLOW_NUL, NULL);
 	begin_check(&check, call, queue);
 	EACH_ITEM (id, json_object_get(fields, "receive"))
@@ -172,12 +188,12 @@ list_indexes(struct zkq_call *call, const json_t *stage, int64_t offset)
 	const uint32_t shift = (uint32_t)(offset - get_int(stage, "offset", 0));
 	const int64_t index = get_int(json_object_get(stage, "task"), "index", -1);
 	struct number_list indexes = { 0 };
-	uint32_t number;
 
 	/* A retry may have a stage for each member. */
 	if (!get_bool(stage, "expand") && index >= 0)
 		return arena_printf(&call->arena, "%lld", (long long)(index + offset));
-	for (struct numbers each = { .rest = get_string(stage, "numbers") }; numbers_next(&each, &number);)
+
+	EACH_NUMBER (number, get_string(stage, "numbers"))
 		numbers_add(&call->arena, &indexes, number + shift, number + shift);
 	return indexes.text;
 }
@@ -188,13 +204,17 @@ check_counterparts(struct check *check, const json_t *stage, const char *id, boo
 {
 	struct zkq_call *call = check->sources.call;
 	const int size = (int)numbers_count(get_string(stage, "numbers"));
-	const int error = is_retry ? ZKQ_OK : select_sources(check, id, NULL);
 
-	if (error != ZKQ_OK)
-		return error;
-	if (!is_retry && (!check->has_job || check->sources.count != size))
-		return call_fail(call, ZKQ_EINVAL,
-		    "receive_each: %s is not an array of %d members; both arrays must have the same indexes", id, size);
+	if (!is_retry) {
+		const int error = select_sources(check, id, NULL);
+
+		if (error != ZKQ_OK)
+			return error;
+		if (!check->has_job || check->sources.count != size)
+			return call_fail(call, ZKQ_EINVAL,
+			    "receive_each: %s is not an array of %d members; both arrays must have the same indexes",
+			    id, size);
+	}
 	return check_source(check, id, list_indexes(call, stage, 0));
 }
 
@@ -211,13 +231,39 @@ check_earlier_stage(struct check *check, const char *retry_of, const char *wante
 			numbers_add(&check->sources.call->arena, &numbers, number, number);
 		known[number] = true;
 	}
+
 	if (!numbers.text)
 		return ZKQ_OK;
-	int error = select_sources(check, retry_of, numbers.text);
 
+	int error = select_sources(check, retry_of, numbers.text);
 	if (error == ZKQ_OK)
 		error = sources_read(&check->sources, 0, retry_of, true);
-	return error == ZKQ_OK && check->check_files ? check->check_files(&check->sources) : error;
+	if (error == ZKQ_OK && check->check_files)
+		return check->check_files(&check->sources);
+	return error;
+}
+
+/* Adds to the array "lost" the label of each stage whose files this stage receives, if they are gone. */
+static int
+find_lost_stages(struct check *check, const char *retry_of, const json_t *stage, bool *known, json_t *lost)
+{
+	EACH_ITEM (source, json_object_get(json_object_get(stage, "task"), "receive_stages")) {
+		const int64_t offset = get_int(source, "offset", -1); /* only with "receive_each" */
+		const char *label = get_string_or(source, "label", "");
+		const char *wanted = get_string(source, "numbers");
+
+		if (contains_string(lost, label))
+			continue;
+		if (offset >= 0)
+			wanted = list_indexes(check->sources.call, stage, offset);
+
+		const int error = check_earlier_stage(check, retry_of, wanted, known);
+		if (error == ZKQ_ENOENT)
+			add_string(lost, label);
+		else if (error != ZKQ_OK)
+			return error;
+	}
+	return ZKQ_OK;
 }
 
 /* If files are gone, the error lists the stages that have to run again as "from". */
@@ -232,24 +278,20 @@ check_earlier_members(struct check *check, const json_t *stages, const struct jo
 
 	EACH_NUMBER (number, plan->numbers)
 		known[number] = true;
-	EACH_ITEM (stage, stages)
-		EACH_ITEM (source, json_object_get(json_object_get(stage, "task"), "receive_stages")) {
-			const int64_t offset = get_int(source, "offset", -1);
-			const char *label = get_string_or(source, "label", "");
 
-			if (error != ZKQ_OK || contains_string(lost, label))
-				continue;
-			error = check_earlier_stage(check, plan->retry_of,
-			    offset < 0 ? get_string(source, "numbers") : list_indexes(call, stage, offset), known);
-			if (error != ZKQ_ENOENT)
-				continue;
-			add_string(lost, label);
-			options = arena_printf(&call->arena, "%s --from=%s", options, label);
-			error = ZKQ_OK;
-		}
+	EACH_ITEM (stage, stages) {
+		error = find_lost_stages(check, plan->retry_of, stage, known, lost);
+		if (error != ZKQ_OK)
+			break;
+	}
+
 	free(known);
 	if (error != ZKQ_OK || json_array_size(lost) == 0)
 		return error;
+
+	EACH_ITEM (label, lost)
+		options = arena_printf(&call->arena, "%s --from=%s", options, json_string_value(label));
+
 	json_object_set(call->error, "from", lost);
 	return call_fail(call, ZKQ_EINVAL,
 	    "it needs files of stage %s that are lost or have expired; to produce them again, add%s",
@@ -277,33 +319,49 @@ keep_earlier_tries(struct check *check, const char *retry_of)
 	return error == ZKQ_ENOENT ? ZKQ_OK : error;
 }
 
+/* Checks the sources outside the job. Many stages may receive from the same one. */
+static int
+check_named_sources(struct check *check, const json_t *stages, bool is_retry)
+{
+	json_auto_t *checked = json_object();
+	int error;
+
+	EACH_ITEM (stage, stages) {
+		const json_t *task = json_object_get(stage, "task");
+
+		EACH_ITEM (id, json_object_get(task, "receive")) {
+			if (get_bool(checked, json_string_value(id)))
+				continue;
+			put_bool(checked, json_string_value(id), true);
+			error = check_source(check, json_string_value(id), NULL);
+			if (error != ZKQ_OK)
+				return error;
+		}
+
+		EACH_ITEM (id, json_object_get(task, "receive_each")) {
+			error = check_counterparts(check, stage, json_string_value(id), is_retry);
+			if (error != ZKQ_OK)
+				return error;
+		}
+	}
+	return ZKQ_OK;
+}
+
 int
 receive_prepare_job(struct zkq_call *call, const char *queue, const json_t *job, struct job_plan *plan,
     receive_check_fn *check_files)
 {
 	const json_t *stages = json_object_get(job, "stages");
-	json_auto_t *checked = json_object();
 	struct check check;
-	int error = ZKQ_OK;
 
 	if (plan->passes_files && !plan->numbers)
 		return call_fail(call, ZKQ_EINVAL,
 		    "receive: the member numbers of the job are too scattered to be recorded; submit it with ranges");
+
 	begin_check(&check, call, queue);
 	check.check_files = check_files;
-	EACH_ITEM (stage, stages) {
-		const json_t *task = json_object_get(stage, "task");
 
-		EACH_ITEM (id, json_object_get(task, "receive")) {
-			if (error == ZKQ_OK && !get_bool(checked, json_string_value(id)))
-				error = check_source(&check, json_string_value(id), NULL);
-			put_bool(checked, json_string_value(id), true);
-		}
-		EACH_ITEM (id, json_object_get(task, "receive_each"))
-			if (error == ZKQ_OK)
-				error =
-				    check_counterparts(&check, stage, json_string_value(id), plan->retry_of != NULL);
-	}
+	int error = check_named_sources(&check, stages, plan->retry_of != NULL);
 	if (error == ZKQ_OK && plan->passes_files && plan->retry_of)
 		error = check_earlier_members(&check, stages, plan);
 	if (error == ZKQ_OK && plan->retry_of)

@@ -119,10 +119,16 @@ static void
 inspect_cancel(struct zkq_call *call, const struct found_task *found, void *context)
 {
 	const struct task *task = found->task;
-	const struct job *job = task && !task->is_job ? task->job : NULL;
 
-	if (job && get_string(found->object, "fence") && condition_pins(task) && job->open && !job->stop.state &&
-	    job->gated && job_setting(job, CONDITION_MAX_FAILS, -1) >= 0)
+	if (!task || task->is_job || !task->job || !get_string(found->object, "fence"))
+		return;
+
+	const struct job *job = task->job;
+	const bool is_proceeding = job->open && !job->stop.state;
+	if (!is_proceeding || !condition_pins(task))
+		return;
+
+	if (job->gated && job_setting(job, CONDITION_MAX_FAILS, -1) >= 0)
 		put_bool(found->object, "has_turn", true);
 }
 
@@ -172,16 +178,18 @@ static void
 check_time_limit(struct change *change, struct target *target, json_t *task)
 {
 	const json_t *definition = json_object_get(task, "task");
-	const int64_t stored_ms = definition ? get_ms(definition, "time_limit", 0) : -1;
 	const bool refused = get_bool(task, "time_limit_refused");
+	int64_t stored_ms = -1;
+
+	if (definition && !refused)
+		stored_ms = get_ms(definition, "time_limit", 0);
 
 	/*
 	 * Check for the new limit first: if it stops the task, the worker may refuse a repeated order with the same
 	 * limit.
 	 */
-	if (get_ms(task, "time_limit_seconds", refused ? -1 : stored_ms) == change->wanted.time_limit_ms)
-		change_finish(change, target,
-		    (struct task_verdict){ .applied = true, .message = change->kind->applied });
+	if (get_ms(task, "time_limit_seconds", stored_ms) == change->wanted.time_limit_ms)
+		change_finish(change, target, verdict_of_success(change));
 	else if (refused)
 		change_finish(change, target,
 		    verdict_of_conflict("Stopping",
@@ -211,23 +219,38 @@ check_is_no_job(struct change *change, struct target *target, json_t *task)
 			    "not changed: for a job, change the start separately from the priority and time limit" });
 }
 
+/* Returns the running worker of this name, or else a lost one that still has claims, or NULL. */
+static const struct worker *
+find_worker(const struct tree *tree, const char *name)
+{
+	const struct worker *chosen = NULL;
+
+	for (const struct worker *worker = tree->workers; worker; worker = worker->hh.next) {
+		if (strcmp(worker->name, name) != 0)
+			continue;
+		if (!worker->place.lost || (!chosen && worker->unresolved))
+			chosen = worker;
+	}
+	return chosen;
+}
+
 /* Explains why the worker can never take the task, or returns NULL. A worker that is lost may come back. */
 static const char *
 find_obstacle(struct arena *arena, const struct found_task *found, const char *name)
 {
 	const struct place_class *class = &found->task->class->round.place;
-	const struct worker *chosen = NULL;
+	const struct worker *chosen = find_worker(tree_snapshot_tree(found->snapshot), name);
 	const char *about = NULL;
 
-	for (const struct worker *worker = tree_snapshot_tree(found->snapshot)->workers; worker;
-	     worker = worker->hh.next)
-		if (strcmp(worker->name, name) == 0 && (!worker->place.lost || (!chosen && worker->unresolved)))
-			chosen = worker;
 	if (!chosen)
 		return arena_printf(arena, "worker %s is not registered; see 'zkq worker list'", name);
-	const enum refusal mismatch = chosen->place.lost ? REFUSAL_NONE : place_match(class, &chosen->place, &about);
+	if (chosen->place.lost)
+		return NULL;
+
+	const enum refusal mismatch = place_match(class, &chosen->place, &about);
 	if (mismatch == REFUSAL_NONE)
 		return NULL;
+
 	const char *details = refusal_text(arena, &chosen->place, class, mismatch, about);
 	return arena_printf(arena, "worker %s can never run this task: %s", name,
 	    details ? details : "see 'zkq explain'");
@@ -260,7 +283,9 @@ count_dispatchers(struct zkq_call *call)
 
 	if (error != ZKQ_OK)
 		return error;
-	return listing->rc == RC_NONODE ? ZKQ_ENOTREE : reply_count_children(listing, NODE_CANDIDATE);
+	if (listing->rc == RC_NONODE)
+		return ZKQ_ENOTREE;
+	return reply_count_children(listing, NODE_CANDIDATE);
 }
 
 /* Emits the items of the targets that have none when the method has to stop. */
@@ -271,6 +296,7 @@ finish_remaining(struct change *change, int dispatchers)
 	call_set_timeout(change->call, RECOUNT_TIMEOUT_MS);
 	if (dispatchers > 0 && change->call->handle->connected && count_dispatchers(change->call) == 0)
 		dispatchers = 0;
+
 	const struct task_verdict pending = { .pending = true,
 		.message = dispatchers ? change->kind->pending : change->kind->no_dispatcher };
 
@@ -296,7 +322,10 @@ send_requests(struct change *change, int dispatchers)
 	struct request_group *stored = NULL;
 
 	call_set_timeout(call, change->timeout_ms);
-	call->grace_ms = change->timeout_ms < WRITE_TIMEOUT_MS ? WRITE_TIMEOUT_MS - change->timeout_ms : 0;
+	call->grace_ms = 0;
+	if (change->timeout_ms < WRITE_TIMEOUT_MS)
+		call->grace_ms = WRITE_TIMEOUT_MS - change->timeout_ms;
+
 	int error = request_write_all(change, &stored);
 
 	call->grace_ms = 0;
@@ -312,10 +341,13 @@ send_requests(struct change *change, int dispatchers)
 		error = change_review(change, STAGE_ANSWERED, change->answered, NULL, NULL);
 	if (change->unfinished)
 		finish_remaining(change, dispatchers);
+
 	/* After one timeout, wait only briefly for later pages, whose requests would be just as slow. */
 	if (error == ZKQ_ETIMEOUT && change->timeout_ms > NO_DISPATCHER_TIMEOUT_MS)
 		change->timeout_ms = NO_DISPATCHER_TIMEOUT_MS;
-	return error == ZKQ_ETIMEOUT || error == ZKQ_EUNREACHABLE ? ZKQ_OK : error;
+	if (error == ZKQ_ETIMEOUT || error == ZKQ_EUNREACHABLE)
+		return ZKQ_OK;
+	return error;
 }
 
 /* ---- the methods ---- */
@@ -338,14 +370,16 @@ new_change(struct zkq_call *call, const struct request_kind *kind)
 static int
 change_targets(struct change *change)
 {
+	int dispatchers = 0;
 	int error = ZKQ_OK;
 
 	if (change->check && change->unfinished)
 		error = change_review(change, STAGE_NEW, change->count, change->inspect, change->check);
-	const int dispatchers = error == ZKQ_OK && change->unfinished ? count_dispatchers(change->call) : 0;
-
+	if (error == ZKQ_OK && change->unfinished)
+		dispatchers = count_dispatchers(change->call);
 	if (dispatchers < 0)
 		error = dispatchers;
+
 	/* Nothing has been written yet, so report a timeout as ZKQ_EUNREACHABLE, which promises that. */
 	if (error != ZKQ_OK)
 		return error == ZKQ_ETIMEOUT ? ZKQ_EUNREACHABLE : error;
@@ -360,7 +394,8 @@ change_page(void *context, const struct selection *page)
 	const int64_t timeout_ms = call->timeout_ms;
 	bool has_member = false;
 
-	change->count = change->unfinished = page->count;
+	change->count = page->count;
+	change->unfinished = page->count;
 	change->targets = xcalloc((size_t)page->count, sizeof *change->targets);
 	for (int i = 0; i < page->count; i++) {
 		struct target *target = &change->targets[i];
@@ -371,6 +406,7 @@ change_page(void *context, const struct selection *page)
 		else
 			change_finish(change, target, verdict_of_missing(change, target));
 	}
+
 	/*
 	 * Check for members of rolling runs only if the selection has one page, because the check reads the whole
 	 * cluster state.
@@ -379,12 +415,15 @@ change_page(void *context, const struct selection *page)
 		change->inspect = inspect_cancel;
 		change->check = check_cancel;
 	}
+
 	const struct arena_mark mark = arena_mark(&call->arena);
 	const int error = change_targets(change);
 
 	arena_release(&call->arena, mark);
 	free(change->targets);
-	change->processed += error == ZKQ_OK ? page->count : 0;
+	if (error == ZKQ_OK)
+		change->processed += page->count;
+
 	/* Finding the next page is an ordinary query again. */
 	call->polling = false;
 	call_set_timeout(call, timeout_ms == NEVER ? -1 : timeout_ms);
@@ -404,10 +443,12 @@ run_change(struct change *change, inspect_fn *inspect, review_fn *check)
 	change->inspect = inspect;
 	change->check = check;
 	change->totals = json_object();
+
 	const int error = select_tasks(call, &filter, change_page, change);
 
 	json_object_foreach (change->totals, id, total)
 		change_emit_total(change, id, total);
+
 	json_decref(change->totals);
 	if (change->processed && (error == ZKQ_EUNREACHABLE || error == ZKQ_ETIMEOUT))
 		return call_fail(call, ZKQ_ETIMEOUT,
@@ -458,18 +499,35 @@ release_tasks(struct zkq_call *call, const json_t *request)
 	return run_change(&change, NULL, NULL);
 }
 
+/* Sets the members that the request changes. The others get the value that means "unchanged". */
+static void
+parse_update(const json_t *request, struct rec_request *wanted)
+{
+	const int max_running = (int)get_int(request, "max_running", -1);
+
+	wanted->priority = (int)get_int(request, "priority", -1);
+	wanted->time_limit_ms = get_ms(request, "time_limit_seconds", -1);
+	wanted->no_deps = get_bool(request, "no_deps");
+
+	wanted->start_at_ms = -1;
+	if (get_string(request, "start_at"))
+		wanted->start_at_ms = get_time(request, "start_at"); /* 0 for "now" */
+
+	/* "No limit" is 0 in the request, but -1 in the record. */
+	if (max_running == 0)
+		wanted->max_running = -1;
+	else if (max_running > 0)
+		wanted->max_running = max_running;
+}
+
 static int
 update_tasks(struct zkq_call *call, const json_t *request)
 {
 	struct change change = new_change(call, &kind_update);
 	struct rec_request *wanted = &change.wanted;
 
-	wanted->priority = (int)get_int(request, "priority", -1);
-	wanted->time_limit_ms = get_ms(request, "time_limit_seconds", -1);
-	wanted->start_at_ms = get_string(request, "start_at") ? get_time(request, "start_at") : -1;
-	wanted->no_deps = get_bool(request, "no_deps");
-	if (get_int(request, "max_running", -1) >= 0)
-		wanted->max_running = get_int(request, "max_running", 0) ? (int)get_int(request, "max_running", 0) : -1;
+	parse_update(request, wanted);
+
 	const bool of_members = wanted->priority >= 0 || wanted->time_limit_ms >= 0;
 	const bool of_start = wanted->start_at_ms >= 0 || wanted->no_deps;
 
@@ -481,6 +539,7 @@ update_tasks(struct zkq_call *call, const json_t *request)
 		change.scope = SELECT_LIVE;
 		return run_change(&change, NULL, check_is_job);
 	}
+
 	if (!of_members && !of_start)
 		return call_fail(call, ZKQ_EREQUEST,
 		    "task.update requires priority, time_limit_seconds, start_at, no_deps or max_running");
@@ -494,14 +553,17 @@ static int
 migrate_tasks(struct zkq_call *call, const json_t *request)
 {
 	const char *to = get_string(request, "to");
+	const bool anywhere = get_bool(request, "anywhere");
 	struct change change = new_change(call, to ? &kind_migrate : &kind_anywhere);
 
-	if (!to == !get_bool(request, "anywhere"))
+	if ((to && anywhere) || (!to && !anywhere))
 		return call_fail(call, ZKQ_EREQUEST, "task.migrate requires either 'to' or 'anywhere'");
+
 	change.members = true;
 	change.wanted.worker = to ? to : "";
 	if (!to)
 		return run_change(&change, NULL, NULL);
+
 	change.to = to;
 	if (!get_bool(request, "wait"))
 		change.wait = NO_WAIT;

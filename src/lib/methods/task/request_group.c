@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * request_group.c: groups the targets of a change by segment, and finds them in the tree.
+ *
+ * A task that its segment does not list has either ended, or is too new for our server. It is reported as missing only
+ * after a second search, which follows a sync in the same session. The arg of each read is its group or its target.
  */
 #include "config.h"
 
@@ -18,25 +21,32 @@
 static int
 compare_segments(const struct target *a, const struct target *b)
 {
-	const struct task_id *one = &a->selected->id, *other = &b->selected->id;
+	const struct task_id *one = &a->selected->id;
+	const struct task_id *other = &b->selected->id;
 	const int order = strcmp(one->queue, other->queue);
 
-	return order ? order : (one->seg > other->seg) - (one->seg < other->seg);
+	if (order)
+		return order;
+	return (one->seg > other->seg) - (one->seg < other->seg);
 }
 
 static int
 compare_positions(const void *a, const void *b)
 {
-	struct target *const *one = a, *const *other = b;
+	struct target *const *one = a;
+	struct target *const *other = b;
 	const int order = compare_segments(*one, *other);
 
-	return order ? order : (int)(*one - *other);
+	if (order)
+		return order;
+	return (int)(*one - *other);
 }
 
 static int
 compare_tokens(const void *a, const void *b)
 {
-	struct target *const *one = a, *const *other = b;
+	struct target *const *one = a;
+	struct target *const *other = b;
 
 	return strcmp((*one)->selected->id.token, (*other)->selected->id.token);
 }
@@ -53,12 +63,14 @@ request_groups_new(struct change *change)
 	struct arena *arena = &change->call->arena;
 	struct target **targets = arena_alloc(arena, (size_t)change->count * sizeof *targets);
 	struct target **by_token = arena_alloc(arena, (size_t)change->count * sizeof *by_token);
-	struct request_group *groups = NULL, *group = NULL;
+	struct request_group *groups = NULL;
+	struct request_group *group = NULL;
 	size_t count = 0;
 
 	for (int i = 0; i < change->count; i++)
 		if (change->targets[i].stage == STAGE_NEW)
 			targets[count++] = &change->targets[i];
+
 	qsort(targets, count, sizeof *targets, compare_positions);
 	for (size_t i = 0; i < count; i++) {
 		if (!group || compare_segments(group->targets[0], targets[i]) != 0) {
@@ -72,6 +84,7 @@ request_groups_new(struct change *change)
 		group->by_token[group->count++] = targets[i];
 		targets[i]->group = group;
 	}
+
 	for (group = groups; group; group = group->next)
 		qsort(group->by_token, (size_t)group->count, sizeof *by_token, compare_tokens);
 	DL_SORT(groups, compare_groups);
@@ -120,6 +133,7 @@ request_group_check(struct request_group *group, const struct zk_reply *reply)
 		EACH_TARGET (target, group)
 			change_finish(group->change, target, verdict_of_rc(reply->rc, NULL));
 	}
+
 	if (!trusted || !current || (reply->rc != RC_OK && reply->rc != RC_NONODE))
 		fail_group(group);
 	return !group->failed;
@@ -132,6 +146,7 @@ request_round_add(struct request_round *round, struct request_group *group, int6
 		*wake_ms = MIN(*wake_ms, group->due_ms);
 		return false;
 	}
+
 	group->failed = false;
 	group->synced_session = 0;
 	round->groups[round->count++] = group;
@@ -181,24 +196,36 @@ note_znode(struct change *change, struct target *target, const struct node *znod
 	}
 }
 
-/* Passes a znode to the targets that have its token. A call may name a task more than once. */
-static void
-note_child(const struct request_group *group, const struct node *child)
+/* Returns the first position in by_token whose token is not below this one. */
+static int
+find_first_position(const struct request_group *group, const char *token)
 {
 	int first = 0;
+	int end = group->count;
 
-	for (int end = group->count; first < end;) {
+	while (first < end) {
 		const int middle = first + (end - first) / 2;
 
-		if (strcmp(group->by_token[middle]->selected->id.token, child->task.token) < 0)
+		if (strcmp(group->by_token[middle]->selected->id.token, token) < 0)
 			first = middle + 1;
 		else
 			end = middle;
 	}
-	for (int i = first; i < group->count && strcmp(group->by_token[i]->selected->id.token, child->task.token) == 0;
-	     i++)
-		if (request_group_has(group, group->by_token[i]))
-			note_znode(group->change, group->by_token[i], child);
+	return first;
+}
+
+/* Passes a znode to the targets that have its token. A call may name a task more than once. */
+static void
+note_child(const struct request_group *group, const struct node *child)
+{
+	for (int i = find_first_position(group, child->task.token); i < group->count; i++) {
+		struct target *target = group->by_token[i];
+
+		if (strcmp(target->selected->id.token, child->task.token) != 0)
+			break;
+		if (request_group_has(group, target))
+			note_znode(group->change, target, child);
+	}
 }
 
 /* A pending request for the segment may be about to hold or migrate any of its tasks. */
@@ -209,8 +236,10 @@ note_pending(const struct request_group *group, const struct zk_reply *listing)
 
 	EACH_CHILD (child, listing, NODE_REQUEST)
 		pending |= child->seg == group->id->seg;
+
 	EACH_CHILD (child, listing, NODE_RETRY)
 		note_child(group, child);
+
 	EACH_TARGET (target, group) {
 		target->listed.held |= pending;
 		target->listed.bound |= pending;
@@ -292,8 +321,7 @@ on_result(void *context, const struct zk_reply *reply)
 	if (!request_group_has(group, target) || !request_group_check(group, reply))
 		return;
 	if (has_record(reply) && reply->record.result.attempt > 0 && awaits_start(change, target)) {
-		change_accept(change, target,
-		    (struct task_verdict){ .applied = true, .message = change->kind->applied });
+		change_accept(change, target, verdict_of_success(change));
 	} else if (reply->rc == RC_OK) {
 		change_finish(change, target, verdict_of_record(change, target, reply));
 	} else if (target->missed) {
@@ -319,7 +347,9 @@ request_round_find_ended(const struct request_round *round)
 				plan_get(&call->plan, 0, (uintptr_t)target,
 				    node_of_token(NODE_RESULT, id->queue, id->seg, id->token), REC_RESULT, false);
 		}
-		if (call->plan.count >= REQUESTS_MAX && (error = call_read(call, on_result, NULL)) != ZKQ_OK)
+		if (call->plan.count >= REQUESTS_MAX)
+			error = call_read(call, on_result, NULL);
+		if (error != ZKQ_OK)
 			return error;
 	}
 	return call_read(call, on_result, NULL);

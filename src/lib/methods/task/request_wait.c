@@ -34,9 +34,13 @@
 static bool
 differs_from_update(const struct listed_task *task, const struct rec_request *wanted)
 {
-	return (wanted->priority >= 0 && wanted->priority != task->name.priority) ||
-	    (wanted->no_deps && task->blocked) || (wanted->max_running && wanted->max_running != task->max_running) ||
-	    (wanted->start_at_ms > 0 && wanted->start_at_ms != task->start_at_ms);
+	if (wanted->priority >= 0 && wanted->priority != task->name.priority)
+		return true;
+	if (wanted->no_deps && task->blocked)
+		return true;
+	if (wanted->max_running && wanted->max_running != task->max_running)
+		return true;
+	return wanted->start_at_ms > 0 && wanted->start_at_ms != task->start_at_ms;
 }
 
 /*
@@ -67,7 +71,7 @@ verdict_of_update(const struct change *change, const struct target *target, bool
 	if (applied && target->listed.blocked)
 		return verdict_of_blocked(change, id);
 	if (applied)
-		return (struct task_verdict){ .applied = true, .message = change->kind->applied };
+		return verdict_of_success(change);
 	if (change->wanted.no_deps && target->listed.blocked && token_is_member(id->token, NULL, NULL))
 		return verdict_of_conflict("Blocked",
 		    "not changed: dependencies between the members of a job cannot be removed");
@@ -108,15 +112,17 @@ confirm_updates(struct change *change, const struct request_round *round)
 		EACH_TARGET (target, group) {
 			if (!target->listed.live)
 				continue;
-			const bool differs = differs_from_update(&target->listed, &change->wanted);
 
+			const bool differs = differs_from_update(&target->listed, &change->wanted);
 			if (differs || change->wanted.time_limit_ms < 0)
 				change_accept(change, target, verdict_of_update(change, target, !differs));
 			else
 				plan_get(&call->plan, 0, (uintptr_t)target,
 				    node_task(group->id->queue, group->id->seg, &target->listed.name), REC_TASK, false);
 		}
-		if (call->plan.count >= REQUESTS_MAX && (error = call_read(call, on_task_data, change)) != ZKQ_OK)
+		if (call->plan.count >= REQUESTS_MAX)
+			error = call_read(call, on_task_data, change);
+		if (error != ZKQ_OK)
 			return error;
 	}
 	return call_read(call, on_task_data, change);
@@ -130,8 +136,7 @@ confirm_holds(struct change *change, const struct request_round *round)
 	EACH_GROUP (group, round)
 		EACH_TARGET (target, group) {
 			if (target->listed.live && target->listed.held)
-				change_finish(change, target,
-				    (struct task_verdict){ .applied = true, .message = change->kind->applied });
+				change_finish(change, target, verdict_of_success(change));
 			else if (target->listed.live && group->evidence == EVIDENCE_LISTING)
 				change_finish(change, target,
 				    verdict_of_conflict("Superseded", change->kind->superseded));
@@ -166,7 +171,10 @@ confirm_moves(struct change *change, const struct request_round *round)
 				unbound++;
 			}
 		}
-	return unbound ? change_review(change, STAGE_UNBOUND, unbound, NULL, check_moved) : ZKQ_OK;
+
+	if (unbound)
+		return change_review(change, STAGE_UNBOUND, unbound, NULL, check_moved);
+	return ZKQ_OK;
 }
 
 /* ---- cancellations ---- */
@@ -201,6 +209,7 @@ watch_results(struct request_group *group)
 		targets[work.ids.count] = target;
 		ids[work.ids.count++] = target->selected->id;
 	}
+
 	group->evidence = EVIDENCE_RESULTS;
 	submission_start(call, &group->results, work, on_ended, targets);
 	free(ids);
@@ -218,6 +227,7 @@ is_watched_znode(const struct request_group *group, const struct node *node)
 	return node->kind == NODE_REQUEST && strcmp(node->task.token, group->name) == 0;
 }
 
+/* Makes the next round read a group's evidence again. After a reconnect, that applies to all groups. */
 static void
 on_watch(void *context, const struct core_event *event)
 {
@@ -225,6 +235,7 @@ on_watch(void *context, const struct core_event *event)
 
 	if (fired && event->watch.node.kind != NODE_REQUEST && event->watch.node.kind != NODE_SEGMENT)
 		return;
+
 	for (struct request_group *group = context; group; group = group->next) {
 		if (!group->watched || (fired && !is_watched_znode(group, &event->watch.node)))
 			continue;
@@ -268,6 +279,7 @@ read_requests(const struct change *change, struct request_round *round)
 		if (group->evidence == EVIDENCE_REQUEST)
 			plan_get(&round->call->plan, 0, (uintptr_t)group, request_group_node(group, NODE_REQUEST),
 			    REC_BYTES, true);
+
 	const int error = call_read(round->call, on_request, NULL);
 
 	EACH_GROUP (group, round)
@@ -288,12 +300,12 @@ confirm_round(struct change *change, struct request_round *round)
 		error = request_round_list(round);
 	if (error != ZKQ_OK)
 		return error;
+
 	switch (change->wait) {
 	case WAIT_DELETED:
 		EACH_GROUP (group, round)
 			EACH_TARGET (target, group)
-				change_accept(change, target,
-				    (struct task_verdict){ .applied = true, .message = change->kind->applied });
+				change_accept(change, target, verdict_of_success(change));
 		return ZKQ_OK;
 	case WAIT_CANCELLED:
 		EACH_GROUP (group, round)
@@ -309,7 +321,10 @@ confirm_round(struct change *change, struct request_round *round)
 		assert(change->wait == WAIT_UPDATED);
 		error = confirm_updates(change, round);
 	}
-	return error == ZKQ_OK ? request_round_find_ended(round) : error;
+
+	if (error != ZKQ_OK)
+		return error;
+	return request_round_find_ended(round);
 }
 
 /* Adds the groups whose evidence must be read. Returns when the next of the others is due, or NEVER. */
@@ -338,7 +353,8 @@ await_groups(struct change *change, struct request_group *groups)
 
 	while (error == ZKQ_OK && change->unfinished > change->answered) {
 		struct request_round round = { .call = change->call };
-		const int64_t wake_ms = choose_groups(&round, groups), now_ms = link_now_ms();
+		const int64_t wake_ms = choose_groups(&round, groups);
+		const int64_t now_ms = link_now_ms();
 		const int unfinished = change->unfinished;
 
 		if (round.count) {
@@ -369,8 +385,10 @@ request_await_all(struct change *change, struct request_group *stored)
 	for (struct request_group *group = stored; group; group = group->next)
 		if (change->wait == WAIT_RESULT || (change->wait == WAIT_CANCELLED && !group->random_name))
 			group->evidence = EVIDENCE_RESULTS;
+
 	call->on_watch = on_watch;
 	call->watch_context = stored;
+
 	const int error = await_groups(change, stored);
 
 	call->on_watch = NULL;

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * request_write.c: writes the requests of a change; see request_group.h.
+ *
+ * A target enters STAGE_SENT before its request is sent, so a call that stops early knows that it may be stored.
  */
 #include "config.h"
 
@@ -14,11 +16,13 @@ static void
 check_listed(struct change *change, struct target *target)
 {
 	const struct listed_task *task = &target->listed;
+	const bool is_release = change->kind->unchanged != NULL; /* of a hold, or of the binding to a worker */
+	const bool needs_release = change->wanted.worker ? task->bound : task->held;
 
 	if (task->pinned && change->wanted.worker)
 		change_finish(change, target,
 		    verdict_of_conflict("NoMatch", "was submitted for one worker and cannot move; cancel it instead"));
-	else if (change->kind->unchanged && !(change->wanted.worker ? task->bound : task->held))
+	else if (is_release && !needs_release)
 		change_accept(change, target, (struct task_verdict){ .message = change->kind->unchanged });
 }
 
@@ -47,8 +51,10 @@ plan_write(struct request_group *group)
 		if (count == 0 || strcmp(tokens[count - 1], target->selected->id.token) != 0)
 			tokens[count++] = target->selected->id.token;
 	}
+
 	if (count == 0)
 		return;
+	/* The request for a single task is named after it, and then lists no tasks. */
 	if (!group->random_name && count > 1)
 		choose_random_name(group);
 	if (!group->random_name)
@@ -56,6 +62,7 @@ plan_write(struct request_group *group)
 	record.request.tasks = tokens;
 	record.request.task_count = group->random_name ? count : 0;
 	record.request.at_wall_ms = link_wall_ms();
+
 	struct zk_request *multi = plan_multi(plan, "request", 0, (uintptr_t)group);
 
 	/* No request must be left behind when the leader deletes the segment. */
@@ -70,7 +77,10 @@ split_stored(const struct request_group *group)
 	struct change *change = group->change;
 	struct arena *arena = &change->call->arena;
 	struct request_group *stored = arena_alloc(arena, sizeof *stored);
-	const char *message = change->to ? arena_printf(arena, "will move to %s", change->to) : "requested";
+	const char *message = "requested";
+
+	if (change->to)
+		message = arena_printf(arena, "will move to %s", change->to);
 
 	*stored = *group;
 	EACH_TARGET (target, group) {
@@ -89,13 +99,15 @@ split_stored(const struct request_group *group)
 static void
 on_written(void *context, const struct zk_reply *reply)
 {
-	struct request_group **list = context, *group = (struct request_group *)(uintptr_t)reply->arg;
+	struct request_group **list = context;
+	struct request_group *group = (struct request_group *)(uintptr_t)reply->arg;
 	struct zkq_call *call = group->change->call;
 
 	if (reply->rc == RC_UNKNOWN || call->handle->broken) {
 		call->polling = true; /* repetitions are no progress */
 		return;
 	}
+
 	if (reply->rc == RC_NODEEXISTS && !group->random_name) { /* the task has another request */
 		choose_random_name(group);
 		return;
@@ -106,6 +118,7 @@ on_written(void *context, const struct zk_reply *reply)
 
 		DL_APPEND(*list, stored);
 	}
+
 	EACH_TARGET (target, group) {
 		if (reply_refused(reply, OP_CHECK, NODE_SEGMENT, RC_NONODE)) { /* all of its tasks have ended */
 			target->stage = STAGE_NEW;
@@ -135,16 +148,24 @@ write_round(const struct request_round *round, struct request_group **stored)
 
 	if (error != ZKQ_OK)
 		return error;
+
 	EACH_GROUP (group, round)
 		EACH_TARGET (target, group)
 			if (target->listed.live)
 				check_listed(group->change, target);
-	while (error == ZKQ_OK && has_live_targets(round) && (error = call_await_writable(round->call)) == ZKQ_OK) {
+
+	while (error == ZKQ_OK && has_live_targets(round)) {
+		error = call_await_writable(round->call);
+		if (error != ZKQ_OK)
+			return error;
 		EACH_GROUP (group, round)
 			plan_write(group);
 		error = call_read(round->call, on_written, stored);
 	}
-	return error == ZKQ_OK ? request_round_find_ended(round) : error;
+
+	if (error != ZKQ_OK)
+		return error;
+	return request_round_find_ended(round);
 }
 
 int
@@ -159,7 +180,10 @@ request_write_all(struct change *change, struct request_group **stored)
 
 		for (struct request_group *group = groups; group && round.count < ROUND_GROUPS_MAX; group = group->next)
 			request_round_add(&round, group, &wake_ms);
-		error = round.count ? write_round(&round, stored) : call_wait(change->call, wake_ms);
+		if (round.count > 0)
+			error = write_round(&round, stored);
+		else
+			error = call_wait(change->call, wake_ms);
 		for (int i = 0; i < round.count; i++)
 			if (request_group_is_finished(round.groups[i]))
 				DL_DELETE(groups, round.groups[i]);

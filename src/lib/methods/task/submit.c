@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * submit.c: the method task.submit.
+ *
+ * All tasks of a request are validated before the first is sent. From then on, each has an outcome of its own in its
+ * item, and the call fails only if all have the same error.
  */
 #include "config.h"
 
@@ -59,11 +62,13 @@ on_answer(void *context, const struct answer *answer)
 		put_id(item, "id", &answer->task_id);
 		error = answer->kind == ANSWER_UNKNOWN ? ZKQ_EUNKNOWN : ZKQ_OK;
 	}
+
 	outcomes->errors[answer->index] = error;
 	if (error == ZKQ_OK) {
 		put_bool(item, "existed", answer->kind == ANSWER_EXISTS);
 		return;
 	}
+
 	json_t *object = put_value(item, "error", error_object(outcomes->call->handle, error));
 	if (answer->code == REFUSED_KEY)
 		put_id(object, "existing_id", &answer->task_id);
@@ -85,6 +90,26 @@ check_inputs(struct zkq_call *call, const char *queue, const struct submit_task 
 	return inputs_check(call, queue, found);
 }
 
+/* Passes the work to the submitter, and waits for all answers. After an error, the remaining tasks get final ones. */
+static int
+run_submission(struct outcomes *outcomes, struct call work)
+{
+	struct zkq_call *call = outcomes->call;
+	struct submission submission = { 0 };
+	int error = ZKQ_OK;
+
+	submission_start(call, &submission, work, on_answer, outcomes);
+	while (error == ZKQ_OK && submission.unanswered)
+		error = call_wait(call, NEVER);
+
+	/* The final answers must not restart the timeout, because describe_unknown() must see that it has expired. */
+	const bool polling = call->polling;
+	call->polling = true;
+	submission_stop(&submission);
+	call->polling = polling;
+	return error;
+}
+
 json_t *
 submit_tasks(struct zkq_call *call, const char *queue, const struct submit_task *tasks, int count, int *errors)
 {
@@ -97,26 +122,20 @@ submit_tasks(struct zkq_call *call, const char *queue, const struct submit_task 
 		    .at_wall_ms = link_wall_ms() } };
 	json_t *items = json_array();
 	struct outcomes outcomes = { call, queue, tasks, items, errors };
-	struct submission submission = { 0 };
 	const char *why = NULL;
 	int error = call_check(call);
 
-	if (error == ZKQ_OK && (error = check_inputs(call, queue, tasks, count)) != ZKQ_OK)
-		why = get_string(call->error, "message");
+	if (error == ZKQ_OK) {
+		error = check_inputs(call, queue, tasks, count);
+		if (error != ZKQ_OK)
+			why = get_string(call->error, "message");
+	}
+
 	for (int i = 0; i < count; i++)
 		add_value(items, json_null());
 	if (error == ZKQ_OK)
-		submission_start(call, &submission, work, on_answer, &outcomes);
-	while (error == ZKQ_OK && submission.unanswered)
-		error = call_wait(call, NEVER);
-	/*
-	 * Stopping produces final answers. They must not restart the timeout, because describe_unknown() must still see
-	 * that it has expired.
-	 */
-	const bool polling = call->polling;
-	call->polling = true;
-	submission_stop(&submission);
-	call->polling = polling;
+		error = run_submission(&outcomes, work);
+
 	/* If the submission was never started, the tasks have no answers, so give them the error of the call. */
 	for (int i = 0; i < count; i++) {
 		if (!json_is_null(json_array_get(items, (size_t)i)))
@@ -147,9 +166,11 @@ add_hold(struct arena *arena, struct submit_task *task)
 {
 	if (task->condition_count && task->conditions[0].kind == CONDITION_HOLD)
 		return;
+
 	struct condition *conditions = arena_alloc(arena, (size_t)(task->condition_count + 1) * sizeof *conditions);
 	conditions[0].kind = CONDITION_HOLD;
-	memcpy(conditions + 1, task->conditions, (size_t)task->condition_count++ * sizeof *conditions);
+	memcpy(conditions + 1, task->conditions, (size_t)task->condition_count * sizeof *conditions);
+	task->condition_count++;
 	task->conditions = conditions;
 }
 
@@ -160,22 +181,31 @@ apply_layers(struct zkq_call *call, json_t *tasks)
 	json_auto_t *holder = copy_members(json_object(), call->request, "defaults options");
 	const char *why = definition_collect_layers(holder, false);
 	const json_t *layers = json_object_get(holder, "defaults");
-	int error = why ? submit_reject(call, why) : ZKQ_OK;
+	int error = ZKQ_OK;
+
+	if (why)
+		return submit_reject(call, why);
 
 	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(tasks); i++) {
 		json_t *task = json_array_get(tasks, i);
 
 		if (json_array_size(layers) == 0 && !json_object_get(task, "directives"))
 			continue;
-		json_auto_t *object = json_is_string(task)
-		    ? call_parse_json(call, json_string_value(task), json_string_length(task), JSON_REJECT_DUPLICATES)
-		    : json_incref(task);
+
+		json_auto_t *object = NULL;
+		if (json_is_string(task))
+			object = call_parse_json(call, json_string_value(task), json_string_length(task),
+			    JSON_REJECT_DUPLICATES);
+		else
+			object = json_incref(task);
 		if (!json_is_object(object)) {
 			put_int(call->error, "index", (int64_t)i);
 			return submit_reject(call, "not a JSON object with distinct members");
 		}
-		json_array_set_new(tasks, i, task = definition_complete(layers, object));
-		call->json_bytes += estimate_memory(task);
+
+		json_t *complete = definition_complete(layers, object);
+		json_array_set_new(tasks, i, complete);
+		call->json_bytes += estimate_memory(complete);
 		error = call_check_memory(call);
 	}
 	return error;
@@ -197,12 +227,16 @@ drop_first_try(struct zkq_call *call, json_t *tasks, size_t index)
 
 	if (text && !may_have_first_try(text))
 		return;
-	json_auto_t *copy = text
-	    ? call_parse_json(call, text, json_string_length(task), JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES)
-	    : json_copy(task);
+
+	json_auto_t *copy = NULL;
+	if (text)
+		copy = call_parse_json(call, text, json_string_length(task), JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES);
+	else
+		copy = json_copy(task);
 
 	if (!json_object_get(json_object_get(copy, "lineage"), "first_try"))
 		return;
+
 	json_t *lineage = put_value(copy, "lineage", json_copy(json_object_get(copy, "lineage")));
 
 	json_object_del(lineage, "first_try");
@@ -212,22 +246,23 @@ drop_first_try(struct zkq_call *call, json_t *tasks, size_t index)
 static int
 prepare_all(struct zkq_call *call, struct submit_task *prepared)
 {
-	json_auto_t *tasks = json_copy(json_object_get(call->request, "tasks")), *found = json_object();
+	const char *queue = get_string_or(call->request, "queue", "default");
+	json_auto_t *tasks = json_copy(json_object_get(call->request, "tasks"));
+	json_auto_t *found = json_object();
 	int error = apply_layers(call, tasks);
 
 	if (error == ZKQ_OK)
 		error = dependencies_find(call, tasks, found);
 	if (error == ZKQ_OK)
-		error = attach_spill(call, get_string_or(call->request, "queue", "default"), tasks,
-		    get_bool(call->request, "dry_run"));
+		error = attach_spill(call, queue, tasks, get_bool(call->request, "dry_run"));
+
 	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(tasks); i++) {
 		drop_first_try(call, tasks, i);
 		error = dependencies_expand(call, tasks, i, found);
 		if (error == ZKQ_OK)
 			error = submit_prepare(call, json_array_get(tasks, i), TASK_NEW, &prepared[i]);
 		if (error == ZKQ_OK)
-			error =
-			    receive_prepare_task(call, get_string_or(call->request, "queue", "default"), &prepared[i]);
+			error = receive_prepare_task(call, queue, &prepared[i]);
 		if (error != ZKQ_OK)
 			put_int(call->error, "index", (int64_t)i);
 		else if (get_bool(call->request, "hold"))
@@ -288,10 +323,12 @@ run_submit(struct zkq_call *call, const json_t *request)
 		emit_dry_run(call, tasks, prepared);
 	if (error != ZKQ_OK || dry_run || count == 0)
 		return error;
+
 	call_progress(call);
 	error = call_connect(call);
 	if (error != ZKQ_OK)
 		return error;
+
 	json_auto_t *items = submit_tasks(call, queue ? queue : "default", prepared, count, errors);
 	read_earlier_tasks(call, items);
 	for (int i = 0; i < count; i++) {
@@ -301,6 +338,7 @@ run_submit(struct zkq_call *call, const json_t *request)
 		put_int(item, "index", i);
 		call_emit(call, json_incref(item));
 	}
+
 	if (all_alike && errors[0] != ZKQ_OK)
 		error = submit_fail(call, json_array_get(items, 0), errors[0]);
 	/* The idempotency key of the first task does not protect the others. */

@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * wait.c: the method task.wait.
+ *
+ * The submitter watches for the results, a page of the selection at a time. Each selected task gets one final item,
+ * except that "any" ends the call with the first. The item of a missing task is delayed until the tree has been
+ * checked, because the callback that finds it missing must not block.
  */
 #include "config.h"
 
@@ -65,6 +69,7 @@ emit_end(struct waiter *waiter, json_t *item)
 		json_decref(item);
 		return;
 	}
+
 	if (json_array_size(waiter->call->items) == 0)
 		waiter->definition_bytes = 0;
 	call_count_definition(waiter->call, item, &waiter->definition_bytes);
@@ -83,6 +88,7 @@ on_answer(void *context, const struct answer *answer)
 		waiter->error = error_of_refusal(answer);
 		return;
 	}
+
 	id_write(id, text);
 	json_t *item;
 	if (answer->kind == ANSWER_RESULT)
@@ -114,8 +120,10 @@ report_missing(struct waiter *waiter)
 		if (error != ZKQ_OK)
 			return error;
 	}
+
 	if (rc != RC_OK)
 		return rc == RC_NONODE ? ZKQ_ENOTREE : error_of_rc(rc);
+
 	waiter->tree_checked = true;
 	json_auto_t *removals = json_object();
 	EACH_ITEM (item, waiter->missing) {
@@ -139,9 +147,11 @@ on_progress(void *context, const struct zk_reply *reply)
 
 	if (reply->kind == REQ_SYNC)
 		return;
+
 	job->over = reply->rc != RC_OK;
 	if (job->over || reply->bad || reply->stat.version == job->version || is_satisfied(waiter))
 		return;
+
 	json_t *item = json_object();
 
 	job->version = reply->stat.version;
@@ -159,21 +169,30 @@ read_progress(struct waiter *waiter)
 	/* A job that was submitted through another server a moment ago must not be taken for a task. */
 	if (!waiter->progress_ms)
 		plan_sync(&call->plan, 0, 0, node_plain(NODE_ROOT));
+
 	for (int i = 0; i < waiter->job_count; i++)
 		plan_get(&call->plan, 0, (uint64_t)i,
 		    node_job(NODE_JOB, waiter->jobs[i].id.queue, waiter->jobs[i].id.token), REC_JOB, false);
 	call->watch_fired = false;
+
 	const int error = call_read(call, on_progress, waiter);
 
 	for (int i = 0; i < waiter->job_count; i++)
 		if (!waiter->jobs[i].over)
 			waiter->jobs[count++] = waiter->jobs[i];
+
 	waiter->job_count = count;
 	waiter->progress_ms = link_now_ms() + PROGRESS_PAUSE_MS + PROGRESS_PAUSE_PER_JOB_MS * count;
 	return error;
 }
 
 /* ---- the method ---- */
+
+static bool
+must_wait(const struct waiter *waiter, int64_t most)
+{
+	return waiter->error == ZKQ_OK && waiter->selected - waiter->emitted > most && !is_satisfied(waiter);
+}
 
 /* Blocks until at most "most" of the selected tasks have no item. */
 static int
@@ -182,15 +201,17 @@ await_results(struct waiter *waiter, int64_t most)
 	struct zkq_call *call = waiter->call;
 	int error = ZKQ_OK;
 
-	call->sets_watches = call->watch_fired = waiter->job_count > 0;
-	while (error == ZKQ_OK && waiter->error == ZKQ_OK && waiter->selected - waiter->emitted > most &&
-	    !is_satisfied(waiter)) {
+	call->sets_watches = waiter->job_count > 0;
+	call->watch_fired = waiter->job_count > 0; /* causes the first read, which sets the watches */
+	while (error == ZKQ_OK && must_wait(waiter, most)) {
 		const int64_t due_ms = waiter->job_count && call->watch_fired ? waiter->progress_ms : NEVER;
 
 		if (json_array_size(waiter->missing))
 			error = report_missing(waiter);
+		else if (link_now_ms() >= due_ms)
+			error = read_progress(waiter);
 		else
-			error = link_now_ms() >= due_ms ? read_progress(waiter) : call_wait(call, due_ms);
+			error = call_wait(call, due_ms);
 	}
 	call->sets_watches = false;
 	return error != ZKQ_OK ? error : waiter->error;
@@ -207,11 +228,17 @@ count_page(void *count, const struct selection *page)
 static int
 announce(struct waiter *waiter, const struct selection *page)
 {
-	int64_t selected = page->more ? 0 : page->count;
-	const int error = page->more ? select_tasks(waiter->call, &waiter->filter, count_page, &selected) : ZKQ_OK;
+	int64_t selected = 0;
 
-	if (error != ZKQ_OK)
-		return error;
+	if (page->more) {
+		const int error = select_tasks(waiter->call, &waiter->filter, count_page, &selected);
+
+		if (error != ZKQ_OK)
+			return error;
+	} else {
+		selected = page->count;
+	}
+
 	json_t *item = json_pack("{sI}", "selected", (json_int_t)selected);
 	json_t *ids = put_value(item, "first_ids", json_array());
 
@@ -232,6 +259,7 @@ note_job(struct waiter *waiter, const struct selected *task)
 		put_string(waiter->job_ids, job_lookup_key(&task->id, key), task->job_id);
 	if (strlen(task->id.token) != TOKEN_LEN || !get_bool(waiter->call->request, "progress"))
 		return;
+
 	struct followed_job *job = array_add(&waiter->jobs, &waiter->job_count, &waiter->job_room, sizeof *job);
 
 	job->id = task->id;
@@ -245,7 +273,9 @@ start_page(struct waiter *waiter, const struct selection *page)
 	struct task_id *ids = xcalloc((size_t)page->count, sizeof *ids);
 	struct call work = { .kind = CALL_WAIT, .ids.ids = ids };
 
-	for (const struct selected *task = page->tasks; task && task < page->tasks + page->count; task++) {
+	for (int i = 0; i < page->count; i++) {
+		const struct selected *task = &page->tasks[i];
+
 		if (task->valid) {
 			ids[work.ids.count++] = task->id;
 			note_job(waiter, task);
@@ -255,6 +285,7 @@ start_page(struct waiter *waiter, const struct selection *page)
 				task->problem ? task->problem : NO_TASK_MESSAGE));
 		}
 	}
+
 	waiter->selected += page->count;
 	awaited->next = waiter->pages;
 	waiter->pages = awaited;
@@ -268,19 +299,26 @@ await_page(void *context, const struct selection *page)
 {
 	struct waiter *waiter = context;
 	struct zkq_call *call = waiter->call;
-	int error = !waiter->pages && get_bool(call->request, "announce") ? announce(waiter, page) : ZKQ_OK;
+	const bool is_first = waiter->pages == NULL;
+	int error = ZKQ_OK;
 
+	if (is_first && get_bool(call->request, "announce"))
+		error = announce(waiter, page);
 	if (error != ZKQ_OK)
 		return error;
+
 	/* From here on, the timeout limits the whole wait. */
-	if (!waiter->pages) {
+	if (is_first) {
 		call->polling = true;
 		call_set_timeout(call, waiter->timeout_ms == NEVER ? -1 : waiter->timeout_ms);
 	}
+
 	start_page(waiter, page);
 	put_int(call->reply, "selected", waiter->selected);
 	error = await_results(waiter, page->more ? PAGE_MEMBERS : 0);
-	return error == ZKQ_OK && is_satisfied(waiter) ? MEMBERS_STOP : error;
+	if (error == ZKQ_OK && is_satisfied(waiter))
+		return MEMBERS_STOP;
+	return error;
 }
 
 static struct filter
@@ -288,6 +326,7 @@ parse_filter(const json_t *request)
 {
 	if (json_object_get(request, "ids") || json_object_get(request, "states"))
 		return filter_parse(request, SELECT_ALL);
+
 	/*
 	 * Except with "any", ended tasks count too, or the outcome would depend on whether a task fails before the
 	 * listing.
@@ -312,10 +351,12 @@ run_wait(struct zkq_call *call, const json_t *request)
 	/* Finding the tasks is an ordinary query, which must not hang if ZooKeeper is unreachable. */
 	if (!json_object_get(request, "timeout_seconds"))
 		call_set_timeout(call, call->handle->timeout_ms);
+
 	const int error = select_tasks(call, &waiter.filter, await_page, &waiter);
 
 	for (struct awaited_page *page = waiter.pages; page; page = page->next)
 		submission_stop(&page->submission);
+
 	json_decref(waiter.missing);
 	json_decref(waiter.job_ids);
 	free(waiter.jobs);
