@@ -594,6 +594,28 @@ START_TEST(forged_job_is_not_retried)
 }
 END_TEST
 
+static void
+replace_entry(const char *text)
+{
+	const struct node entry = find_task(job);
+	char path[PATH_BUFFER];
+
+	path_write("/zkq", &entry, false, path, sizeof path);
+	ck_assert_int_eq(do_op(OP_SET, path, text, 0), RC_OK);
+}
+
+/* The index of the first member would be negative. */
+START_TEST(forged_offset_is_refused)
+{
+	submit_job("'tasks':[{'argv':['a'],'array':'1-3'}]");
+	replace_entry("{\"v\":1,\"noop\":true}");
+	summary.data.stages = "[{\"task\":{\"argv\":[\"a\"]},\"numbers\":\"1-3\",\"expand\":true,\"offset\":2}]";
+	end_all("ddf");
+	check_contains(retry_with("", ",'unsigned':true,'changes':{'env':{'A':'a'}}", "error.message"),
+	    "stages are invalid");
+}
+END_TEST
+
 START_TEST(stages_of_a_run_need_no_members)
 {
 	submit_job("'tasks':[{'label':'a','argv':['a'],'array':'1-3'},{'label':'b','argv':['b'],'after':['a']}]");
@@ -839,7 +861,7 @@ main(void)
 	    retry_repeats_what_is_not_done, retry_from_the_results_of_members, retry_leaves_out_removed_workers,
 	    retry_of_some_members_carries_the_others, corrections_last_and_earlier_stages_stay_available,
 	    kept_members_are_compared_at_any_size, names_last_through_retries_and_success,
-	    indexes_stay_within_their_stage, forged_job_is_not_retried, forged_member_is_not_retried,
-	    import_keeps_jobs_and_their_failures, stages_have_a_character_for_each_member, stages_of_a_large_definition,
-	    a_square_of_a_large_job_has_the_worst_state, a_job_and_its_retries_are_one);
+	    indexes_stay_within_their_stage, forged_job_is_not_retried, forged_offset_is_refused,
+	    forged_member_is_not_retried, import_keeps_jobs_and_their_failures, stages_have_a_character_for_each_member,
+	    stages_of_a_large_definition, a_square_of_a_large_job_has_the_worst_state, a_job_and_its_retries_are_one);
 }

@@ -220,7 +220,10 @@ set_stored(struct rebuild *rebuild, json_t *stages)
 	rebuild->first_stored = first ? (uint32_t)atoi(first) : UINT32_MAX;
 }
 
-/* Returns whether the "numbers" of the rows are valid, ascend throughout, and are few enough for one job. */
+/*
+ * Returns whether the "numbers" of the rows are valid, ascend throughout, and are few enough for one job. Subtracting
+ * the "offset" of its row must turn each into a valid index.
+ */
 static bool
 has_valid_numbers(const json_t *rows)
 {
@@ -230,12 +233,13 @@ has_valid_numbers(const json_t *rows)
 	EACH_ITEM (row, rows) {
 		const char *numbers = get_string_or(row, "numbers", "");
 		const uint32_t count = numbers_count(numbers);
+		const int64_t offset = get_int(row, "offset", 0);
 
 		total += count;
-		if (count == 0 || total > JOB_SIZE_MAX)
+		if (count == 0 || total > JOB_SIZE_MAX || offset < -MEMBER_NUMBER_MAX)
 			return false;
 		EACH_NUMBER (number, numbers) {
-			if (number < lowest)
+			if (number < lowest || number < offset)
 				return false;
 			lowest = number + 1;
 		}
