@@ -616,6 +616,21 @@ START_TEST(forged_offset_is_refused)
 }
 END_TEST
 
+START_TEST(invalid_schedule_is_not_reread)
+{
+	submit_job("'tasks':[{'argv':['a'],'array':'1-2'}]");
+	replace_entry("{\"v\":1,\"noop\":true,\"schedule\":\"nightly\"}");
+	end_all("ff");
+	do_op(OP_CREATE, QUEUE "/schedules", NULL, 0);
+
+	static const char text[] = "{\"v\":1,\"job\":{\"stages\":[{\"numbers\":\"1-2\",\"offset\":0}]}}";
+	const struct node schedule = node_schedule(NODE_SCHEDULE, "default", "nightly");
+
+	make_record(&schedule, &(struct record){ .kind = REC_BYTES, .bytes = { text, sizeof text - 1 } });
+	check_contains(retry_with("", ",'unsigned':true,'reread':true", "error.message"), "nightly is invalid");
+}
+END_TEST
+
 START_TEST(stages_of_a_run_need_no_members)
 {
 	submit_job("'tasks':[{'label':'a','argv':['a'],'array':'1-3'},{'label':'b','argv':['b'],'after':['a']}]");
@@ -862,6 +877,7 @@ main(void)
 	    retry_of_some_members_carries_the_others, corrections_last_and_earlier_stages_stay_available,
 	    kept_members_are_compared_at_any_size, names_last_through_retries_and_success,
 	    indexes_stay_within_their_stage, forged_job_is_not_retried, forged_offset_is_refused,
-	    forged_member_is_not_retried, import_keeps_jobs_and_their_failures, stages_have_a_character_for_each_member,
-	    stages_of_a_large_definition, a_square_of_a_large_job_has_the_worst_state, a_job_and_its_retries_are_one);
+	    invalid_schedule_is_not_reread, forged_member_is_not_retried, import_keeps_jobs_and_their_failures,
+	    stages_have_a_character_for_each_member, stages_of_a_large_definition,
+	    a_square_of_a_large_job_has_the_worst_state, a_job_and_its_retries_are_one);
 }

@@ -135,6 +135,15 @@ correction_exists(const struct zkq_call *call, const struct retry_task *old)
 	return correction_is_whole(call, old) || (old->named && has_changes);
 }
 
+static bool
+has_stage_without_task(const json_t *job)
+{
+	EACH_ITEM (stage, json_object_get(job, "stages"))
+		if (!json_is_object(json_object_get(stage, "task")))
+			return true;
+	return false;
+}
+
 /* Sets *definition to the present task or job of the schedule, with the arguments that a manual run has added. */
 static int
 read_schedule(struct zkq_call *call, const struct retry_task *old, json_t *lineage, json_t **definition)
@@ -161,6 +170,8 @@ read_schedule(struct zkq_call *call, const struct retry_task *old, json_t *linea
 	if (!json_is_object(json_object_get(record, kind)))
 		return call_fail(call, ZKQ_EINVAL,
 		    "its schedule %s no longer starts a %s; use 'zkq cron run --date' for a new run", name, kind);
+	if (has_stage_without_task(json_object_get(record, "job")))
+		return call_fail(call, ZKQ_EINVAL, "its schedule %s is invalid; see 'zkq cron show %s'", name, name);
 
 	*definition = json_incref(json_object_get(record, kind));
 	json_t *task = *definition;
