@@ -8,10 +8,11 @@
 #include "config.h"
 
 #include <ctype.h>
-#include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/manifest.h"
+#include "base/return_pattern.h"
 #include "base/words.h"
 #include "codec/hash.h"
 #include "core/util/alloc.h"
@@ -67,30 +68,21 @@ awaits_impossible_failure(const struct submit_task *task)
 	return failures && impossible == failures;
 }
 
-static const char *
-skip_dot_slash(const char *path)
-{
-	while (has_prefix(path, "./"))
-		path += 2;
-	return path;
-}
-
 static bool
 is_returned(const struct task_spec *spec, const char *path)
 {
 	if (!spec->returns || has_prefix(path, "../") || strstr(path, "/../"))
 		return false;
-	for (const char *const *each = spec->returns; *each; each++) {
-		const char *pattern = skip_dot_slash(*each);
+	char *normal = path_normalize(path);
+	bool is_covered = false;
 
-		if (!*pattern || strcmp(pattern, ".") == 0)
-			return true;
-		if (strlen(pattern) * strlen(path) > MATCH_STEPS_MAX)
-			return true;
-		if (fnmatch(pattern, skip_dot_slash(path), FNM_PATHNAME | FNM_PERIOD | FNM_LEADING_DIR) == 0)
-			return true;
+	for (const char *const *pattern = spec->returns; *pattern && !is_covered; pattern++) {
+		const bool is_too_long = strlen(*pattern) * strlen(path) > MATCH_STEPS_MAX;
+
+		is_covered = is_too_long || return_pattern_covers(*pattern, normal);
 	}
-	return false;
+	free(normal);
+	return is_covered;
 }
 
 static bool
