@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * causes.c: groups and prints failures.
+ *
+ * A group keeps only its first few tasks and names, so the memory grows with the number of causes, not of failures.
  */
 #include "config.h"
 
@@ -8,6 +10,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/exit_codes.h"
 #include "base/words.h"
@@ -22,10 +25,12 @@
 static char *
 find_output_line(const json_t *task)
 {
+	const bool has_other_reason =
+	    get_string(task, "reason_code") && !has_string(task, "reason_code", "RetriesExhausted");
+	const bool has_exit_error = get_string(task, "error_line") && get_int(task, "exit", 0) != 0;
 	char *line = task_last_line(task);
 
-	if (!*line || !get_string(task, "error_line") || !get_int(task, "exit", 0) ||
-	    (get_string(task, "reason_code") && !has_string(task, "reason_code", "RetriesExhausted")))
+	if (!*line || !has_exit_error || has_other_reason)
 		return line;
 	free(line);
 	return xstrdup(get_string(task, "error_line"));
@@ -49,6 +54,24 @@ first_member(const json_t *group)
 	return get_element(group, "members", 0);
 }
 
+/* name may be NULL. */
+static void
+add_to_group(json_t *group, json_t *member, const char *name)
+{
+	json_t *members = ensure_array(group, "members");
+	json_t *names = ensure_object(group, "names");
+
+	add_int(group, "count", 1);
+	if (json_array_size(members) < NUMBERS_SHOWN)
+		json_array_append(members, member);
+	if (task_exit_code(member) != task_exit_code(first_member(group)))
+		put_bool(group, "mixed", true);
+
+	/* One name more than are printed shows that there are others. */
+	if (name && json_object_size(names) <= NUMBERS_SHOWN)
+		put_bool(names, name, true);
+}
+
 void
 causes_add(void *context, json_t *member)
 {
@@ -56,26 +79,22 @@ causes_add(void *context, json_t *member)
 
 	if (json_object_get(member, "error"))
 		return; /* the result was removed by retention */
+
 	const int code = task_exit_code(member);
 
 	causes->added++;
-	causes->code = !causes->code || causes->code == code ? code : EXIT_NO;
+	if (causes->code == 0)
+		causes->code = code;
+	else if (causes->code != code)
+		causes->code = EXIT_NO;
 	if (causes->wants && !causes->wants(member))
 		return;
+
+	const char *cause = get_string_or(member, "error_hash", get_string_or(member, "state", ""));
+	const char *name = causes->job_name ? causes->job_name : get_string(member, "name");
 	if (!causes->groups)
 		causes->groups = json_object();
-	const char *cause = get_string_or(member, "error_hash", get_string_or(member, "state", ""));
-	json_t *group = json_object_get(causes->groups, cause);
-	if (!group)
-		group = put_value(causes->groups, cause, json_pack("{s[] s{}}", "members", "names"));
-	else if (task_exit_code(first_member(group)) != code)
-		put_bool(group, "mixed", true);
-	add_int(group, "count", 1);
-	if (get_count(group, "count") <= NUMBERS_SHOWN)
-		json_array_append(json_object_get(group, "members"), member);
-	const char *name = causes->job_name ? causes->job_name : get_string(member, "name");
-	if (name && json_object_size(json_object_get(group, "names")) <= NUMBERS_SHOWN)
-		put_bool(json_object_get(group, "names"), name, true);
+	add_to_group(ensure_object(causes->groups, cause), member, name);
 	add_lost_worker(causes, member);
 }
 
@@ -85,7 +104,8 @@ causes_add_members(struct causes *causes, const json_t *job)
 	const char *id = get_string(job, "id");
 	const json_t *counts = json_object_get(json_object_get(job, "job"), "counts");
 	json_t *states = json_pack("[ssss]", "failed", "timeout", "lost", "expired");
-	json_t *request = json_pack("{s[s+] so}", "ids", id, "[*]", "states", states), *reply;
+	json_t *request = json_pack("{s[s+] so}", "ids", id, "[*]", "states", states);
+	json_t *reply;
 	int64_t expected = causes->added;
 
 	EACH_ITEM (state, states)
@@ -95,6 +115,7 @@ causes_add_members(struct causes *causes, const json_t *job)
 			causes->missing += expected - causes->added;
 		return;
 	}
+
 	cli_message("%s: cannot read all failures: %s", id, get_string(json_object_get(reply, "error"), "message"));
 	causes->code = EXIT_NO;
 }
@@ -123,19 +144,23 @@ list_members(const json_t *members, bool has_more, char list[LINE_SIZE])
 	EACH_ITEM (member, members) {
 		const char *name = get_member_name(member);
 		const size_t len = strcspn(name, "[");
+		const bool continues_stage = name[len] == '[' && strncmp(name, previous, len + 1) == 0;
 
-		if (name[len] && strncmp(name, previous, len + 1) == 0) {
-			list[strlen(list) - 1] = '\0';
+		if (continues_stage) {
+			list[strlen(list) - 1] = '\0'; /* reopens the brackets */
 			append_format(list, LINE_SIZE, ",", "%s", name + len + 1);
 		} else {
 			append_format(list, LINE_SIZE, ", ", "%s", name);
 		}
 		previous = name;
 	}
-	if (has_more && *list == '[')
+
+	if (has_more && *list == '[') {
 		list[strlen(list) - 1] = '\0';
-	if (has_more)
-		append_format(list, LINE_SIZE, ",", "%s", *list == '[' ? "...]" : " ...");
+		append_format(list, LINE_SIZE, ",", "...]");
+	} else if (has_more) {
+		append_format(list, LINE_SIZE, ", ", "...");
+	}
 }
 
 /* Prints a line such as "test[2] on node07 $ TEXT". */
@@ -144,26 +169,38 @@ print_member(const struct causes *causes, const json_t *member, const char *sepa
 {
 	const char *worker = get_string(member, "worker");
 
-	if (text)
-		causes->print("    %s%s%s%s%s", get_member_name(member), worker ? " on " : "", worker ? worker : "",
-		    separator, text);
+	if (!text)
+		return;
+	if (worker)
+		causes->print("    %s on %s%s%s", get_member_name(member), worker, separator, text);
+	else
+		causes->print("    %s%s%s", get_member_name(member), separator, text);
 }
 
 /* Prints the items of the members, or else the command of the first. Returns whether items were left out. */
 static bool
 print_group(const struct causes *causes, const json_t *group)
 {
-	const json_t *first = first_member(group), *members = json_object_get(group, "members");
+	const json_t *first = first_member(group);
+	const json_t *members = json_object_get(group, "members");
 	const int64_t count = get_count(group, "count");
-	char title[32], outcome[TASK_TEXT_SIZE] = "", grouped[NUMBER_SIZE], list[LINE_SIZE] = "";
+	char title[32];
+	char outcome[TASK_TEXT_SIZE] = "";
+	char grouped[NUMBER_SIZE];
+	char list[LINE_SIZE] = "";
 	char *line = find_output_line(first);
 	bool has_items = false;
 
 	list_members(members, count > NUMBERS_SHOWN, list);
 	if (!get_bool(group, "mixed"))
 		task_outcome(first, outcome);
-	causes->print("  %s %s%s%s%s: %s", number_grouped(count, grouped), task_state_title(first, title),
-	    *outcome ? " (" : "", outcome, *outcome ? ")" : "", list);
+	number_grouped(count, grouped);
+	task_state_title(first, title);
+	if (*outcome)
+		causes->print("  %s %s (%s): %s", grouped, title, outcome, list);
+	else
+		causes->print("  %s %s: %s", grouped, title, list);
+
 	EACH_ITEM (member, members) {
 		char *item = get_input_item(member);
 
@@ -171,6 +208,7 @@ print_group(const struct causes *causes, const json_t *group)
 		has_items |= item != NULL;
 		free(item);
 	}
+
 	if (!has_items)
 		print_member(causes, first, " $ ", get_string(first, "command"));
 	if (*line && has_items)
@@ -185,14 +223,18 @@ print_group(const struct causes *causes, const json_t *group)
 static void
 print_named_group(const struct causes *causes, const json_t *group)
 {
-	const json_t *first = first_member(group), *value;
-	char title[32], grouped[NUMBER_SIZE], list[LINE_SIZE] = "";
+	const json_t *first = first_member(group);
+	const json_t *value;
+	char title[32], grouped[NUMBER_SIZE];
+	char list[LINE_SIZE] = "";
 	const char *name;
 	int count = 0;
 
-	json_object_foreach (json_object_get(group, "names"), name, value)
-		append_format(list, sizeof list, "", "%s%s", *list ? ", " : ": ",
-		    ++count > NUMBERS_SHOWN ? "..." : name);
+	json_object_foreach (json_object_get(group, "names"), name, value) {
+		append_format(list, sizeof list, "", "%s%s", count ? ", " : ": ", count < NUMBERS_SHOWN ? name : "...");
+		count++;
+	}
+
 	causes->print("  %s %s%s", number_grouped(get_count(group, "count"), grouped), task_state_title(first, title),
 	    list);
 	if (get_string(first, "error_line"))
@@ -202,30 +244,35 @@ print_named_group(const struct causes *causes, const json_t *group)
 static int
 compare_groups(const void *a, const void *b)
 {
-	const json_t *left = *(json_t *const *)a, *right = *(json_t *const *)b;
-	const int64_t larger = get_count(right, "count") - get_count(left, "count");
+	const json_t *left = *(json_t *const *)a;
+	const json_t *right = *(json_t *const *)b;
 
-	return (int)(larger ? larger
-			    : get_int(first_member(left), "member", 0) - get_int(first_member(right), "member", 0));
+	if (get_count(left, "count") != get_count(right, "count"))
+		return (int)(get_count(right, "count") - get_count(left, "count"));
+	return (int)(get_count(first_member(left), "member") - get_count(first_member(right), "member"));
 }
 
 void
 causes_print(const struct causes *causes, const char *id)
 {
-	json_t *groups = causes->groups;
-	json_t **sorted = xcalloc(json_object_size(groups), sizeof *sorted), *group;
+	json_t **sorted = xcalloc(json_object_size(causes->groups), sizeof *sorted);
 	const char *cause;
-	size_t count = 0, shown = 0;
+	json_t *group;
+	size_t count = 0;
 	bool more_items = false;
 
-	json_object_foreach (groups, cause, group)
+	json_object_foreach (causes->groups, cause, group)
 		sorted[count++] = group;
 	qsort(sorted, count, sizeof *sorted, compare_groups);
-	while (shown < count && (shown < GROUPS_SHOWN || settings.verbose))
+
+	const size_t shown = settings.verbose ? count : MIN(count, GROUPS_SHOWN);
+	for (size_t i = 0; i < shown; i++) {
 		if (id)
-			more_items |= print_group(causes, sorted[shown++]);
+			more_items |= print_group(causes, sorted[i]);
 		else
-			print_named_group(causes, sorted[shown++]);
+			print_named_group(causes, sorted[i]);
+	}
+
 	if (shown < count && !id)
 		causes->print("  and %zu other errors; --verbose lists all", count - shown);
 	else if (shown < count)

@@ -34,6 +34,12 @@ static const struct {
 	{ "KEY", "admin.keys", "{}" },
 };
 
+static bool
+has_offers(void)
+{
+	return complete_offer(NULL, NULL) > 0;
+}
+
 static void
 on_named_item(void *context, json_t *item)
 {
@@ -45,6 +51,7 @@ offer_task(const char *prefix, const char *candidate, const char *description)
 {
 	if (complete_offer(candidate, description) < TASKS_OFFERED)
 		return;
+
 	/* Keep the shell from inserting a common prefix that the omitted tasks may not have. */
 	complete_offer(prefix, "more tasks match; type more characters");
 	_exit(EXIT_OK);
@@ -53,10 +60,13 @@ offer_task(const char *prefix, const char *candidate, const char *description)
 static void
 on_task_id(void *prefix, json_t *task)
 {
-	const char *id = get_string(task, "id"), *name = get_string(task, "name"), *state = get_string(task, "state");
+	const char *id = get_string(task, "id");
+	const char *name = get_string(task, "name");
+	const char *state = get_string(task, "state");
 
 	if (!id || !state)
 		return;
+
 	char *description = xasprintf("%s %s", state, name ? name : "");
 	const char *dot = strrchr(id, '.');
 
@@ -72,6 +82,7 @@ on_task_name(void *prefix, json_t *task)
 
 	if (!name)
 		return;
+
 	char *pattern = is_pattern ? ids_name_pattern(name) : xstrdup(name);
 
 	offer_task(prefix, pattern, NULL);
@@ -96,9 +107,11 @@ offer_task_ids(const struct command *command, const char *prefix)
 	json_t *request = new_task_request(command, prefix);
 
 	put_int(request, "count", TASKS_OFFERED);
-	if (cli_try("task.list", request, on_task_id, (void *)prefix, NULL) != ZKQ_OK || strchr(prefix, '.') ||
-	    complete_offer(NULL, NULL) > 0)
+	if (cli_try("task.list", request, on_task_id, (void *)prefix, NULL) != ZKQ_OK)
 		return;
+	if (strchr(prefix, '.') || has_offers())
+		return;
+
 	/* No id begins with the prefix, which may be the beginning of a token. */
 	request = new_task_request(command, "");
 	add_string(put_value(request, "ids", json_array()), prefix);
@@ -109,7 +122,8 @@ offer_task_ids(const struct command *command, const char *prefix)
 static bool
 offer_task_names(const struct command *command, const char *prefix, int max_examined)
 {
-	json_t *request = new_task_request(command, ""), *reply;
+	json_t *request = new_task_request(command, "");
+	json_t *reply;
 
 	put_format(request, "name", "%s*", prefix);
 	put_int(request, "max_examined", max_examined);
@@ -121,11 +135,13 @@ offer_task_names(const struct command *command, const char *prefix, int max_exam
 static json_t *
 resolve_operand(const char *operand)
 {
-	json_auto_t *words = json_array(), *request = cli_request("queue", choice.queue);
+	json_auto_t *words = json_array();
+	json_auto_t *request = cli_request("queue", choice.queue);
 
 	add_string(words, operand);
-	return json_incref(ids_resolve(words, NULL, false, request) == EXIT_OK ? json_object_get(request, "ids")
-									       : words);
+	if (ids_resolve(words, NULL, false, request) != EXIT_OK)
+		return json_incref(words);
+	return json_incref(json_object_get(request, "ids"));
 }
 
 /* Offers the stages of the job that an operand names, each after the text "before". */
@@ -138,8 +154,12 @@ offer_stages(const char *operand, const char *before)
 	json_auto_t *stages = ids_read_stages(job);
 
 	EACH_ITEM (stage, stages) {
-		char *word = get_string(stage, "name") ? xasprintf("%s%s", before, get_string(stage, "name")) : NULL;
+		const char *name = get_string(stage, "name");
 
+		if (!name)
+			continue;
+
+		char *word = xasprintf("%s%s", before, name);
 		complete_offer(word, "stage");
 		free(word);
 	}
@@ -148,12 +168,16 @@ offer_stages(const char *operand, const char *before)
 
 /* The prefix has the form JOB/STAGE[ and perhaps some digits. */
 static void
-on_member(void *prefix, json_t *task)
+on_member(void *context, json_t *task)
 {
+	const char *prefix = context;
+	const int job_len = (int)(strrchr(prefix, '/') - prefix);
 	const char *name = get_string(task, "member_name");
-	char *word =
-	    name ? xasprintf("%.*s/%s", (int)(strrchr(prefix, '/') - (char *)prefix), (char *)prefix, name) : NULL;
 
+	if (!name)
+		return;
+
+	char *word = xasprintf("%.*s/%s", job_len, prefix, name);
 	offer_task(prefix, word, get_string(task, "state"));
 	free(word);
 }
@@ -162,7 +186,8 @@ on_member(void *prefix, json_t *task)
 static void
 offer_members(const char *prefix)
 {
-	const char *slash = strrchr(prefix, '/'), *bracket = strchr(slash, '[');
+	const char *slash = strrchr(prefix, '/');
+	const char *bracket = strchr(slash, '[');
 	char *operand = xstrndup(prefix, (size_t)((bracket ? bracket : slash) - prefix));
 	char *before = xasprintf("%s/", operand);
 
@@ -178,16 +203,18 @@ offer_members(const char *prefix)
 static void
 offer_tasks(const struct command *command, const char *prefix)
 {
-	if (!is_pattern)
+	if (!is_pattern) {
 		complete_offer("last", "the last submission of this terminal");
-	/* Without a prefix, hundreds of random ids would bury the names. */
-	if (!is_pattern && strchr(prefix, '/'))
-		offer_members(prefix);
-	else if (!is_pattern && *prefix)
-		offer_task_ids(command, prefix);
+		/* Without a prefix, hundreds of random ids would bury the names. */
+		if (strchr(prefix, '/'))
+			offer_members(prefix);
+		else if (*prefix)
+			offer_task_ids(command, prefix);
+	}
+
+	const bool is_incomplete = offer_task_names(command, prefix, NAMES_SAMPLE);
 	/* The search of all tasks may last until the time limit, so it needs a prefix. */
-	if (offer_task_names(command, prefix, NAMES_SAMPLE) && *prefix &&
-	    (is_pattern || complete_offer(NULL, NULL) == 0))
+	if (is_incomplete && *prefix && (is_pattern || !has_offers()))
 		offer_task_names(command, prefix, 0);
 }
 
@@ -201,22 +228,27 @@ cli_complete(const struct command *command, const struct completion *completion)
 			complete_offer(command->columns[i].field, NULL);
 		return;
 	}
-	if (options_parse(completion->options, completion->context.count - 1, (char **)completion->context.items) < 0 ||
-	    cli_choose_transport() != EXIT_OK)
+
+	if (options_parse(completion->options, completion->context.count - 1, (char **)completion->context.items) < 0)
 		return;
+	if (cli_choose_transport() != EXIT_OK)
+		return;
+
 	is_pattern = strcmp(placeholder, "PATTERN") == 0;
 	if (is_pattern || strcmp(placeholder, "ID") == 0)
 		offer_tasks(command, completion->prefix);
 	if (strcmp(placeholder, "STAGE") == 0)
 		offer_stages(completion->operand ? completion->operand : "last", "");
+
 	for (size_t i = 0; i < sizeof lists / sizeof *lists; i++) {
 		if (strcmp(placeholder, lists[i].placeholder) != 0)
 			continue;
-		json_t *request = parse_json(lists[i].request, 0, NULL);
 
+		json_t *request = parse_json(lists[i].request, 0, NULL);
 		if (strcmp(placeholder, "SCHEDULE") == 0)
 			put_string(request, "queue", cron_queue ? cron_queue : choice.queue);
 		cli_try(lists[i].method, request, on_named_item, NULL, NULL);
 	}
+
 	cli_close();
 }

@@ -37,6 +37,7 @@ print_json_configuration(const struct credential *keys)
 		put_bytes(key, "name", name, (size_t)len);
 		put_string(key, "from", keys->from[i]);
 	}
+
 	cli_print_json(reply);
 }
 
@@ -54,6 +55,7 @@ cli_check_configuration(void)
 
 		return cli_report(reply);
 	}
+
 	zkq_close(handle);
 	credential_read(&keys, settings.auth_file, options_directories(), why, sizeof why);
 	if (settings.json) {

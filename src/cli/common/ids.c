@@ -1,11 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * ids.c: resolves "last" and names. The library accepts neither, because a program must not act on a guess.
+ *
+ * An operand is a word, which may be followed by members, as in "etl/load[3]". resolve_word() tries the word as a
+ * complete id, as "last", as the beginning of an id, and as a name. A name stands for its latest task, and an
+ * unfinished task counts as later than an ended one. Whatever suggests that another task may be meant is recorded as a
+ * doubt, and a command that changes tasks never proceeds on a doubt without the user's confirmation.
  */
 #include "config.h"
 
 #include "cli/common/ids.h"
 
+#include <assert.h>
 #include <fnmatch.h>
 #include <pwd.h>
 #include <stdlib.h>
@@ -33,18 +39,26 @@
 static const char *
 find_token(const char *word)
 {
-	const size_t len = strlen(word), queue_len = strspn(word, TOKEN_CHARACTERS "-");
+	const size_t len = strlen(word);
+	const size_t queue_len = strspn(word, TOKEN_CHARACTERS "-");
 
-	if (queue_len == 0 || word[queue_len] != '.' || len >= ZKQ_ID_SIZE)
-		return len >= PREFIX_MIN && len < ZKQ_ID_SIZE && strspn(word, TOKEN_CHARACTERS) == len ? word : NULL;
+	if (len >= ZKQ_ID_SIZE)
+		return NULL;
+	if (len >= PREFIX_MIN && strspn(word, TOKEN_CHARACTERS) == len)
+		return word;
+	if (queue_len == 0 || word[queue_len] != '.')
+		return NULL;
+
 	const char *segment = word + queue_len + 1;
 	const size_t digits = strspn(segment, "0123456789");
-
-	if (digits == 0 || segment[digits] != '.' || (segment[0] == '0' && digits > 1) ||
-	    strtoull(segment, NULL, 10) > UINT32_MAX)
+	const bool has_leading_zero = segment[0] == '0' && digits > 1;
+	if (digits == 0 || segment[digits] != '.' || has_leading_zero || strtoull(segment, NULL, 10) > UINT32_MAX)
 		return NULL;
+
 	const char *token = segment + digits + 1;
-	return *token && token[strspn(token, TOKEN_CHARACTERS "-")] == '\0' ? token : NULL;
+	if (!*token || strspn(token, TOKEN_CHARACTERS "-") != strlen(token))
+		return NULL;
+	return token;
 }
 
 static bool
@@ -87,15 +101,17 @@ ids_read_stages(const char *id)
 
 const char *ids_run_states, *ids_latest_states;
 
+/* The search for the task that one name stands for. */
 struct lookup {
-	const char *word, *states;
-	json_t *selector;
+	const char *word;
+	const char *states; /* see ids_resolve() */
+	json_t *selector;   /* the conditions for task.list that all searches share */
 	bool jobs_only;
 	bool by_run_time;               /* ended tasks are ordered by their scheduled times */
 	char date[sizeof "2026-12-24"]; /* only runs with this date match; "" = any */
 	int64_t scheduled_ms;           /* only runs for this time match; 0 = any */
 	const json_t *superseding;      /* searches ignore the earlier tasks of its series; may be NULL */
-	json_t *task;                   /* the best match so far */
+	json_t *task;                   /* a reference to the best match so far, or NULL */
 	const char *doubt;              /* why the word is ambiguous; NULL = it is not */
 	int code;                       /* after an error, further searches find nothing */
 };
@@ -110,11 +126,20 @@ struct matches {
 static bool
 is_superseded(const json_t *task, const json_t *latest)
 {
-	const char *keys = get_string(latest, "schedule") ? "queue schedule" : "queue schedule submitter";
-	json_auto_t *ours = copy_members(json_object(), task, keys),
-		    *theirs = copy_members(json_object(), latest, keys);
+	if (!latest)
+		return false;
 
-	return latest && json_equal(ours, theirs) && !has_string(task, "id", get_string(latest, "id"));
+	const char *keys = get_string(latest, "schedule") ? "queue schedule" : "queue schedule submitter";
+	json_auto_t *ours = copy_members(json_object(), task, keys);
+	json_auto_t *theirs = copy_members(json_object(), latest, keys);
+
+	return json_equal(ours, theirs) && !has_string(task, "id", get_string(latest, "id"));
+}
+
+static bool
+asks_for_time(const struct lookup *lookup)
+{
+	return lookup->date[0] || lookup->scheduled_ms;
 }
 
 static bool
@@ -139,6 +164,7 @@ is_later(const struct lookup *lookup, const json_t *task, const json_t *latest)
 		return get_time(task, "submitted") >= get_time(latest, "submitted");
 	if (!lookup->by_run_time || !task_has_ended(latest))
 		return false;
+
 	/* A try that never had its turn counts only if there is no other. */
 	if (was_withdrawn(task) != was_withdrawn(latest))
 		return was_withdrawn(latest);
@@ -151,10 +177,15 @@ on_match(void *context, json_t *task)
 	struct matches *matches = context;
 	const struct lookup *lookup = matches->lookup;
 
-	if (progress_show(task) || (lookup->jobs_only && !json_object_get(task, "job")) ||
-	    is_superseded(task, lookup->superseding) || !has_wanted_time(lookup, task))
+	if (progress_show(task))
 		return;
-	matches->count += !get_string(task, "retried_as");
+	if (lookup->jobs_only && !json_object_get(task, "job"))
+		return;
+	if (is_superseded(task, lookup->superseding) || !has_wanted_time(lookup, task))
+		return;
+
+	if (!get_string(task, "retried_as"))
+		matches->count++;
 	if (matches->latest && !is_later(lookup, task, matches->latest))
 		return;
 	json_decref(matches->latest);
@@ -174,6 +205,7 @@ search(struct lookup *lookup, json_t *conditions)
 	put_bool(request, "earlier_tries", true);
 	if (lookup->code != EXIT_OK)
 		return matches;
+
 	const int error = cli_try("task.list", json_incref(request), on_match, &matches, &reply);
 
 	progress_show(NULL);
@@ -203,11 +235,14 @@ prefer_latest_time(struct lookup *lookup)
 static void
 find_latest(struct lookup *lookup)
 {
-	const bool filters = lookup->jobs_only || lookup->date[0] || lookup->scheduled_ms;
+	/* The newest result is enough, unless on_match() may reject it. */
+	const bool filters = lookup->jobs_only || asks_for_time(lookup);
 
+	assert(!lookup->task);
 	lookup->task = search(lookup, json_pack("{ss}", "scope", "live")).latest;
 	if (!lookup->task)
 		lookup->task = search(lookup, json_pack("{ss si}", "scope", "all", "count", filters ? 0 : 1)).latest;
+
 	/* A retry is for the run that has just failed, whatever its date. */
 	if (get_string(lookup->task, "schedule") && task_has_ended(lookup->task) && !ids_latest_states)
 		prefer_latest_time(lookup);
@@ -225,6 +260,7 @@ prefer_job(struct lookup *lookup)
 {
 	json_auto_t *task = lookup->task;
 
+	lookup->task = NULL;
 	lookup->jobs_only = true;
 	find_latest(lookup);
 	if (lookup->task)
@@ -241,10 +277,12 @@ find_by_name(struct lookup *lookup)
 	put_string(lookup->selector, "name", pattern);
 	free(pattern);
 	find_latest(lookup);
+	if (lookup->task || lookup->code != EXIT_OK)
+		return;
+
 	/* The runs of a schedule have its name, unless it sets another one. */
-	if (lookup->task || lookup->code != EXIT_OK ||
-	    cli_try("schedule.list", json_pack("{ss si}", "name", lookup->word, "history", 0), NULL, NULL, NULL) !=
-		ZKQ_OK)
+	json_t *request = json_pack("{ss si}", "name", lookup->word, "history", 0);
+	if (cli_try("schedule.list", request, NULL, NULL, NULL) != ZKQ_OK)
 		return;
 	json_object_del(lookup->selector, "name");
 	put_string(lookup->selector, "schedule", lookup->word);
@@ -264,13 +302,15 @@ choose_time(struct lookup *lookup, const json_t *schedule, const char *when)
 		lookup->scheduled_ms = time.start_ms;
 		return EXIT_OK;
 	}
+
 	strcpy(lookup->date, time.date);
 	EACH_ITEM (row, json_object_get(schedule, "last")) {
 		const int64_t at_ms = get_time(row, "at");
 
+		if (at_ms < time.start_ms || at_ms >= time.end_ms || has_string(row, "trigger", "manual"))
+			continue;
 		/* In another zone, the time of a row may have had another date. */
-		if (at_ms < time.start_ms || at_ms >= time.end_ms || has_string(row, "trigger", "manual") ||
-		    at_ms <= get_time(schedule, "zone_changed"))
+		if (at_ms <= get_time(schedule, "zone_changed"))
 			continue;
 		if (lookup->scheduled_ms)
 			return cli_fail(EXIT_DATA, "Ambiguous", NULL, true,
@@ -286,21 +326,25 @@ static int
 find_by_time(struct lookup *lookup)
 {
 	const char *sign = strchr(lookup->word, '@');
-	json_t *request = copy_members(json_pack("{si}", "history", ALL_ROWS), lookup->selector, "queue"), *reply;
+	json_t *request = copy_members(json_pack("{si}", "history", ALL_ROWS), lookup->selector, "queue");
+	json_t *reply;
 
+	assert(sign);
 	put_format(request, "name", "%.*s", (int)(sign - lookup->word), lookup->word);
 	if (cli_try("schedule.list", request, NULL, NULL, &reply) != ZKQ_OK)
 		return EXIT_OK;
 	if (get_element(reply, "items", 1))
 		return cli_fail(EXIT_DATA, "Ambiguous", NULL, true,
 		    "%s: several queues have this schedule; add --queue", lookup->word);
+
 	json_auto_t *schedule = json_incref(get_element(reply, "items", 0));
 	const int code = choose_time(lookup, schedule, sign + 1);
 
 	if (code != EXIT_OK)
 		return code;
 	json_object_del(lookup->selector, "name");
-	put_string(copy_members(lookup->selector, schedule, "queue"), "schedule", get_string(schedule, "name"));
+	copy_members(lookup->selector, schedule, "queue");
+	put_string(lookup->selector, "schedule", get_string(schedule, "name"));
 	find_latest(lookup);
 	if (lookup->task || lookup->code != EXIT_OK)
 		return lookup->code;
@@ -309,38 +353,60 @@ find_by_time(struct lookup *lookup)
 	    lookup->word, get_string(schedule, "name"), get_string(schedule, "queue"));
 }
 
+/* has_filter: the command line selects states, which may be those of the members of a running job. */
+static bool
+is_suitable_run(const json_t *task, const json_t *states, bool has_filter)
+{
+	if (contains_string(states, get_string(task, "state")))
+		return true;
+	if (has_filter)
+		return json_object_get(task, "job") && has_any(task, "state", "running stopping");
+
+	/* A task that waits for a retry has output. */
+	return get_int(task, "attempt", 0) > 0;
+}
+
 /* If the name is that of a schedule, goes back to its latest run in ids_run_states, provided that there is one. */
 static void
 prefer_run(struct lookup *lookup, bool has_filter)
 {
-	json_auto_t *latest = lookup->task, *states = split_list(ids_run_states);
-	const char *state = get_string(latest, "state");
-	/* A task that waits for a retry has output, and the states may select members of a running job. */
-	const bool is_suitable = contains_string(states, state) ||
-	    (has_filter ? json_object_get(latest, "job") && has_any(latest, "state", "running stopping")
-			: get_int(latest, "attempt", 0) > 0);
+	json_auto_t *latest = lookup->task;
+	json_auto_t *states = split_list(ids_run_states);
 
 	lookup->task = NULL;
-	if (!is_suitable && get_string(latest, "schedule")) {
+	if (!is_suitable_run(latest, states, has_filter) && get_string(latest, "schedule")) {
 		json_object_set(lookup->selector, "states", states);
 		find_latest(lookup);
 	}
+
 	if (lookup->task)
 		lookup->doubt = "it is not the latest run";
 	else
 		lookup->task = json_incref(latest);
 }
 
+/* The earlier runs of a schedule, and the failures before a success, are not what the user means. */
+static bool
+supersedes_earlier(const struct lookup *lookup)
+{
+	const json_t *task = lookup->task;
+	const bool is_done = has_string(task, "state", "done");
+
+	if (!ids_latest_states)
+		return false;
+	if (is_done && asks_for_time(lookup))
+		return true;
+	return has_any(task, "state", ids_latest_states) && (is_done || get_string(task, "schedule"));
+}
+
 /* Prefers the latest task that the command applies to, and records if another one may be meant. */
 static void
 check_other_tasks(struct lookup *lookup)
 {
-	/* The earlier runs of a schedule, and the failures before a success, are not what the user means. */
-	if (ids_latest_states && has_any(lookup->task, "state", ids_latest_states) &&
-	    (get_string(lookup->task, "schedule") || has_string(lookup->task, "state", "done")))
+	assert(lookup->task && lookup->states);
+	if (supersedes_earlier(lookup))
 		lookup->superseding = lookup->task;
-	if (ids_latest_states && (lookup->date[0] || lookup->scheduled_ms) && has_string(lookup->task, "state", "done"))
-		lookup->superseding = lookup->task;
+
 	struct matches usable = search(lookup, json_pack("{so}", "states", split_list(lookup->states)));
 
 	lookup->superseding = NULL;
@@ -352,6 +418,7 @@ check_other_tasks(struct lookup *lookup)
 		json_decref(usable.latest);
 		return;
 	}
+
 	if (usable.count > 1)
 		lookup->doubt = "several tasks have this name";
 	else if (!has_string(usable.latest, "id", id) && !has_string(usable.latest, "retried_as", id))
@@ -367,9 +434,13 @@ check_other_users(struct lookup *lookup)
 	const struct passwd *user = getpwuid(geteuid());
 	const char *by = get_string(lookup->task, "submitter");
 
-	if (!user || !by || get_string(lookup->selector, "submitter") ||
-	    (strcspn(by, "@") == strlen(user->pw_name) && has_prefix(by, user->pw_name)))
+	if (!user || !by || get_string(lookup->selector, "submitter"))
 		return;
+
+	const bool is_own = strcspn(by, "@") == strlen(user->pw_name) && has_prefix(by, user->pw_name);
+	if (is_own)
+		return;
+
 	lookup->jobs_only = false;
 	json_auto_t *own =
 	    search(lookup, json_pack("{ss si ss}", "scope", "all", "count", 1, "submitter", user->pw_name)).latest;
@@ -382,7 +453,8 @@ check_other_users(struct lookup *lookup)
 static void
 print_choice(const struct lookup *lookup)
 {
-	const char *id = get_string(lookup->task, "id"), *state = get_string(lookup->task, "state");
+	const char *id = get_string(lookup->task, "id");
+	const char *state = get_string(lookup->task, "state");
 	char buffer[32];
 	const char *date = task_format_date(lookup->task, buffer);
 
@@ -398,7 +470,8 @@ print_choice(const struct lookup *lookup)
 static int
 confirm_name(const struct lookup *lookup)
 {
-	const char *id = get_string(lookup->task, "id"), *state = get_string(lookup->task, "state");
+	const char *id = get_string(lookup->task, "id");
+	const char *state = get_string(lookup->task, "state");
 	const char *by = get_string_or(lookup->task, "submitter",
 	    get_string(lookup->task, "schedule") ? "a schedule" : "an unknown user");
 
@@ -406,18 +479,20 @@ confirm_name(const struct lookup *lookup)
 		print_choice(lookup);
 		return EXIT_OK;
 	}
-	if (!isatty(STDIN_FILENO) || !isatty(STDERR_FILENO) || options_given("yes")) {
-		char *name =
-		    shell_quote(get_string_or(lookup->selector, "name", get_string(lookup->selector, "schedule")));
+
+	const bool can_ask = isatty(STDIN_FILENO) && isatty(STDERR_FILENO) && !options_given("yes");
+	if (!can_ask) {
+		const char *option = get_string(lookup->selector, "name") ? "name" : "schedule";
+		char *name = shell_quote(get_string(lookup->selector, option));
 		const int code = cli_fail(EXIT_DATA, "Ambiguous", NULL, true,
 		    "%s: ambiguous name: %s; give an id, such as %s (%s, by %s); "
 		    "to list them: zkq status --all --%s=%s",
-		    lookup->word, lookup->doubt, id, state, by,
-		    get_string(lookup->selector, "name") ? "name" : "schedule", name);
+		    lookup->word, lookup->doubt, id, state, by, option, name);
 
 		free(name);
 		return code;
 	}
+
 	cli_message("%s: %s", lookup->word, lookup->doubt);
 	if (cli_confirm("Use %s (%s, by %s)?", id, state, by))
 		return EXIT_OK;
@@ -457,6 +532,7 @@ is_name_with_slash(const struct lookup *lookup, const char *members)
 		is_stage |= has_string(stage, "name", strrchr(name, '/') + 1);
 	if (!is_stage && may_be_name(name))
 		find_by_name(&whole);
+
 	json_auto_t *task = whole.task;
 
 	free(name);
@@ -475,6 +551,7 @@ resolve_name(const char *word, const char *members, const char *states, const js
 		lookup.code = find_by_time(&lookup);
 	if (!lookup.task)
 		return lookup.code;
+
 	if (!json_object_get(lookup.task, "job") && *members)
 		prefer_job(&lookup);
 	if (*members == '/' && is_name_with_slash(&lookup, members)) {
@@ -482,8 +559,10 @@ resolve_name(const char *word, const char *members, const char *states, const js
 		json_object_del(known, word);
 		return lookup.code;
 	}
+
 	if (ids_run_states && *members != '[')
 		prefer_run(&lookup, json_object_get(request, "states") != NULL);
+
 	if (get_string(known, word))
 		lookup.doubt = "it is also the beginning of an id";
 	if (states)
@@ -529,10 +608,15 @@ resolve_word(const char *word, const char *members, const char *states, const js
 	if (strcmp(word, "last") == 0)
 		return resolve_last(known);
 	put_value(known, word, json_null());
-	const int code = token ? resolve_prefix(word, known) : EXIT_OK;
 
-	if (code != EXIT_OK || (get_string(known, word) && strlen(word) >= PREFIX_CERTAIN))
-		return code;
+	if (token) {
+		const int code = resolve_prefix(word, known);
+
+		if (code != EXIT_OK)
+			return code;
+		if (get_string(known, word) && strlen(word) >= PREFIX_CERTAIN)
+			return EXIT_OK;
+	}
 	return resolve_name(word, members, states, request, known);
 }
 
@@ -542,7 +626,11 @@ is_malformed(const char *word, bool inbox)
 {
 	if (is_inbox_name(word))
 		return !inbox;
-	return !find_token(word) && (!may_be_name(word) || strchr(word, '.') != strrchr(word, '.'));
+	if (find_token(word))
+		return false;
+
+	const bool has_several_dots = strchr(word, '.') != strrchr(word, '.');
+	return has_several_dots || !may_be_name(word);
 }
 
 static int
@@ -563,24 +651,31 @@ static int
 resolve_operand(const char *word, const char *states, const json_t *request, json_t *cache, json_t *ids)
 {
 	const char *const ends[] = { strrchr(word, '/'), strchr(word, '['), strchr(word, '\0') };
-	const size_t before = json_array_size(ids);
-	int code = EXIT_OK;
 
-	for (size_t i = 0; code == EXIT_OK && json_array_size(ids) == before; i++) {
-		if (!ends[i])
+	for (size_t i = 0; i < sizeof ends / sizeof *ends; i++) {
+		const char *members = ends[i];
+
+		if (!members)
 			continue;
-		char *stem = xstrndup(word, (size_t)(ends[i] - word));
-		json_t *known = ensure_object(cache, *ends[i] ? "jobs" : "tasks");
 
-		code = resolve_word(stem, ends[i], states, request, known);
-		char *id = xasprintf("%s%s", get_string_or(known, stem, stem), ends[i]);
+		/* Before members, a name prefers a job, so the same word can have two meanings. */
+		json_t *known = ensure_object(cache, *members ? "jobs" : "tasks");
+		char *stem = xstrndup(word, (size_t)(members - word));
+		const int code = resolve_word(stem, members, states, request, known);
+		/* The whole operand is tried last, and is passed on even if it matches nothing. */
+		const bool is_final = get_string(known, stem) || is_complete_id(stem) || !*members;
 
-		if (get_string(known, stem) || is_complete_id(stem) || !*ends[i])
+		if (is_final) {
+			char *id = xasprintf("%s%s", get_string_or(known, stem, stem), members);
+
 			add_string(ids, id);
-		free(id);
+			free(id);
+		}
 		free(stem);
+		if (is_final || code != EXIT_OK)
+			return code;
 	}
-	return code;
+	return EXIT_OK;
 }
 
 int
@@ -595,11 +690,15 @@ ids_resolve(json_t *words, const char *states, bool inbox, json_t *request)
 
 		if (code != EXIT_OK)
 			return code;
+
 		const char *id = json_string_value(json_array_get(ids, word_index));
 		char *stem = xstrndup(id, strcspn(id, "/["));
 
 		all_malformed &= is_malformed(stem, inbox);
 		free(stem);
 	}
-	return all_malformed ? reject_id(json_string_value(json_array_get(words, 0))) : EXIT_OK;
+
+	if (all_malformed)
+		return reject_id(json_string_value(json_array_get(words, 0)));
+	return EXIT_OK;
 }

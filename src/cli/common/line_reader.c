@@ -35,13 +35,17 @@ line_reader_next(struct line_input *input, int *code)
 			return line_error(input, code, "line is too long");
 		input->text[len++] = (char)c;
 	}
+
 	if (ferror(input->in)) {
 		*code = cli_fail_file(EXIT_IO, "read", input->name);
 		return -1;
 	}
+
 	if (c == EOF && len == 0)
 		return 0;
-	input->number += len == 0;
+
+	if (len == 0)
+		input->number++; /* the loop counts a line at its first character */
 	if (len && input->text[len - 1] == '\r')
 		len--;
 	input->text[len] = '\0';

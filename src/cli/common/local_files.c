@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/exit_codes.h"
+#include "base/members.h"
 #include "cli/common/local_inputs.h"
 #include "core/util/alloc.h"
 
@@ -22,7 +23,9 @@ const json_t *
 local_roots(void)
 {
 	if (!roots) {
-		roots = settings.trust_file ? json_pack("[s]", "/") : json_array();
+		roots = json_array();
+		if (settings.trust_file)
+			add_string(roots, "/");
 		confine_add_root(roots, ".");
 	}
 	return roots;
@@ -64,8 +67,11 @@ local_open(const char *path, int flags)
 		local_inputs_add(path);
 	if (path)
 		return confine_open(confined ? roots : NULL, path, flags);
-	errno = EXDEV;
-	return confined ? -1 : STDIN_FILENO;
+	if (confined) {
+		errno = EXDEV;
+		return -1;
+	}
+	return STDIN_FILENO;
 }
 
 FILE *
@@ -75,7 +81,9 @@ local_fopen(const char *path)
 
 	if (fd < 0)
 		return NULL;
-	return path ? xcheck(fdopen(fd, "r")) : stdin;
+	if (path)
+		return xcheck(fdopen(fd, "r"));
+	return stdin;
 }
 
 const char *

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * request.c: the common part of cancel, hold, retry and the other commands that change tasks.
+ *
+ * The method emits one item for each task. Once it has emitted any, an error no longer replaces the output, because the
+ * user must learn which tasks were changed.
  */
 #include "config.h"
 
@@ -55,7 +58,11 @@ request_result_text(const json_t *item)
 	const json_t *task = json_object_get(item, "task");
 
 	task_outcome(task, outcome);
-	snprintf(text, sizeof text, *outcome ? "%s (%s)" : "%s", task_state_title(task, title), outcome);
+	task_state_title(task, title);
+	if (*outcome)
+		snprintf(text, sizeof text, "%s (%s)", title, outcome);
+	else
+		snprintf(text, sizeof text, "%s", title);
 	return text;
 }
 
@@ -63,7 +70,8 @@ int
 request_report(const json_t *item)
 {
 	const json_t *error = json_object_get(item, "error");
-	const char *id = TASK_ID(item), *message = get_string(error, "message");
+	const char *id = TASK_ID(item);
+	const char *message = get_string(error, "message");
 	const char *warning = get_string(json_object_get(item, "warning"), "message");
 
 	if (request_has_error(item, "Unreachable") || request_has_error(item, "OutcomeUnknown")) {
@@ -76,6 +84,7 @@ request_report(const json_t *item)
 	} else if (!settings.json) {
 		cli_message("%s: %s", id, error ? message : warning);
 	}
+
 	if (error)
 		return cli_exit_code(error);
 	return get_bool(item, "pending") ? EXIT_TEMPORARY : EXIT_OK;
@@ -85,9 +94,16 @@ request_report(const json_t *item)
 static int
 severity(int code)
 {
-	if (code == EXIT_OK || code == EXIT_NO)
-		return code;
-	return code == EXIT_TEMPORARY ? 2 : 3;
+	switch (code) {
+	case EXIT_OK:
+		return 0;
+	case EXIT_NO:
+		return 1;
+	case EXIT_TEMPORARY:
+		return 2;
+	default:
+		return 3;
+	}
 }
 
 static void
@@ -95,6 +111,14 @@ merge_exit_code(int code)
 {
 	if (severity(code) > severity(state.code))
 		state.code = code;
+}
+
+/* The progress is needed only if the user does not see the items themselves. */
+static void
+show_progress(void)
+{
+	if (!settings.quiet && isatty(STDERR_FILENO) && !isatty(STDOUT_FILENO))
+		state.progress_shown = fprintf(stderr, "\r%d tasks processed", state.items) > 0;
 }
 
 static void
@@ -116,9 +140,14 @@ on_item(void *context, json_t *item)
 		clear_progress();
 	if (settings.json)
 		json_stream_add(&state.json, item);
-	merge_exit_code(command->report ? command->report(item) : request_report(item));
-	if (++state.items % PROGRESS_STEP == 0 && !settings.quiet && isatty(STDERR_FILENO) && !isatty(STDOUT_FILENO))
-		state.progress_shown = fprintf(stderr, "\r%d tasks processed", state.items) > 0;
+	if (command->report)
+		merge_exit_code(command->report(item));
+	else
+		merge_exit_code(request_report(item));
+
+	state.items++;
+	if (state.items % PROGRESS_STEP == 0)
+		show_progress();
 }
 
 /* ---- selecting in advance ---- */
@@ -134,14 +163,16 @@ on_candidate(void *context, json_t *task)
 	struct candidates *candidates = context;
 
 	add_string(candidates->ids, get_string(task, "id"));
-	candidates->running += !task_has_ended(task) && get_string(task, "worker");
+	if (!task_has_ended(task) && get_string(task, "worker"))
+		candidates->running++;
 }
 
 /* Replaces the conditions of the selector with the ids of the tasks that meet them now. */
 static int
 resolve_selector(const struct request_command *command, json_t *selector)
 {
-	json_t *request = json_copy(selector), *reply;
+	json_t *request = json_copy(selector);
+	json_t *reply;
 
 	json_object_clear(selector);
 	put_bool(selector, "literal_ids", true);
@@ -149,8 +180,11 @@ resolve_selector(const struct request_command *command, json_t *selector)
 	put_string(request, "scope", command->scope);
 	if (cli_try("task.select", request, on_candidate, &candidates, &reply) != ZKQ_OK)
 		return cli_report(reply);
+
 	const int count = (int)json_array_size(candidates.ids);
-	return count ? command->confirm(count, candidates.running) : EXIT_OK;
+	if (count == 0)
+		return EXIT_OK;
+	return command->confirm(count, candidates.running);
 }
 
 static int
@@ -158,12 +192,15 @@ add_selector(const struct request_command *command, char **operands, json_t *req
 {
 	if (!operands[0] && !selector_has_filter())
 		return selector_missing();
+
 	json_t *selector = json_object();
 	int code = selector_request(operands, selector);
 	if (code == EXIT_OK && !operands[0] && command->confirm)
 		code = resolve_selector(command, selector);
 	json_object_update_new(request, selector);
-	return code == EXIT_OK && command->complete ? command->complete(request) : code;
+	if (code == EXIT_OK && command->complete)
+		code = command->complete(request);
+	return code;
 }
 
 /* ---- the command ---- */
@@ -178,15 +215,22 @@ request_run(const struct request_command *command, char **operands, json_t *requ
 		json_decref(request);
 		return code;
 	}
+
 	cli_cancel_on_signal();
 	const int error = cli_try(command->method, request, on_item, (void *)command, &reply);
 	clear_progress();
-	if (error != ZKQ_OK && !state.items)
-		return cli_report(reply);
-	if (!state.items && (!command->may_be_empty || choice.name || choice.user || choice.worker || choice.error))
-		return cli_fail(EXIT_NO, "NotFound", NULL, true, "no task matches");
-	if (!state.items && !settings.quiet)
-		cli_message("no task matches");
+
+	if (state.items == 0) {
+		const bool may_be_mistyped = choice.name || choice.user || choice.worker || choice.error;
+
+		if (error != ZKQ_OK)
+			return cli_report(reply);
+		if (!command->may_be_empty || may_be_mistyped)
+			return cli_fail(EXIT_NO, "NotFound", NULL, true, "no task matches");
+		if (!settings.quiet)
+			cli_message("no task matches");
+	}
+
 	if (settings.json)
 		json_stream_print(&state.json, reply);
 	if (state.not_requested)
@@ -198,6 +242,9 @@ request_run(const struct request_command *command, char **operands, json_t *requ
 		cli_message("%s", get_string(json_object_get(reply, "error"), "message"));
 		state.code = cli_exit_code(json_object_get(reply, "error"));
 	}
+
 	/* EXIT_UNAVAILABLE promises that nothing was sent, so it must not be used once tasks have been accepted. */
-	return state.code == EXIT_UNAVAILABLE && cli_has_accepted() ? EXIT_TEMPORARY : state.code;
+	if (state.code == EXIT_UNAVAILABLE && cli_has_accepted())
+		return EXIT_TEMPORARY;
+	return state.code;
 }

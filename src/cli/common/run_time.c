@@ -46,23 +46,30 @@ start_of_day(int64_t wall_ms)
 }
 
 static const char *
-parse_local(const char *given, struct run_time *time)
+parse_local(const char *text, struct run_time *time)
 {
-	const char *text = has_prefix(given, "last ") ? given + strlen("last ") : given;
-	const char *clock = strchr(text, ':');
-	/* On a Tuesday, "last tuesday" is a week ago. */
-	const int64_t now_ms = text == given ? cli_wall() : start_of_day(cli_wall()) - 1;
+	int64_t now_ms = cli_wall();
 	int64_t wall_ms;
 	char local[32];
-	const char *why = timestamp_parse(text, false, now_ms, &wall_ms);
 
-	if (why || wall_ms <= 0)
-		return why ? why : "too early";
+	/* On a Tuesday, "last tuesday" is a week ago. */
+	if (has_prefix(text, "last ")) {
+		text += strlen("last ");
+		now_ms = start_of_day(now_ms) - 1;
+	}
+
+	const char *why = timestamp_parse(text, false, now_ms, &wall_ms);
+	if (why)
+		return why;
+	if (wall_ms <= 0)
+		return "too early";
+
 	*time = (struct run_time){ .start_ms = wall_ms, .end_ms = wall_ms + 1000 };
 	memcpy(time->date, timestamp_format(wall_ms, false, local), sizeof time->date - 1);
+	const char *clock = strchr(text, ':');
 	if (!clock && wall_ms == start_of_day(wall_ms)) {
 		time->is_day = true;
-		time->end_ms = start_of_day(wall_ms + DAY_MS * 3 / 2);
+		time->end_ms = start_of_day(wall_ms + DAY_MS * 3 / 2); /* not every day has 24 hours */
 	} else if (clock && !strpbrk(clock, "Z+-")) {
 		/* Without an offset, the time may occur twice, and mktime() returns either occurrence. */
 		time->start_ms = choose_occurrence(wall_ms, false);

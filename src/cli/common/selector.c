@@ -31,14 +31,18 @@ static int
 add_time(json_t *request, const char *option, const char *text)
 {
 	int64_t wall_ms = 0;
-	const char *problem =
-	    text && strcmp(text, "0") != 0 ? timestamp_parse(text, settings.utc, cli_wall(), &wall_ms) : NULL;
 
-	if (problem)
-		return cli_usage("option '--%s': '%s': %s", option, text, problem);
+	if (!text)
+		return EXIT_OK;
+	if (strcmp(text, "0") != 0) {
+		const char *problem = timestamp_parse(text, settings.utc, cli_wall(), &wall_ms);
+
+		if (problem)
+			return cli_usage("option '--%s': '%s': %s", option, text, problem);
+	}
+
 	/* A time before 1970 must not turn into "no bound". */
-	if (text)
-		put_time(request, option, wall_ms > 0 ? wall_ms : 1);
+	put_time(request, option, wall_ms > 0 ? wall_ms : 1);
 	return EXIT_OK;
 }
 
@@ -52,11 +56,13 @@ read_ids(json_t *ids)
 
 	if (feof(stdin))
 		return EXIT_OK; /* "-" was given twice */
+
 	while (code == EXIT_OK && line_reader_next(&line, &code) > 0) {
 		text[strcspn(text, " \t")] = '\0';
 		if (*text)
 			add_value(ids, json_string_nocheck(text));
 	}
+
 	/* The exit status of a pipeline would otherwise hide that the command before this one has failed. */
 	if (code == EXIT_OK && json_array_size(ids) == before)
 		return cli_fail(EXIT_NO, "NotFound", NULL, true,
@@ -68,24 +74,32 @@ static int
 add_ids(json_t *request, char **operands)
 {
 	json_auto_t *words = json_array();
-	int code = EXIT_OK;
 
-	for (; code == EXIT_OK && *operands; operands++)
-		if (strcmp(*operands, "-") == 0)
-			code = read_ids(words);
-		else
+	for (; *operands; operands++) {
+		if (strcmp(*operands, "-") == 0) {
+			const int code = read_ids(words);
+
+			if (code != EXIT_OK)
+				return code;
+		} else {
 			add_value(words, json_string_nocheck(*operands));
-	/* Commands that only show tasks also accept a task that is still in an inbox, and has no id yet. */
-	const bool inbox = cli_only_reads() && cli_error_exit_code(EXIT_NO) == EXIT_NO && !choice.no_inbox_names;
+		}
+	}
 
-	return code == EXIT_OK ? ids_resolve(words, cli_changed_states(), inbox, request) : code;
+	/* Commands that only show tasks also accept a task that is still in an inbox, and has no id yet. */
+	const bool exits_like_task = cli_error_exit_code(EXIT_NO) != EXIT_NO;
+	const bool inbox = cli_only_reads() && !exits_like_task && !choice.no_inbox_names;
+	return ids_resolve(words, cli_changed_states(), inbox, request);
 }
 
 /* --state may narrow --failed, but must not select tasks that have not failed. */
 static int
 check_failed_states(const json_t *states)
 {
-	for (size_t i = 0; choice.failed && i < json_array_size(states); i++) {
+	if (!choice.failed)
+		return EXIT_OK;
+
+	for (size_t i = 0; i < json_array_size(states); i++) {
 		const char *state = json_string_value(json_array_get(states, i));
 		char item[32];
 
@@ -109,12 +123,15 @@ selector_request(char **operands, json_t *request)
 		put_bool(request, "members", true);
 	if (choice.states)
 		put_value(request, "states", split_list(choice.states));
+
 	int code = check_failed_states(json_object_get(request, "states"));
 	if (code == EXIT_OK)
 		code = add_time(request, "since", choice.since);
 	if (code == EXIT_OK)
 		code = add_time(request, "until", choice.until);
-	return code == EXIT_OK && operands && operands[0] ? add_ids(request, operands) : code;
+	if (code == EXIT_OK && operands && operands[0])
+		code = add_ids(request, operands);
+	return code;
 }
 
 int
@@ -137,25 +154,41 @@ spool_item(void *context, json_t *item)
 	++*spool->count;
 }
 
+/* Passes every item to each, and returns its first nonzero result. */
+static int
+replay_items(struct spool *spool, int (*each)(const json_t *item))
+{
+	FILE *items = spill_rewind(&spool->spill);
+	int first_code = EXIT_OK;
+
+	for (int64_t i = 0; i < *spool->count; i++) {
+		json_auto_t *item = json_loadf(items, JSON_DISABLE_EOF_CHECK | JSON_ALLOW_NUL, NULL);
+		int code;
+
+		if (item)
+			code = each(item);
+		else
+			code = cli_fail_file(EXIT_IO, "read", "a temporary file");
+		if (first_code == EXIT_OK)
+			first_code = code;
+		if (!item)
+			break;
+	}
+	return first_code;
+}
+
 int
 selector_each(const char *method, json_t *request, int (*each)(const json_t *item), int64_t *count)
 {
 	struct spool spool = { .count = count };
+	int code = EXIT_OK;
 	json_t *reply;
 
 	*count = 0;
-	int code = cli_try(method, request, spool_item, &spool, &reply) == ZKQ_OK ? EXIT_OK : cli_report(reply);
-	FILE *items = code == EXIT_OK && *count ? spill_rewind(&spool.spill) : NULL;
-
-	for (int64_t i = 0; items && i < *count; i++) {
-		json_t *item = json_loadf(items, JSON_DISABLE_EOF_CHECK | JSON_ALLOW_NUL, NULL);
-		const int own_code = item ? each(item) : cli_fail_file(EXIT_IO, "read", "a temporary file");
-
-		code = code ? code : own_code;
-		if (!item)
-			break;
-		json_decref(item);
-	}
+	if (cli_try(method, request, spool_item, &spool, &reply) != ZKQ_OK)
+		code = cli_report(reply);
+	else if (*count > 0)
+		code = replay_items(&spool, each);
 	spill_free(&spool.spill);
 	return code;
 }

@@ -52,25 +52,28 @@ print_line(const char *format, ...)
 void
 print_value(const json_t *value)
 {
-	const char *key, *separator = "";
-	const json_t *member;
-	size_t index;
-
-	if (json_is_string(value))
+	if (json_is_string(value)) {
 		terminal_print(json_string_value(value));
-	else if (json_is_number(value))
+	} else if (json_is_number(value)) {
 		printf("%.15g", json_number_value(value));
-	else if (!json_is_array(value) && !json_is_object(value))
+	} else if (json_is_array(value)) {
+		EACH_ITEM (element, value) {
+			if (element_index > 0)
+				fputs(", ", stdout);
+			print_value(element);
+		}
+	} else if (json_is_object(value)) {
+		const char *separator = "";
+		const char *key;
+		const json_t *member;
+
+		json_object_foreach ((json_t *)value, key, member) {
+			printf("%s%s=", separator, key);
+			print_value(member);
+			separator = ", ";
+		}
+	} else {
 		json_dumpf(value, stdout, JSON_ENCODE_ANY);
-	json_array_foreach (value, index, member) {
-		fputs(index ? ", " : "", stdout);
-		print_value(member);
-	}
-	json_object_foreach ((json_t *)value, key, member) {
-		print_optional(separator, key);
-		putchar('=');
-		print_value(member);
-		separator = ", ";
 	}
 }
 
@@ -87,7 +90,8 @@ static void
 print_command(const json_t *argv)
 {
 	EACH_ITEM (word, argv) {
-		fputs(word_index ? " " : "", stdout);
+		if (word_index > 0)
+			putchar(' ');
 		if (json_is_string(word))
 			print_shell_word(json_string_value(word));
 		else
@@ -151,34 +155,48 @@ static const struct definition_row {
 	{ "Umask", "umask", "" },
 };
 
+static void
+print_field(const json_t *definition, const struct definition_row *row)
+{
+	json_t *stored = json_object_get(definition, row->key);
+	json_auto_t *value = NULL;
+
+	if (get_bool(definition, "expand_variables") && has_word(EXPANDED_FIELDS, row->key))
+		value = task_value_to_yaml(definition, stored);
+	else
+		value = json_incref(stored);
+	if (!value || json_is_null(value) || (json_is_object(value) && json_object_size(value) == 0))
+		return;
+
+	printf("%-*s", LABEL_WIDTH, row->label);
+	if (strcmp(row->key, "argv") == 0 && json_is_array(value))
+		print_command(value);
+	else
+		print_value(value);
+	puts(json_is_number(value) ? row->unit : "");
+}
+
+static void
+print_kept(const json_t *kept)
+{
+	const long long members = get_count(kept, "members");
+	char time[32];
+
+	print_labelled("Kept", "the results of %lld member%s", members, plural(members));
+	print_optional(" of stage ", get_string(kept, "stage"));
+	print_optional(" from an earlier definition; chosen by ", get_string_or(kept, "by", "a user"));
+	printf(", %s\n", cli_format_time(get_time(kept, "at"), time));
+}
+
 void
 task_print_definition(const json_t *definition)
 {
-	for (size_t i = 0; i < sizeof definition_rows / sizeof *definition_rows; i++) {
-		const struct definition_row *row = &definition_rows[i];
-		json_t *stored = json_object_get(definition, row->key);
-		const bool is_expanded =
-		    get_bool(definition, "expand_variables") && has_word(EXPANDED_FIELDS, row->key);
-		json_auto_t *value = is_expanded ? task_value_to_yaml(definition, stored) : json_incref(stored);
+	for (size_t i = 0; i < sizeof definition_rows / sizeof *definition_rows; i++)
+		print_field(definition, &definition_rows[i]);
 
-		if (!value || json_is_null(value) || (json_is_object(value) && json_object_size(value) == 0))
-			continue;
-		printf("%-*s", LABEL_WIDTH, row->label);
-		if (strcmp(row->key, "argv") == 0 && json_is_array(value))
-			print_command(value);
-		else
-			print_value(value);
-		puts(json_is_number(value) ? row->unit : "");
-	}
-	EACH_ITEM (kept, json_object_get(json_object_get(definition, "lineage"), "kept")) {
-		char time[32];
+	EACH_ITEM (kept, json_object_get(json_object_get(definition, "lineage"), "kept"))
+		print_kept(kept);
 
-		print_labelled("Kept", "the results of %lld member%s", get_count(kept, "members"),
-		    plural(get_count(kept, "members")));
-		print_optional(" of stage ", get_string(kept, "stage"));
-		print_optional(" from an earlier definition; chosen by ", get_string_or(kept, "by", "a user"));
-		printf(", %s\n", cli_format_time(get_time(kept, "at"), time));
-	}
 	json_auto_t *sent = files_list_sent(definition);
 	if (json_array_size(sent)) {
 		printf("%-*s", LABEL_WIDTH, "Sends");
@@ -243,7 +261,8 @@ print_hold(const json_t *hold, bool running)
 static void
 print_start_times(const json_t *task)
 {
-	const int64_t now_ms = cli_wall(), until_ms = get_time(task, "delayed_until");
+	const int64_t now_ms = cli_wall();
+	const int64_t until_ms = get_time(task, "delayed_until");
 	const int64_t deadline_ms = get_time(task, "start_by");
 	const bool delayed = has_string(task, "state", "delayed");
 	const bool waits = until_ms && (delayed || until_ms > now_ms);
@@ -282,6 +301,7 @@ task_print_conditions(const json_t *task)
 		print_labelled("Moves", "to %s", get_string(task, "to"));
 		puts(running ? ", when that worker has enough free capacity" : " and nowhere else");
 	}
+
 	print_start_times(task);
 	print_dependencies(get_string(task, "needs"), "these stages are done");
 	print_dependencies(get_string(task, "needs_any"), "these stages have ended");
@@ -295,8 +315,8 @@ task_print_conditions(const json_t *task)
 struct query {
 	void (*print)(const json_t *task, bool first);
 	struct json_stream json;
-	json_t
-	    *deferred; /* the tasks from the first job on; printing a job may call methods, which a callback cannot */
+	/* the tasks from the first job on; printing a job may call methods, which a callback cannot */
+	json_t *deferred;
 	int items, printed, code;
 };
 
@@ -304,7 +324,8 @@ static void
 print_task(struct query *query, const json_t *task)
 {
 	wrap_begin(LABEL_WIDTH);
-	query->print(task, query->printed++ == 0);
+	query->print(task, query->printed == 0);
+	query->printed++;
 	wrap_end();
 }
 
@@ -312,9 +333,11 @@ static void
 on_task(void *context, json_t *task)
 {
 	struct query *query = context;
-	const int code = json_object_get(task, "error") ? selector_report_item(task) : EXIT_OK;
+	int code = EXIT_OK;
 
 	query->items++;
+	if (json_object_get(task, "error"))
+		code = selector_report_item(task);
 	if (query->code == EXIT_OK)
 		query->code = code;
 	if (settings.json)
@@ -331,18 +354,26 @@ task_query(const char *method, json_t *request, char **operands, void (*print)(c
 	json_auto_t *deferred = json_array();
 	struct query query = { .print = print, .deferred = deferred };
 	json_t *reply;
-	const int code =
-	    operands[0] || selector_has_filter() ? selector_request(operands, request) : selector_missing();
+	int code;
 
+	if (operands[0] || selector_has_filter())
+		code = selector_request(operands, request);
+	else
+		code = selector_missing();
 	if (code != EXIT_OK) {
 		json_decref(request);
 		return code;
 	}
+
 	const int error = cli_try(method, request, on_task, &query, &reply);
-	json_stream_print(&query.json, settings.json && error == ZKQ_OK && query.items ? reply : NULL);
+	const bool prints_json = settings.json && error == ZKQ_OK && query.items > 0;
+	json_stream_print(&query.json, prints_json ? reply : NULL);
 	if (error != ZKQ_OK)
 		return cli_report(reply);
+	if (query.items == 0)
+		return cli_fail(EXIT_NO, "NotFound", NULL, true, "no task matches");
+
 	EACH_ITEM (task, deferred)
 		print_task(&query, task);
-	return query.items ? query.code : cli_fail(EXIT_NO, "NotFound", NULL, true, "no task matches");
+	return query.code;
 }

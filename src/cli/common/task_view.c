@@ -6,6 +6,7 @@
 
 #include "cli/common/task_view.h"
 
+#include <assert.h>
 #include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
@@ -65,7 +66,8 @@ is_in_state(const json_t *task, const char *states)
 const char *
 task_label_id(const json_t *task, char buffer[TASK_ID_SIZE])
 {
-	const char *job = get_string(task, "job_id"), *name = get_string(task, "member_name");
+	const char *job = get_string(task, "job_id");
+	const char *name = get_string(task, "member_name");
 
 	if (!job || !name)
 		return get_string(task, "id");
@@ -96,7 +98,8 @@ append_clause(char buffer[TASK_TEXT_SIZE], const char *prefix, const char *text)
 const char *
 task_member_counts(const json_t *task, char buffer[TASK_TEXT_SIZE])
 {
-	const json_t *job = json_object_get(task, "job"), *count;
+	const json_t *job = json_object_get(task, "job");
+	const json_t *count;
 	json_t *counts = json_object_get(job, "counts");
 	const long long kept = get_count(job, "kept");
 	const char *state;
@@ -106,6 +109,7 @@ task_member_counts(const json_t *task, char buffer[TASK_TEXT_SIZE])
 	if (counts)
 		snprintf(buffer, TASK_TEXT_SIZE, "%lld of %lld done", get_count(counts, "done") + kept,
 		    get_count(job, "size") + kept);
+
 	json_object_foreach (counts, state, count) {
 		snprintf(prefix, sizeof prefix, "%lld ", (long long)json_integer_value(count));
 		if (json_integer_value(count) > 0 && strcmp(state, "done") != 0)
@@ -126,7 +130,8 @@ task_format_reason(const char *sentence, const char *code, char buffer[TASK_TEXT
 const char *
 task_reason(const json_t *task, char buffer[TASK_TEXT_SIZE])
 {
-	const char *reason = get_string(task, "reason"), *code = get_string(task, "reason_code");
+	const char *reason = get_string(task, "reason");
+	const char *code = get_string(task, "reason_code");
 
 	/* The reason of a live task is its code. That of an ended task is a text, which a user may have written. */
 	if (reason && has_string(task, "reason_code", reason))
@@ -137,8 +142,10 @@ task_reason(const json_t *task, char buffer[TASK_TEXT_SIZE])
 const char *
 task_outcome(const json_t *task, char buffer[TASK_TEXT_SIZE])
 {
-	const int signal = (int)get_int(task, "signal", 0), code = (int)get_int(task, "exit", -1);
-	const char *reason = get_string(task, "reason"), *retried_as = get_string(task, "retried_as");
+	const int signal = (int)get_int(task, "signal", 0);
+	const int code = (int)get_int(task, "exit", -1);
+	const char *reason = get_string(task, "reason");
+	const char *retried_as = get_string(task, "retried_as");
 	char text[TASK_TEXT_SIZE];
 
 	buffer[0] = '\0';
@@ -168,16 +175,18 @@ task_must_explain(const json_t *task)
 {
 	const char *reason = get_string(task, "reason_code");
 
-	return reason ? !has_word("Cancelled MembersFailed TimeLimit", reason) : task_was_not_executed(task);
+	if (reason)
+		return !has_word("Cancelled MembersFailed TimeLimit", reason);
+	return task_was_not_executed(task);
 }
 
 const char *
 task_state_title(const json_t *task, char buffer[32])
 {
-	const char *state = get_string(task, "state");
+	const char *state = get_string_or(task, "state", "");
 	size_t i = 0;
 
-	for (; state && state[i] && i < 31; i++)
+	for (; state[i] && i < 31; i++)
 		buffer[i] = (char)toupper((unsigned char)state[i]);
 	buffer[i] = '\0';
 	return buffer;
@@ -187,10 +196,10 @@ int
 task_color(const json_t *task)
 {
 	if (is_in_state(task, "done"))
-		return 32;
+		return SGR_GREEN;
 	if (is_in_state(task, "running stopping"))
-		return 36;
-	return task_has_ended(task) ? 31 : 0;
+		return SGR_CYAN;
+	return task_has_ended(task) ? SGR_RED : SGR_NONE;
 }
 
 char *
@@ -201,10 +210,12 @@ task_last_line(const json_t *task)
 
 	while (end > 0 && (tail[end - 1] == '\n' || tail[end - 1] == '\r'))
 		end--;
+
 	size_t start = end;
 	while (start > 0 && tail[start - 1] != '\n')
 		start--;
-	const size_t size = (end - start) * 4 + 1;
+
+	const size_t size = (end - start) * 4 + 1; /* an escaped byte takes four characters */
 	char *line = xcalloc(size, 1);
 	if (end > start)
 		terminal_safe(tail + start, end - start, line, size);
@@ -216,7 +227,8 @@ task_last_line(const json_t *task)
 void
 task_print_line(const json_t *task)
 {
-	const char *name = get_string(task, "name"), *worker = get_string(task, "worker");
+	const char *name = get_string(task, "name");
+	const char *worker = get_string(task, "worker");
 	char state[32], outcome[TASK_TEXT_SIZE];
 	char *line = task_last_line(task);
 
@@ -228,6 +240,7 @@ task_print_line(const json_t *task)
 		fputs("  ", stdout);
 		terminal_print(outcome);
 	}
+
 	if (*task_member_counts(task, outcome))
 		printf("  %s", outcome);
 	if (task_has_ended(task) && get_string(task, "started"))
@@ -236,6 +249,7 @@ task_print_line(const json_t *task)
 		fputs(" on ", stdout);
 		terminal_print(worker);
 	}
+
 	if (*line)
 		printf("    \"%s\"", line);
 	putchar('\n');
@@ -251,7 +265,9 @@ cli_format_time(int64_t wall_ms, char buffer[32])
 const char *
 cli_format_age(int64_t wall_ms, char buffer[32])
 {
-	return wall_ms > 0 ? duration_age(cli_wall() - wall_ms, buffer) : "-";
+	if (wall_ms > 0)
+		return duration_age(cli_wall() - wall_ms, buffer);
+	return "-";
 }
 
 /* ---- table rows ---- */
@@ -278,12 +294,18 @@ describe_waiting(const json_t *task, const char *reason)
 
 	if (is_in_state(task, "delayed") && until_ms)
 		return xasprintf("%s for %s", reason, duration_age(until_ms - cli_wall(), left));
+
 	for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {
 		const char *ids = get_string(task, kinds[i]);
 
-		more |= ids && (first || strchr(ids, ','));
-		first = first ? first : ids;
+		if (!ids)
+			continue;
+		if (first || strchr(ids, ','))
+			more = true;
+		if (!first)
+			first = ids;
 	}
+
 	if (is_in_state(task, "blocked") && first)
 		return xasprintf("%s: %.*s%s", reason, (int)strcspn(first, ","), first, more ? " and more" : "");
 	return xstrdup(*reason ? reason : "-");
@@ -303,6 +325,7 @@ summarize_job(const json_t *task, const char *outcome)
 		append_clause(counts, "", "orphaned processes killed");
 	if (retried_as)
 		append_clause(counts, "retried as ", retried_as);
+
 	/* The stage comes first, because a narrow table cuts the text. */
 	if (stage && get_string(task, "error_line"))
 		return xasprintf("%s: %s; %s", stage, get_string(task, "error_line"), counts);
@@ -310,10 +333,25 @@ summarize_job(const json_t *task, const char *outcome)
 		return xasprintf("%s: %s", counts, get_string(task, "error_line"));
 	if (task_has_ended(task) || !*outcome)
 		return xstrdup(counts);
-	char *reason = describe_waiting(task, outcome), *summary = xasprintf("%s; %s", counts, reason);
+
+	char *reason = describe_waiting(task, outcome);
+	char *summary = xasprintf("%s; %s", counts, reason);
 
 	free(reason);
 	return summary;
+}
+
+/* Returns a new text such as "node07 (OUTCOME): MESSAGE". message may be NULL. */
+static char *
+describe_running(const char *worker, const char *outcome, const char *message)
+{
+	if (*outcome && message)
+		return xasprintf("%s (%s): %.*s", worker, outcome, quoted_length(message), message);
+	if (*outcome)
+		return xasprintf("%s (%s)", worker, outcome);
+	if (message)
+		return xasprintf("%s: %.*s", worker, quoted_length(message), message);
+	return xstrdup(worker);
 }
 
 /* The most informative column: the worker of a running task, the reason of a waiting one, the end of a failed one. */
@@ -328,6 +366,7 @@ summarize(const json_t *task, const char *outcome, const char *line, const char 
 		return xasprintf("%s (%s)", worker, outcome);
 	if (is_in_state(task, "done"))
 		return xstrdup(worker ? worker : outcome);
+
 	/*
 	 * Prefer the task's error line to its last line of output. If there was no output, the error line would only
 	 * repeat the outcome.
@@ -338,8 +377,7 @@ summarize(const json_t *task, const char *outcome, const char *line, const char 
 		return xasprintf("%s%s%.*s", outcome, *outcome && *line ? ": " : "", quoted_length(line), line);
 	if (!worker || is_in_state(task, "delayed blocked"))
 		return describe_waiting(task, outcome);
-	return xasprintf("%s%s%s%s%s%.*s", worker, *outcome ? " (" : "", outcome, *outcome ? ")" : "",
-	    message ? ": " : "", message ? quoted_length(message) : 0, message ? message : "");
+	return describe_running(worker, outcome, message);
 }
 
 static const char *
@@ -361,13 +399,26 @@ format_integer(const json_t *task, const char *key, char buffer[32])
 	return value >= 0 ? buffer : NULL;
 }
 
+static const char *
+format_try(const json_t *task, char buffer[32])
+{
+	const json_t *job = json_object_get(task, "job");
+
+	if (job)
+		return format_integer(job, "try", buffer);
+	return format_integer(task, "attempt", buffer);
+}
+
 /* Formats the CPU time and the peak memory. The totals of a job are lower bounds unless all members have a result. */
 static void
 format_usage(const json_t *task, char cpu[32], char memory[32])
 {
-	const json_t *job = json_object_get(task, "job"), *usage = job ? json_object_get(job, "totals") : task;
-	const char *bound = job && get_count(usage, "members") < get_count(job, "size") ? ">" : "";
-	const int64_t cpu_ms = get_ms(usage, "cpu_seconds", 0), bytes = get_count(usage, "max_rss_bytes");
+	const json_t *job = json_object_get(task, "job");
+	const json_t *usage = job ? json_object_get(job, "totals") : task;
+	const bool is_partial = job && get_count(usage, "members") < get_count(job, "size");
+	const char *bound = is_partial ? ">" : "";
+	const int64_t cpu_ms = get_ms(usage, "cpu_seconds", 0);
+	const int64_t bytes = get_count(usage, "max_rss_bytes");
 	char time[DURATION_SIZE], size[SIZE_TEXT];
 
 	*cpu = *memory = '\0';
@@ -390,11 +441,14 @@ char *
 task_name_with_date(const json_t *task, const char *unnamed)
 {
 	char buffer[32];
-	const char *name = get_string_or(task, "name", unnamed), *date = task_format_date(task, buffer);
+	const char *name = get_string_or(task, "name", unnamed);
+	const char *date = task_format_date(task, buffer);
 
 	if (!name)
 		return NULL;
-	return date ? xasprintf("%s for %s", name, date) : xstrdup(name);
+	if (date)
+		return xasprintf("%s for %s", name, date);
+	return xstrdup(name);
 }
 
 int64_t
@@ -407,14 +461,17 @@ task_wait_ms(const json_t *task)
 	/* A list omits the earlier attempts of a running task. */
 	if (!attempts && !task_has_ended(task) && get_count(task, "attempt") > 1)
 		return -1;
+
 	EACH_ITEM (attempt, attempts) {
 		if (get_time(attempt, "started") || has_string(attempt, "state", "lost")) {
 			started_ms = get_time(attempt, "started");
 			break;
 		}
 	}
+
 	if (!submitted_ms || !started_ms)
 		return -1;
+
 	/* The two times come from different clocks. */
 	return started_ms > submitted_ms ? started_ms - submitted_ms : 0;
 }
@@ -436,41 +493,46 @@ void
 task_format_cells(const json_t *task, task_cells_fn *use, void *context)
 {
 	const int64_t wait_ms = task_wait_ms(task);
-	const int64_t submitted_ms = get_time(task, "submitted"), ended_ms = get_time(task, "ended");
+	const int64_t submitted_ms = get_time(task, "submitted");
+	const int64_t ended_ms = get_time(task, "ended");
 	const int64_t started_ms = get_time(task, get_string(task, "started") ? "started" : "claimed");
-	char outcome[TASK_TEXT_SIZE], text[TASK_COLUMNS][32], cpu[32], memory[32];
+	char outcome[TASK_TEXT_SIZE];
+	char state[32], scheduled[32], try[32], age[32], run_time[32], cpu[32], memory[32], priority[32];
+	char submitted[32], started[32], ended[32], exit_code[32], signal[32], wait[32], day[32];
 	size_t len;
-	char *line = task_last_line(task), *message = get_bytes(task, "message", &len);
+	char *line = task_last_line(task);
+	char *message = get_bytes(task, "message", &len);
 	char *item = get_bytes(task, "item", &len);
 
 	task_outcome(task, outcome);
 	if (task_has_ended(task) && get_bool(task, "orphans_killed") &&
 	    !has_string(task, "reason_code", "OrphansKilled"))
 		append_clause(outcome, "", "orphaned processes killed");
+
 	char *summary = summarize(task, outcome, line, message);
 	format_usage(task, cpu, memory);
-	use(context,
-	    (const char *[TASK_COLUMNS]){
+
+	/* in the order of task_columns */
+	const char *cells[] = {
 		TASK_ID(task),
 		get_string(task, "name"),
 		get_string(task, "queue"),
-		task_state_title(task, text[0]),
-		task_format_date(task, text[10]),
-		json_object_get(task, "job") ? format_integer(json_object_get(task, "job"), "try", text[1])
-					     : format_integer(task, "attempt", text[1]),
-		cli_format_age(ended_ms ? ended_ms : submitted_ms, text[2]),
-		format_run_time(task, started_ms, text[3]),
+		task_state_title(task, state),
+		task_format_date(task, scheduled),
+		format_try(task, try),
+		cli_format_age(ended_ms ? ended_ms : submitted_ms, age),
+		format_run_time(task, started_ms, run_time),
 		*cpu ? cpu : NULL,
 		*memory ? memory : NULL,
 		summary,
 		get_string(task, "worker"),
 		*outcome ? outcome : NULL,
-		format_integer(task, "priority", text[4]),
-		cli_format_time(submitted_ms, text[5]),
-		cli_format_time(started_ms, text[6]),
-		cli_format_time(ended_ms, text[7]),
-		format_integer(task, "exit", text[8]),
-		format_integer(task, "signal", text[9]),
+		format_integer(task, "priority", priority),
+		cli_format_time(submitted_ms, submitted),
+		cli_format_time(started_ms, started),
+		cli_format_time(ended_ms, ended),
+		format_integer(task, "exit", exit_code),
+		format_integer(task, "signal", signal),
 		get_string(task, "fence"),
 		*line ? line : NULL,
 		message,
@@ -480,10 +542,13 @@ task_format_cells(const json_t *task, task_cells_fn *use, void *context)
 		get_string(task, "error_hash"),
 		get_string(task, "error_line"),
 		item,
-		wait_ms >= 0 ? duration_clock(wait_ms, text[11]) : NULL,
-		format_day(task, text[12]),
+		wait_ms >= 0 ? duration_clock(wait_ms, wait) : NULL,
+		format_day(task, day),
 		get_string(task, "id"),
-	    });
+	};
+	static_assert(sizeof cells / sizeof *cells == TASK_COLUMNS, "one cell for each column");
+	use(context, cells);
+
 	free(line);
 	free(message);
 	free(item);

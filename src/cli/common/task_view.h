@@ -14,6 +14,15 @@
 /* The totals of a larger job take more than a few seconds. */
 #define TOTALS_MAX 50000
 
+/* The ANSI color codes (SGR numbers) of states. */
+enum {
+	SGR_NONE = 0,
+	SGR_RED = 31,
+	SGR_GREEN = 32,
+	SGR_YELLOW = 33,
+	SGR_CYAN = 36,
+};
+
 extern const struct table_column task_columns[TASK_COLUMNS];
 
 /* Returns the id to display for a task or an item about one: "JOB[17]" for a member whose job is known. */
