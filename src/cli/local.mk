@@ -36,6 +36,7 @@ libcli_a_SOURCES = \
 	%D%/cron/apply.c %D%/cron/apply.h \
 	%D%/cron/cron.c %D%/cron/cron.h \
 	%D%/cron/crontab.c %D%/cron/crontab.h \
+	%D%/cron/differences.c %D%/cron/differences.h \
 	%D%/cron/export.c \
 	%D%/cron/import.c \
 	%D%/cron/list.c \

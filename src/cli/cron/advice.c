@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * advice.c: the consequences of changing or repeating a schedule. zkq never runs anything because of them.
+ *
+ * A proposed command runs exactly the times in question, with the variables and arguments that their tries had. The
+ * rows of a schedule (its member "last") begin with the newest, so they are read backwards to propose the oldest time
+ * first.
  */
 #include "config.h"
 
@@ -20,18 +24,24 @@
 static char *
 shorten_time(const json_t *schedule, const char *time)
 {
-	const size_t minutes_len = strlen("2026-12-24T02:30"), seconds_len = strlen("2026-12-24T02:30:00");
+	const size_t minutes_len = strlen("2026-12-24T02:30");
+	const size_t seconds_len = strlen("2026-12-24T02:30:00");
 
 	if (strlen(time) < seconds_len)
 		return xstrdup(time);
+
 	char *text = xstrndup(time, has_prefix(time + minutes_len, ":00") ? minutes_len : seconds_len);
 	struct run_time parsed;
 
-	if (!run_time_parse(text, get_string_or(schedule, "zone", "UTC"), &parsed) &&
-	    parsed.end_ms == parsed.start_ms + 1000)
+	const char *problem = run_time_parse(text, get_string_or(schedule, "zone", "UTC"), &parsed);
+	const bool is_unique = !problem && parsed.end_ms == parsed.start_ms + 1000;
+	if (is_unique)
 		return text;
 	free(text);
-	return xasprintf("%.*s%s", (int)seconds_len, time, time + seconds_len + strcspn(time + seconds_len, "Z+-"));
+
+	const char *fraction = time + seconds_len;
+	const char *offset = fraction + strcspn(fraction, "Z+-");
+	return xasprintf("%.*s%s", (int)seconds_len, time, offset);
 }
 
 static json_t *
@@ -44,12 +54,18 @@ make_command(const json_t *schedule)
 static void
 add_date(json_t *words, const json_t *schedule, const char *first, const char *last)
 {
-	char *start = shorten_time(schedule, first), *end = last ? shorten_time(schedule, last) : NULL;
+	char *start = shorten_time(schedule, first);
 
 	add_string(words, "--date");
-	add_value(words, end ? json_sprintf("%s..%s", start, end) : json_string(start));
+	if (last) {
+		char *end = shorten_time(schedule, last);
+
+		add_value(words, json_sprintf("%s..%s", start, end));
+		free(end);
+	} else {
+		add_value(words, json_string(start));
+	}
 	free(start);
-	free(end);
 }
 
 char *
@@ -67,18 +83,21 @@ on_try(void *tries, json_t *task)
 {
 	const json_t *lineage = json_object_get(json_object_get(task, "task"), "lineage");
 	json_t *try = copy_members(json_object(), task, "id date scheduled_time");
-	json_t *words = ensure_array(try, "extra"), *value;
+	json_t *words = ensure_array(try, "extra");
+	json_t *value;
 	const char *name;
 
 	put_value(tries, get_string_or(task, "id", ""), try);
 	if (get_bool(lineage, "ignore_follows"))
 		add_string(words, "--ignore-follows");
+
 	json_object_foreach (json_object_get(json_object_get(lineage, "corrections"), "env"), name, value) {
 		if (!json_is_string(value))
 			continue;
 		add_string(words, "-e");
 		add_value(words, json_sprintf("%s=%s", name, json_string_value(value)));
 	}
+
 	if (get_element(lineage, "args", 0)) {
 		add_string(words, "--");
 		json_array_extend(words, json_object_get(lineage, "args"));
@@ -98,6 +117,7 @@ flush_range(json_t *commands, const json_t *schedule, struct range *range, const
 {
 	if (!range->first)
 		return;
+
 	json_auto_t *words = make_command(schedule);
 
 	add_date(words, schedule, range->first, range->last);
@@ -136,9 +156,12 @@ add_manual_runs(json_t *commands, const json_t *schedule, json_t *tries)
 	for (size_t i = json_array_size(rows); i-- > 0;) {
 		const json_t *row = json_array_get(rows, i);
 		const char *id = get_string(row, "id");
-		const json_t *try = id ? json_object_get(tries, id) : NULL;
 
-		if (!try || !has_string(row, "trigger", "manual"))
+		if (!id || !has_string(row, "trigger", "manual"))
+			continue;
+
+		const json_t *try = json_object_get(tries, id);
+		if (!try)
 			continue;
 		add_manual_run(commands, schedule, id, json_object_get(try, "extra"));
 		json_object_del(tries, id);
@@ -149,7 +172,8 @@ add_manual_runs(json_t *commands, const json_t *schedule, json_t *tries)
 static json_t *
 take_tries(json_t *tries, const json_t *row)
 {
-	json_t *taken = json_array(), *try;
+	json_t *taken = json_array();
+	json_t *try;
 	const int64_t at_ms = get_time(row, "at");
 	const char *id;
 
@@ -157,6 +181,7 @@ take_tries(json_t *tries, const json_t *row)
 		if (has_prefix(get_string(row, "at"), get_string_or(try, "date", "")) &&
 		    get_time(try, "scheduled_time") == at_ms)
 			json_array_append(taken, try);
+
 	EACH_ITEM (item, taken)
 		json_object_del(tries, get_string(item, "id"));
 	return taken;
@@ -175,35 +200,45 @@ add_scheduled_runs(json_t *commands, const json_t *schedule, json_t *tries, cons
 
 		if (has_string(row, "trigger", "manual"))
 			continue;
+
 		json_auto_t *taken = take_tries(tries, row);
+		const json_t *first = json_array_get(taken, 0);
+		const bool is_alone = json_array_size(taken) == 1 && has_string(row, "id", get_string(first, "id"));
 
-		if (json_array_size(taken) == 0)
+		/* A backfill would leave out a time that has another unfinished try, so each try gets a command. */
+		if (!is_alone) {
 			flush_range(commands, schedule, &range, option);
-		EACH_ITEM (try, taken) {
-			json_t *extra = json_object_get(try, "extra");
-			/* A backfill would leave out a time that has another unfinished try. */
-			const bool is_alone =
-			    json_array_size(taken) == 1 && has_string(row, "id", get_string(try, "id"));
+			EACH_ITEM (try, taken) {
+				struct range single = { .first = at,
+					.extra = json_incref(json_object_get(try, "extra")) };
 
-			if (!is_alone || !json_equal(extra, range.extra))
-				flush_range(commands, schedule, &range, option);
-			if (!range.first)
-				range = (struct range){ .first = at, .extra = json_incref(extra) };
-			if (is_alone) {
-				range.last = at;
-				range.max_running = MAX(range.max_running, get_count(row, "max_running"));
+				flush_range(commands, schedule, &single, option);
 			}
-			if (!is_alone || get_bool(row, "before_gap"))
-				flush_range(commands, schedule, &range, option);
+			continue;
 		}
+
+		json_t *extra = json_object_get(first, "extra");
+		if (!json_equal(extra, range.extra))
+			flush_range(commands, schedule, &range, option);
+		if (!range.first)
+			range = (struct range){ .first = at, .extra = json_incref(extra) };
+		range.last = at;
+		range.max_running = MAX(range.max_running, get_count(row, "max_running"));
+
+		/* A range would also run the times that have no row. */
+		if (get_bool(row, "before_gap"))
+			flush_range(commands, schedule, &range, option);
 	}
+
 	flush_range(commands, schedule, &range, option);
 }
 
 json_t *
 advice_list_repeats(const json_t *schedule, const json_t *ids, const char *option)
 {
-	json_t *request = copy_members(json_object(), schedule, "name queue"), *commands = json_array(), *reply, *try;
+	json_t *request = copy_members(json_object(), schedule, "name queue");
+	json_t *commands = json_array();
+	json_t *reply, *try;
 	json_auto_t *tries = json_object();
 	const char *id;
 
@@ -216,6 +251,8 @@ advice_list_repeats(const json_t *schedule, const json_t *ids, const char *optio
 	add_scheduled_runs(commands, listed, tries, option);
 	if (settings.quiet || settings.json || !get_time(listed, "zone_changed"))
 		return commands;
+
+	/* The remaining tries have matched no row. */
 	json_object_foreach (tries, id, try)
 		if (get_string(try, "date"))
 			cli_message(
@@ -247,6 +284,7 @@ report_old_runs(const json_t *reply, bool dry_run)
 		    plural((int64_t)count));
 		return;
 	}
+
 	json_auto_t *commands = advice_list_repeats(reply, ids, "--replace");
 
 	cli_message("%s: %zu unfinished %s the old definition; %s", name, count,
@@ -258,15 +296,18 @@ report_old_runs(const json_t *reply, bool dry_run)
 static void
 report_lost_day(const json_t *reply, const json_t *day, bool dry_run)
 {
-	const char *name = get_string(reply, "name"), *date = get_string(day, "date");
+	const char *name = get_string(reply, "name");
+	const char *date = get_string(day, "date");
 	json_auto_t *words = make_command(reply);
 
 	if (dry_run) {
 		cli_message("%s: the new times would leave %s without a run", name, date);
 		return;
 	}
+
 	if (get_string(day, "scheduled_time"))
 		add_date(words, reply, get_string(day, "scheduled_time"), NULL);
+
 	char *command = join_command(words);
 
 	cli_message("%s: the new times leave %s without a run; to run it: %s", name, date, command);
@@ -286,6 +327,7 @@ advice_report_change(const json_t *reply, bool dry_run)
 		    "that time",
 		    get_string(reply, "name"), time, get_string(reply, "dropped_zone"),
 		    dry_run ? "would not be" : "are not");
+
 	EACH_ITEM (day, json_object_get(reply, "days_without_run"))
 		report_lost_day(reply, day, dry_run);
 	report_old_runs(reply, dry_run);
@@ -312,9 +354,12 @@ advice_report_moves(const char *queue, const json_t *names, bool dry_run)
 		return;
 	cli_try("schedule.list", json_pack("{ss si}", "queue", queue, "upcoming", 1), NULL, NULL, &reply);
 	EACH_ITEM (follower, json_object_get(reply, "items")) {
-		const char *name = get_string(follower, "name"), *followed = get_string(follower, "follows");
+		const char *name = get_string(follower, "name");
+		const char *followed = get_string(follower, "follows");
 
-		if (!followed || (!contains_string(names, followed) && !contains_string(names, name)))
+		if (!followed)
+			continue;
+		if (!contains_string(names, followed) && !contains_string(names, name))
 			continue;
 		if (!dry_run && cron_clock(get_string(follower, "next_needs"), needed))
 			cli_message("%s follows %s: its run for %s will need that of %s for %s", name, followed,

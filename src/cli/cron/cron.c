@@ -24,14 +24,17 @@ const char *cron_queue;
 static const char *
 check_overlap(const char *text)
 {
-	return text[0] && has_word(OVERLAP_KEYWORDS(KEYWORD_TEXT), text) ? NULL
-									 : "must be skip, allow, queue or replace";
+	if (text[0] && has_word(OVERLAP_KEYWORDS(KEYWORD_TEXT), text))
+		return NULL;
+	return "must be skip, allow, queue or replace";
 }
 
 static const char *
 check_catch_up(const char *text)
 {
-	return text[0] && has_word(CATCH_UP_KEYWORDS(KEYWORD_TEXT), text) ? NULL : "must be last, all or none";
+	if (text[0] && has_word(CATCH_UP_KEYWORDS(KEYWORD_TEXT), text))
+		return NULL;
+	return "must be last, all or none";
 }
 
 const struct option_row cron_options[] = {
@@ -94,40 +97,63 @@ find_duration(const struct stack *stack, const char *name)
 	return ms;
 }
 
+/* Sets "times" from --at or --every, if one of them is given. */
+static int
+add_times(const struct stack *stack, json_t *request)
+{
+	const struct layer *layer = stack_find(stack, LAYER_TIMES);
+	const char *at = layer_text(layer, "at");
+	const int64_t every_ms = find_duration(stack, "every");
+
+	if (at && every_ms)
+		return cli_usage("--at and --every cannot be combined; use one of them");
+
+	if (at) {
+		const char *mistake = times_find_mistake(at);
+
+		if (mistake)
+			return layer_fail(layer, "at", "%s", mistake);
+
+		char *translated = times_translate(at);
+		put_string(request, "times", translated);
+		free(translated);
+	} else if (every_ms) {
+		char interval[DURATION_SIZE];
+
+		if (every_ms % 1000)
+			return layer_fail(layer, "every", "must be a whole number of seconds");
+		put_format(request, "times", "@every %s", duration_exact(every_ms, interval));
+	}
+	return EXIT_OK;
+}
+
 int
 cron_add_options(const struct stack *stack, json_t *request)
 {
-	const struct layer *layer = stack_find(stack, LAYER_TIMES);
-	const char *times = layer_text(layer, "at"), *mistake = times ? times_find_mistake(times) : NULL;
-	const int64_t every_ms = find_duration(stack, "every"), start_within_ms = find_duration(stack, "start-within");
-	char interval[DURATION_SIZE];
+	const int64_t start_within_ms = find_duration(stack, "start-within");
+	const int code = add_times(stack, request);
 
-	if (every_ms && times)
-		return cli_usage("--at and --every cannot be combined; use one of them");
-	if (mistake)
-		return layer_fail(layer, "at", "%s", mistake);
-	if (every_ms % 1000)
-		return layer_fail(layer, "every", "must be a whole number of seconds");
-	if (every_ms)
-		put_format(request, "times", "@every %s", duration_exact(every_ms, interval));
-	char *translated = times ? times_translate(times) : NULL;
-	put_string(request, "times", translated);
+	if (code)
+		return code;
+
 	put_string(request, "zone", stack_text(stack, "tz"));
 	put_string(request, "overlap", stack_text(stack, "overlap"));
 	put_string(request, "catch_up", stack_text(stack, "catch-up"));
 	put_string(request, "follows", stack_text(stack, "follows"));
 	if (start_within_ms)
 		put_ms(request, "start_within_seconds", start_within_ms);
-	free(translated);
 	return EXIT_OK;
 }
 
 void
 cron_add_definition(const struct definition *definition, json_t *request)
 {
-	json_object_set(request, "task", definition->task);
-	json_object_set(request, "job", definition->job);
-	json_object_set(request, "options", definition->options);
+	if (definition->task)
+		json_object_set(request, "task", definition->task);
+	if (definition->job)
+		json_object_set(request, "job", definition->job);
+	if (definition->options)
+		json_object_set(request, "options", definition->options);
 }
 
 json_t *
@@ -155,21 +181,27 @@ cron_list_existing(json_t *schedules)
 	json_t *reply;
 	const int code = cli_call("schedule.list", json_pack("{ss si}", "queue", cron_queue, "history", 0), &reply);
 
-	EACH_ITEM (schedule, code ? NULL : json_object_get(reply, "items"))
+	if (code)
+		return code;
+
+	EACH_ITEM (schedule, json_object_get(reply, "items"))
 		if (!get_bool(schedule, "removed"))
 			json_object_set(schedules, get_string(schedule, "name"), schedule);
-	return code;
+	return 0;
 }
 
 int
 cron_find(const char *name, json_t **schedule)
 {
-	json_t *request = cron_request(name), *reply;
+	json_t *request = cron_request(name);
+	json_t *reply;
 
 	put_int(request, "history", 0);
 	const int error = cli_try("schedule.list", request, NULL, NULL, &reply);
 	*schedule = json_incref(get_element(reply, "items", 0));
-	return error == ZKQ_OK || error == ZKQ_ENOENT ? 0 : cli_report(reply);
+	if (error != ZKQ_OK && error != ZKQ_ENOENT)
+		return cli_report(reply);
+	return 0;
 }
 
 void
@@ -223,7 +255,9 @@ cron_clock(const char *time, char text[CRON_TEXT])
 {
 	struct tm tm = { 0 };
 
-	return time && strptime(time, "%Y-%m-%dT%H:%M:%S", &tm) ? format_clock(&tm, text) : NULL;
+	if (!time || !strptime(time, "%Y-%m-%dT%H:%M:%S", &tm))
+		return NULL;
+	return format_clock(&tm, text);
 }
 
 const char *
@@ -232,7 +266,10 @@ cron_clock_here(int64_t wall_ms, char text[CRON_TEXT])
 	const time_t seconds = (time_t)(wall_ms / 1000);
 	struct tm tm = { 0 };
 
-	(settings.utc ? gmtime_r : localtime_r)(&seconds, &tm);
+	if (settings.utc)
+		gmtime_r(&seconds, &tm);
+	else
+		localtime_r(&seconds, &tm);
 	return format_clock(&tm, text);
 }
 

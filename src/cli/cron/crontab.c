@@ -1,11 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * crontab.c: the crontab parser, with notes on where zkq behaves differently from cron.
+ *
+ * Each line is copied, and then cut up in place. crontab_keep() passes every allocated string to the table, so entries,
+ * variables and notes can point into them until crontab_free().
  */
 #include "config.h"
 
 #include "cli/cron/crontab.h"
 
+#include <assert.h>
 #include <ctype.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -21,6 +25,10 @@
 
 #define BLANK " \t"
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
+#define ADDRESS_SEPARATORS "," BLANK
+#define NAME_STEM_MAX (CRONTAB_NAME - 8) /* leaves room for the suffix that makes a name unique */
+#define TIME_FIELDS 5                    /* minute, hour, day, month and weekday */
+#define WEEKDAY_FIELD 4
 
 static char *
 crontab_keep(struct crontab *table, char *text)
@@ -73,12 +81,19 @@ trim_value(char *text)
 static char *
 parse_variable(char *line, char **value)
 {
-	const char quote = *line == '"' || *line == '\'' ? *line : '\0';
-	char *name = line + (quote != '\0'), *end = name;
+	char *name = line;
+	char *end, *equals;
 
-	while (*end && *end != '=' && (quote ? *end != quote : !strchr(BLANK, *end)))
-		end++;
-	char *equals = end + (quote && *end == quote);
+	if (*line == '"' || *line == '\'') {
+		const char quote = *name++;
+
+		end = name + strcspn(name, quote == '"' ? "=\"" : "='");
+		equals = *end == quote ? end + 1 : end;
+	} else {
+		end = name + strcspn(name, "=" BLANK);
+		equals = end;
+	}
+
 	equals += strspn(equals, BLANK);
 	if (end == name || *equals != '=')
 		return NULL;
@@ -118,13 +133,18 @@ static void
 set_recipients(struct crontab *table, const char *value)
 {
 	table->recipients.count = 0;
-	for (size_t len; *(value += strspn(value, ", \t")); value += len) {
-		len = strcspn(value, ", \t");
+	value += strspn(value, ADDRESS_SEPARATORS);
+	while (*value) {
+		const size_t len = strcspn(value, ADDRESS_SEPARATORS);
+
 		option_list_add(&table->recipients, crontab_keep(table, xasprintf("mailto:%.*s", (int)len, value)));
 		if (!memchr(value, '@', len))
 			add_note(table, "'%.*s' has no domain, so its mail may stay on any worker; use a full address",
 			    (int)len, value);
+		value += len;
+		value += strspn(value, ADDRESS_SEPARATORS);
 	}
+
 	if (table->recipients.count && !table->mail_reported)
 		add_note(table,
 		    "MAILTO becomes --notify: mail is sent when a run fails or is missed, and on recovery; "
@@ -132,12 +152,26 @@ set_recipients(struct crontab *table, const char *value)
 	table->mail_reported |= table->recipients.count > 0;
 }
 
+/* Adds "NAME=VALUE" to env, in the place of an earlier value if there is one. */
+static void
+store_variable(struct option_list *env, const char *item, size_t name_len)
+{
+	assert(item[name_len] == '=');
+	for (int i = 0; i < env->count; i++) {
+		if (strncmp(env->items[i], item, name_len + 1) == 0) {
+			env->items[i] = item;
+			return;
+		}
+	}
+
+	option_list_add(env, item);
+}
+
 static void
 set_variable(struct crontab *table, const char *name, const char *value)
 {
 	const size_t len = strlen(name);
 	const char *item = crontab_keep(table, xasprintf("%s=%s", name, value));
-	int at = 0;
 
 	value = item + len + 1;
 	if (strcmp(name, "LOGNAME") == 0)
@@ -164,12 +198,8 @@ set_variable(struct crontab *table, const char *name, const char *value)
 		table->shell = value;
 	if (strcmp(name, "HOME") == 0)
 		table->home = value;
-	while (at < table->env.count && strncmp(table->env.items[at], item, len + 1) != 0)
-		at++;
-	if (at < table->env.count)
-		table->env.items[at] = item;
-	else
-		option_list_add(&table->env, item);
+
+	store_variable(&table->env, item, len);
 }
 
 /* ---- names ---- */
@@ -180,8 +210,7 @@ copy_name_chars(const char *text, size_t len, char name[CRONTAB_NAME])
 {
 	size_t used = 0;
 
-	/* leave room for a numeric suffix */
-	for (size_t i = 0; i < len && text[i] != '.' && used < CRONTAB_NAME - 8; i++)
+	for (size_t i = 0; i < len && text[i] != '.' && used < NAME_STEM_MAX; i++)
 		if (isalnum((unsigned char)text[i]) || (used && strchr("-_", text[i])))
 			name[used++] = text[i];
 	name[used] = '\0';
@@ -205,7 +234,7 @@ parse_name_comment(struct crontab *table, char *text)
 	text += strspn(text, "#" BLANK);
 	trim_end(text);
 	const size_t len = strlen(text);
-	bool good = len > 0 && len < CRONTAB_NAME - 8 && isalnum((unsigned char)*text);
+	bool good = len > 0 && len < NAME_STEM_MAX && isalnum((unsigned char)*text);
 
 	for (size_t i = 0; i < len; i++)
 		good = good && (isalnum((unsigned char)text[i]) || strchr("-_", text[i]));
@@ -221,7 +250,8 @@ parse_name_comment(struct crontab *table, char *text)
 static char *
 keep_first_words(char *text, int count)
 {
-	char *to = text, *from = text;
+	char *to = text;
+	char *from = text;
 
 	for (int i = 0; i < count && *from; i++) {
 		const size_t len = strcspn(from, BLANK);
@@ -233,6 +263,7 @@ keep_first_words(char *text, int count)
 		from += len;
 		from += strspn(from, BLANK);
 	}
+
 	char *rest = *from ? from : NULL;
 	*to = '\0';
 	return rest;
@@ -245,7 +276,8 @@ keep_first_words(char *text, int count)
 static void
 split_input(struct crontab *table, char *command, struct crontab_entry *entry)
 {
-	char *to = command, *input = NULL;
+	char *to = command;
+	char *input = NULL;
 
 	for (const char *from = command; *from; from++) {
 		if (*from == '\\' && (from[1] == '%' || (from[1] == '\\' && !input)))
@@ -259,6 +291,7 @@ split_input(struct crontab *table, char *command, struct crontab_entry *entry)
 			input = to;
 		}
 	}
+
 	*to = '\0';
 	if (input && *input)
 		entry->input = crontab_keep(table, xasprintf("%s%s", input, to[-1] == '\n' ? "" : "\n"));
@@ -274,23 +307,33 @@ starts_with_sunday(const char *text)
 static const char *
 adapt_range(struct crontab *table, const char *range, int field)
 {
-	static const int sizes[] = { 60, 24, 31, 12, 8 };
-	const char *slash = strchr(range, '/'), *hyphen = strchr(range, '-');
-	long size = *range == '*' ? sizes[field] : 0;
+	static const int sizes[TIME_FIELDS] = { 60, 24, 31, 12, 8 }; /* both 0 and 7 are Sunday */
+	static const int lasts[TIME_FIELDS] = { 59, 23, 31, 12, 6 };
+	const char *slash = strchr(range, '/');
+	const char *hyphen = strchr(range, '-');
+	const bool is_numeric = isdigit((unsigned char)*range);
 
-	if (hyphen && isdigit((unsigned char)*range) && isdigit((unsigned char)hyphen[1]))
-		size = strtol(hyphen + 1, NULL, 10) % 100 - strtol(range, NULL, 10) % 100 + 1;
-	if (field == 4 && hyphen && !starts_with_sunday(range) && starts_with_sunday(hyphen + 1))
+	assert(field >= 0 && field < TIME_FIELDS);
+	if (field == WEEKDAY_FIELD && hyphen && !starts_with_sunday(range) && starts_with_sunday(hyphen + 1))
 		add_note(table, "'%s' is a range that ends on Sunday; under Debian's cron it matches no day", range);
-	if (slash && !hyphen && slash[1] && isdigit((unsigned char)*range) && !strchr(range, '~')) {
-		static const int lasts[] = { 59, 23, 31, 12, 6 };
-		const char *whole =
-		    crontab_keep(table, xasprintf("%.*s-%d%s", (int)(slash - range), range, lasts[field], slash));
+	if (!slash)
+		return range;
 
-		/* Some crons read "5/15" as "5-59/15". */
-		return adapt_range(table, whole, field);
+	/* Some crons read "5/15" as "5-59/15". */
+	const bool lacks_end = is_numeric && !hyphen && !strchr(range, '~');
+	if (lacks_end && slash[1]) {
+		char *whole = xasprintf("%.*s-%d%s", (int)(slash - range), range, lasts[field], slash);
+
+		return adapt_range(table, crontab_keep(table, whole), field);
 	}
-	if (!slash || size <= 0 || strtol(slash + 1, NULL, 10) <= size)
+
+	/* A step that exceeds the number of values in the range is reduced to that number. */
+	long size = 0;
+	if (*range == '*')
+		size = sizes[field];
+	else if (is_numeric && hyphen && isdigit((unsigned char)hyphen[1]))
+		size = strtol(hyphen + 1, NULL, 10) % 100 - strtol(range, NULL, 10) % 100 + 1;
+	if (size <= 0 || strtol(slash + 1, NULL, 10) <= size)
 		return range;
 	add_note(table, "'%s' matches only the first value of its range, as under cron; for an interval, use @every",
 	    range);
@@ -302,9 +345,10 @@ static const char *
 adapt_times(struct crontab *table, char *times)
 {
 	/* No element grows to more than twice its length. */
-	char *adapted = crontab_keep(table, xcalloc(2, strlen(times) + 1)), *to = adapted;
+	char *adapted = crontab_keep(table, xcalloc(2, strlen(times) + 1));
+	char *to = adapted;
 
-	for (int field = 0; field < 5;) {
+	for (int field = 0; field < TIME_FIELDS;) {
 		const size_t len = strcspn(times, ", ");
 		const char separator = times[len];
 
@@ -312,7 +356,8 @@ adapt_times(struct crontab *table, char *times)
 		to = stpcpy(to, adapt_range(table, times, field));
 		*to++ = separator;
 		times += len + 1;
-		field += separator != ',';
+		if (separator != ',')
+			field++;
 	}
 	return adapted;
 }
@@ -321,23 +366,28 @@ adapt_times(struct crontab *table, char *times)
 static bool
 check_field_count(struct crontab *table, const char *times, const char *rest)
 {
-	const size_t len = strcspn(rest, BLANK);
-	const bool is_field = *times != '@' && times_is_time_field(rest, len);
-
-	if (is_field)
+	if (*times != '@' && times_is_time_field(rest, strcspn(rest, BLANK))) {
 		add_note(table, "more than five time fields; seconds and years are not supported");
-	else if (*rest == '*')
+		return false;
+	}
+
+	if (*rest == '*') {
 		add_note(table, "a command cannot begin with '*'");
-	return !is_field && *rest != '*';
+		return false;
+	}
+	return true;
 }
 
 /* Skips the flags of the BSD crons: -n (mail only on failure), -q (no logging) and -s (no overlap). */
 static char *
 skip_flags(struct crontab *table, char *command)
 {
-	size_t len;
+	while (*command == '-') {
+		const size_t len = strcspn(command, BLANK);
+		const bool is_flag = len > 1 && strspn(command + 1, "nqs") == len - 1;
 
-	while (*command == '-' && (len = strcspn(command, BLANK)) > 1 && strspn(command + 1, "nqs") == len - 1) {
+		if (!is_flag)
+			break;
 		add_note(table, "the flag '%.*s' of BSD's cron is ignored", (int)len, command);
 		command += skip_word(command) - command;
 	}
@@ -359,23 +409,31 @@ adapt_background(struct crontab *table, char *command, struct crontab_entry *ent
 		    "a daemon that this line starts is killed when the task ends; run it in the foreground");
 }
 
+static int
+count_time_words(const char *line)
+{
+	if (has_prefix(line, "@every ") || has_prefix(line, "@every\t"))
+		return 2;
+	return *line == '@' ? 1 : TIME_FIELDS;
+}
+
 static enum crontab_kind
 parse_entry(struct crontab *table, char *line, struct crontab_entry *entry)
 {
-	const bool every = has_prefix(line, "@every") && line[6] && strchr(BLANK, line[6]);
-	const int time_fields = *line == '@' ? 1 : 5;
-	char *command = keep_first_words(line, every ? 2 : time_fields);
+	char *command = keep_first_words(line, count_time_words(line));
 
 	if (strcmp(line, "@reboot") == 0) {
 		add_note(table, "@reboot is not a time; leave this job to cron or systemd on that machine");
 		return CRONTAB_INVALID;
 	}
+
 	if (command && !check_field_count(table, line, command))
 		return CRONTAB_INVALID;
 	if (command && table->system) {
 		entry->user = command;
 		command = keep_first_words(command, 1);
 	}
+
 	if (command)
 		command = skip_flags(table, command);
 	if (!command || !*command || *command == '-') {
@@ -383,7 +441,11 @@ parse_entry(struct crontab *table, char *line, struct crontab_entry *entry)
 		add_note(table, "expected the time fields%s and a command", table->system ? ", a user" : "");
 		return CRONTAB_INVALID;
 	}
-	entry->times = *line == '@' ? line : adapt_times(table, line);
+
+	if (*line == '@')
+		entry->times = line;
+	else
+		entry->times = adapt_times(table, line);
 	entry->command = command;
 	split_input(table, command, entry);
 	adapt_background(table, command, entry);
@@ -400,11 +462,13 @@ crontab_parse_line(struct crontab *table, const char *text, struct crontab_entry
 	table->notes.count = 0;
 	if (has_prefix(text, BYTE_ORDER_MARK))
 		text += strlen(BYTE_ORDER_MARK);
+
 	char *line = crontab_keep(table, xstrdup(text + strspn(text, BLANK)));
 	if (*line == '#' || !*line) {
 		parse_name_comment(table, line);
 		return CRONTAB_NOTHING;
 	}
+
 	*entry = (struct crontab_entry){ .named = *table->above };
 	snprintf(entry->name, sizeof entry->name, "%s", table->above);
 	*table->above = '\0';
@@ -418,6 +482,7 @@ crontab_parse_line(struct crontab *table, const char *text, struct crontab_entry
 		    name);
 		return CRONTAB_INVALID;
 	}
+
 	set_variable(table, name, value);
 	return CRONTAB_NOTHING;
 }

@@ -1,9 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * zkq cron export: writes the schedules of a queue as YAML, and their files into a directory beside it.
+ *
+ * Nothing is written until every target is known to be unused, or --force is given. A written export succeeds only if
+ * applying it would change nothing.
  */
 #include "config.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -53,6 +57,7 @@ check_directory(json_t *mapping, const char *stage, const json_t *files, void *s
 		return cli_usage("the schedule %s has files, which cannot be printed; name a file to write, as in "
 				 "zkq cron export schedules.yaml",
 		    (char *)schedule);
+
 	char *target = xasprintf("%s" FILES_DIRECTORY "/%s", directory, (char *)schedule);
 	const int code = check_unused(target);
 	free(target);
@@ -68,10 +73,13 @@ write_stdin(json_t *mapping, const json_t *input, int directory_fd)
 	const int fd = openat(directory_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666);
 	if (fd < 0)
 		return cli_fail_file(EXIT_IO, "create", name);
+
 	FILE *out = xcheck(fdopen(fd, "w"));
 	const int code = files_download_input(cron_queue, input, out);
 	put_string(mapping, "stdin", name);
-	return fclose(out) != 0 && code == 0 ? cli_fail_file(EXIT_IO, "write", name) : code;
+	if (fclose(out) != 0 && code == 0)
+		return cli_fail_file(EXIT_IO, "write", name);
+	return code;
 }
 
 /* Each schedule has its own directory, because two of them may store different versions of one script. */
@@ -79,9 +87,15 @@ static int
 write_files(json_t *mapping, const char *stage, const json_t *files, void *schedule)
 {
 	json_auto_t *names = json_array();
-	char *target =
-	    xasprintf(FILES_DIRECTORY "/%s%s%s", (char *)schedule, stage ? "/stage-" : "", stage ? stage : "");
-	int fd, code = files_open_directory(directory, target, &fd);
+	char *target;
+	int fd;
+
+	if (stage)
+		target = xasprintf(FILES_DIRECTORY "/%s/stage-%s", (char *)schedule, stage);
+	else
+		target = xasprintf(FILES_DIRECTORY "/%s", (char *)schedule);
+
+	int code = files_open_directory(directory, target, &fd);
 
 	if (code == 0)
 		code = files_extract(cron_queue, files, fd, target, names);
@@ -89,6 +103,7 @@ write_files(json_t *mapping, const char *stage, const json_t *files, void *sched
 		incomplete = true;
 		code = 0;
 	}
+
 	put_string(mapping, "local-dir", stage ? basename(target) : target);
 	describe_sent(mapping, names);
 	EACH_ITEM (input, json_object_get(files, "inputs"))
@@ -119,9 +134,11 @@ names_directives(void *local, const char *word, enum directive_role role)
 static void
 put_directives(json_t *mapping, const char *parent)
 {
-	const char *program = json_string_value(get_element(mapping, "command", 0)), *label;
+	const char *program = json_string_value(get_element(mapping, "command", 0));
+	const char *label;
 	char *local = xasprintf("%s/%s", parent, get_string_or(mapping, "local-dir", "."));
-	json_t *stages = json_object_get(mapping, "stages"), *stage;
+	json_t *stages = json_object_get(mapping, "stages");
+	json_t *stage;
 
 	if (program && has_prefix(program, "./")) {
 		char *script = xasprintf("%s/%s", local, program);
@@ -139,8 +156,11 @@ put_directives(json_t *mapping, const char *parent)
 			put_bool(mapping, "ignore-directives", true);
 		free(name);
 	}
+
+	/* Named stages are a mapping, and unnamed ones an array. */
 	json_object_foreach (stages, label, stage)
 		put_directives(stage, local);
+
 	EACH_ITEM (item, stages)
 		put_directives(item, local);
 	free(local);
@@ -155,9 +175,12 @@ write_document(const char *text)
 	if (fd < 0)
 		return cli_fail(EXIT_IO, "IO", NULL, true, "cannot create %s: %s", path,
 		    errno == ELOOP ? "it is a symbolic link; name its target, or add --trust-file" : strerror(errno));
+
 	FILE *out = xcheck(fdopen(fd, "w"));
 	const bool written = fputs(text, out) >= 0;
-	return fclose(out) == 0 && written ? 0 : cli_fail_file(EXIT_IO, "write", path);
+	if (fclose(out) != 0 || !written)
+		return cli_fail_file(EXIT_IO, "write", path);
+	return 0;
 }
 
 /* Makes sure that applying the export would change nothing. */
@@ -171,49 +194,104 @@ verify_export(void)
 		    "%s is incomplete, and applying it would remove files from the schedules; if you trust them, "
 		    "repeat the export with --force --trust-file",
 		    path);
+
 	const int code = apply_plan(path, true, plan);
-	EACH_ITEM (step, code ? NULL : plan)
+	if (code)
+		return code;
+
+	EACH_ITEM (step, plan)
 		if (!has_string(step, "change", "unchanged"))
 			return cli_fail(EXIT_NO, "Invalid", NULL, true,
 			    "the export of %s differs from the cluster; its directory may have older files; see "
 			    "'zkq cron apply --dry-run %s'",
 			    get_string(step, "name"), path);
+	return 0;
+}
+
+/* Adds the mapping of each existing schedule to schedules, and checks that its files have a place. Writes nothing. */
+static int
+describe_schedules(json_t *existing, json_t *schedules)
+{
+	const char *name;
+	json_t *item;
+
+	json_object_foreach (existing, name, item) {
+		if (get_string(item, "invalid_reason"))
+			return cli_fail(EXIT_DATA, "Invalid", NULL, true,
+			    "%s: invalid schedule (%s); replace or remove it first", name,
+			    get_string(item, "invalid_reason"));
+
+		const json_t *mapping = put_value(schedules, name, describe_listed_schedule(item));
+		json_auto_t *copy = json_deep_copy(mapping); /* visiting the files removes them */
+		const int code = describe_each_files(copy, check_directory, (char *)name);
+		if (code)
+			return code;
+	}
+	return 0;
+}
+
+/* Writes the files of all schedules, and makes their mappings refer to them. */
+static int
+write_all_files(json_t *schedules)
+{
+	const char *name;
+	json_t *mapping;
+
+	assert(directory);
+	if (access(directory, F_OK) != 0 && mkdir(directory, 0777) != 0)
+		return cli_fail_file(EXIT_IO, "create", directory);
+
+	/* The commands of the schedules name the scripts that are read. */
+	local_permit(directory);
+	local_confine();
+
+	json_object_foreach (schedules, name, mapping) {
+		const int code = describe_each_files(mapping, write_files, (char *)name);
+
+		if (code)
+			return code;
+		put_directives(mapping, directory);
+	}
+	return 0;
+}
+
+static int
+export_to_file(json_t *existing)
+{
+	json_auto_t *root = cli_request("queue", cron_queue);
+	json_t *schedules = ensure_object(root, "schedules");
+	int code = check_unused(path);
+
+	if (code == 0)
+		code = describe_schedules(existing, schedules);
+	if (code == 0)
+		code = write_all_files(schedules);
+	if (code)
+		return code;
+
+	char *text = format_yaml(root);
+	code = write_document(text);
+	if (code == 0)
+		code = verify_export();
+	if (code == 0 && settings.json)
+		cron_print_yaml(text);
+	free(text);
 	return code;
 }
 
 static int
-export_schedules(json_t *existing)
+export_to_stdout(json_t *existing)
 {
 	json_auto_t *root = cli_request("queue", cron_queue);
-	json_t *schedules = ensure_object(root, "schedules"), *value;
-	int code = path ? check_unused(path) : 0;
-	const char *name;
+	const int code = describe_schedules(existing, ensure_object(root, "schedules"));
 
-	json_object_foreach (code ? NULL : existing, name, value) {
-		if (get_string(value, "invalid_reason"))
-			return cli_fail(EXIT_DATA, "Invalid", NULL, true,
-			    "%s: invalid schedule (%s); replace or remove it first", name,
-			    get_string(value, "invalid_reason"));
-		json_auto_t *probe = json_deep_copy(put_value(schedules, name, describe_listed_schedule(value)));
-		if ((code = describe_each_files(probe, check_directory, (char *)name)))
-			return code;
-	}
-	if (code == 0 && path && access(directory, F_OK) != 0 && mkdir(directory, 0777) != 0)
-		code = cli_fail_file(EXIT_IO, "create", directory);
-	/* The commands of the schedules name the scripts that are read. */
-	if (path)
-		local_permit(directory);
-	local_confine();
-	json_object_foreach (schedules, name, value)
-		if (code == 0 && path && (code = describe_each_files(value, write_files, (char *)name)) == 0)
-			put_directives(value, directory);
-	char *text = code ? NULL : format_yaml(root);
-	if (text && path && (code = write_document(text)) == 0)
-		code = verify_export();
-	if (code == 0 && (!path || settings.json))
-		cron_print_yaml(text);
+	if (code)
+		return code;
+
+	char *text = format_yaml(root);
+	cron_print_yaml(text);
 	free(text);
-	return code;
+	return 0;
 }
 
 static void
@@ -226,30 +304,55 @@ on_any_schedule(void *context, json_t *schedule)
 		    queue);
 }
 
+/* Sets path and directory from an operand, which may name either. */
+static void
+choose_path(const char *operand)
+{
+	const bool ends_with_slash = basename(operand)[0] == '\0';
+	struct stat file;
+
+	if (ends_with_slash)
+		path = xasprintf("%sschedules.yaml", operand);
+	else if (stat(operand, &file) == 0 && S_ISDIR(file.st_mode))
+		path = xasprintf("%s/schedules.yaml", operand);
+	else
+		path = xstrdup(operand);
+
+	if (strchr(path, '/'))
+		directory = xstrndup(path, (size_t)(basename(path) - path));
+	else
+		directory = xstrdup("./");
+}
+
 static int
 cmd_cron_export(int argc, char **argv)
 {
 	json_auto_t *existing = json_object();
-	struct stat file;
 
 	if (argc > 1)
 		return cli_usage("specify only one file");
-	if (argc == 1 && argv[0][0] && strcmp(argv[0], "-") != 0) {
-		const bool is_directory = !basename(argv[0])[0] || (stat(argv[0], &file) == 0 && S_ISDIR(file.st_mode));
+	if (argc == 1 && argv[0][0] && strcmp(argv[0], "-") != 0)
+		choose_path(argv[0]);
 
-		path = xasprintf("%s%s%s", argv[0], is_directory && basename(argv[0])[0] ? "/" : "",
-		    is_directory ? "schedules.yaml" : "");
-		directory = strchr(path, '/') ? xstrndup(path, (size_t)(basename(path) - path)) : xstrdup("./");
-	}
 	int code = cron_select_queue();
-	if (code == 0 && (code = cron_list_existing(existing)) == 0)
-		code = export_schedules(existing);
+	if (code == 0)
+		code = cron_list_existing(existing);
+	if (code)
+		return code;
+
+	if (path)
+		code = export_to_file(existing);
+	else
+		code = export_to_stdout(existing);
+	if (code)
+		return code;
+
 	const size_t count = json_object_size(existing);
-	if (code == 0 && path && !settings.quiet)
+	if (path && !settings.quiet)
 		cli_message("queue %s: wrote %zu schedule%s to %s", cron_queue, count, plural(count), path);
-	if (code == 0 && !options_given("queue"))
+	if (!options_given("queue"))
 		cli_try("schedule.list", json_pack("{si}", "history", 0), on_any_schedule, NULL, NULL);
-	return code;
+	return EXIT_OK;
 }
 
 const struct command command_cron_export = {

@@ -1,5 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq cron import: converts a crontab to YAML. */
+/*
+ * zkq cron import: converts a crontab to YAML.
+ *
+ * It changes nothing in the cluster. A line that cannot be converted is reported and left out; the others are still
+ * printed, and the exit code is then 1.
+ */
 #include "config.h"
 
 #include <limits.h>
@@ -74,7 +79,7 @@ struct cron_line {
 };
 
 static struct cron_line *lines;
-static int line_count;
+static int line_count, line_capacity;
 
 static void __attribute__((format(printf, 3, 4))) report_line(int number, bool rejected, const char *format, ...)
 {
@@ -83,7 +88,9 @@ static void __attribute__((format(printf, 3, 4))) report_line(int number, bool r
 	va_start(list, format);
 	char *text = xvasprintf(format, list);
 	va_end(list);
-	rejected_lines += rejected;
+
+	if (rejected)
+		rejected_lines++;
 	if (rejected || !settings.quiet)
 		cli_message("line %d: %s%s", number, rejected ? "not imported: " : "", text);
 	free(text);
@@ -96,10 +103,12 @@ static json_t *
 make_task(const struct crontab_entry *entry)
 {
 	const char *shell = crontab.shell ? crontab.shell : "/bin/sh";
-	const char *argv[] = { "/bin/sh", "-c", WAIT_FOR_DESCENDANTS, shell, "-c", entry->command, NULL };
-	json_t *task = json_deep_copy(common_task), *env = json_object();
+	const char *plain[] = { shell, "-c", entry->command, NULL };
+	const char *waiting[] = { "/bin/sh", "-c", WAIT_FOR_DESCENDANTS, shell, "-c", entry->command, NULL };
+	json_t *task = json_deep_copy(common_task);
+	json_t *env = json_object();
 
-	task_set_command(task, entry->background ? argv : argv + 3);
+	task_set_command(task, entry->background ? waiting : plain);
 	if (entry->input)
 		task_set_input(task, entry->input, strlen(entry->input));
 	if (!json_object_get(task, "cwd"))
@@ -110,10 +119,13 @@ make_task(const struct crontab_entry *entry)
 		for (int i = 0; i < crontab.recipients.count; i++)
 			add_string(targets, crontab.recipients.items[i]);
 	}
+
 	if (!crontab.shell)
 		put_string(env, "SHELL", shell);
+
 	for (int i = 0; i < crontab.env.count; i++) {
-		const char *pair = crontab.env.items[i], *equals = strchr(pair, '=');
+		const char *pair = crontab.env.items[i];
+		const char *equals = strchr(pair, '=');
 		json_t *value = json_string(equals + 1);
 
 		/*
@@ -122,9 +134,22 @@ make_task(const struct crontab_entry *entry)
 		 */
 		json_object_setn_new_nocheck(env, pair, (size_t)(equals - pair), value ? value : json_null());
 	}
-	json_object_update(env, json_object_get(task, "env"));
+
+	if (json_object_get(task, "env"))
+		json_object_update(env, json_object_get(task, "env"));
 	put_value(task, "env", env);
 	return task;
+}
+
+static void
+append_line(struct cron_line line)
+{
+	if (line_count == line_capacity) {
+		line_capacity = line_capacity ? 2 * line_capacity : 1;
+		lines = xreallocarray(lines, (size_t)line_capacity, sizeof *lines);
+	}
+
+	lines[line_count++] = line;
 }
 
 /* Validates a line and keeps it until all are read. Returns 0, or the exit code of an error that ends the import. */
@@ -143,17 +168,18 @@ keep_line(int number, const struct crontab_entry *entry)
 	const int code = script_check_command(task, get_string(task, "cwd"), NULL);
 	if (code)
 		return code;
+
 	const int error = cli_try("schedule.check", json_incref(request), NULL, NULL, &reply);
 	if (error == ZKQ_OK) {
 		line.mapping = describe_schedule(entry->name, json_object_get(reply, "schedule"));
-		if ((line_count & (line_count - 1)) == 0)
-			lines = xreallocarray(lines, line_count ? (size_t)line_count * 2 : 1, sizeof *lines);
-		lines[line_count++] = line;
+		append_line(line);
 		return 0;
 	}
+
 	const char *message = get_string(json_object_get(reply, "error"), "message");
 	if (error != ZKQ_EINVAL && error != ZKQ_ESIZE && error != ZKQ_EREQUEST)
 		return cli_report(reply);
+
 	/* Scheduling a line for 31 February is the usual way to disable it. */
 	if (has_string(json_object_get(reply, "error"), "code", "NoSuchDate"))
 		report_line(number, false, "'%s' never matches a date, so the line needs no schedule", entry->times);
@@ -172,12 +198,17 @@ split_possible_user(const struct crontab_entry *entry, char user[USER_SIZE])
 	const char *command = entry->command;
 	const size_t len = strspn(command, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-");
 	const char *rest = command + len + strspn(command + len, " \t");
+	const bool is_whole_word = rest > command + len;
+	const bool precedes_command = *rest && *rest != '-';
 	char path[PATH_MAX];
 
-	if (entry->user || len >= USER_SIZE || rest == command + len || !*rest || *rest == '-')
+	if (entry->user || len >= USER_SIZE || !is_whole_word || !precedes_command)
 		return NULL;
+
 	snprintf(user, USER_SIZE, "%.*s", (int)len, command);
-	return shell_line_is_builtin(user) || cli_in_path(user, path) ? NULL : rest;
+	if (shell_line_is_builtin(user) || cli_in_path(user, path))
+		return NULL;
+	return rest;
 }
 
 /* HOME stays the working directory even if it is missing here, because it may exist on the workers. */
@@ -247,23 +278,33 @@ report_users(void)
 
 /* ---- writing ---- */
 
+/* Adds the schedule of a line, with a number after its name if that is taken. */
+static void
+add_schedule(json_t *schedules, const struct cron_line *line)
+{
+	char name[CRONTAB_NAME];
+
+	strcpy(name, line->entry.name);
+	for (int n = 2; json_object_get(schedules, name); n++)
+		snprintf(name, sizeof name, "%.52s-%d", line->entry.name, n);
+	json_object_set(schedules, name, line->mapping);
+}
+
 /* Names from comments are assigned first, so that adding another line never takes one away. */
 static void
 print_schedules(void)
 {
 	json_auto_t *root = cli_request("queue", queue);
 	json_t *schedules = ensure_object(root, "schedules");
-	char name[CRONTAB_NAME];
 
-	for (int named = 1; named >= 0; named--)
-		for (const struct cron_line *line = lines; line < lines + line_count; line++) {
-			if (line->entry.named != named)
-				continue;
-			strcpy(name, line->entry.name);
-			for (int n = 2; json_object_get(schedules, name); n++)
-				snprintf(name, sizeof name, "%.52s-%d", line->entry.name, n);
-			json_object_set(schedules, name, line->mapping);
-		}
+	for (int i = 0; i < line_count; i++)
+		if (lines[i].entry.named)
+			add_schedule(schedules, &lines[i]);
+
+	for (int i = 0; i < line_count; i++)
+		if (!lines[i].entry.named)
+			add_schedule(schedules, &lines[i]);
+
 	char *text = format_yaml(root);
 	cron_print_yaml(text);
 	free(text);
@@ -304,7 +345,7 @@ import_crontab(FILE *in, const char *name)
 	report_users();
 	print_schedules();
 	report_general_differences();
-	return code;
+	return rejected_lines ? EXIT_NO : EXIT_OK;
 }
 
 /* Sets common_task. Returns 0, or the exit code after printing an error. */
@@ -312,22 +353,27 @@ static int
 read_options(void)
 {
 	static const char *const per_line[] = { "shell", "script", "send", "share", "stdin", "idempotency-key" };
-	static char placeholder[] = "true", *command[] = { placeholder, NULL };
+	static char placeholder[] = "true";
+	static char *command[] = { placeholder, NULL };
 
 	for (size_t i = 0; i < sizeof per_line / sizeof *per_line; i++)
 		if (options_given(per_line[i]))
 			return cli_usage("option '--%s' describes a single task and cannot apply to a crontab",
 			    per_line[i]);
+
 	struct definition definition = { .dry_run = true };
 	int code = definition_build(&definition, command);
 	json_t *reply;
 
 	queue = task_options_queue();
 	common_task = json_incref(definition.merged);
-	if (code == 0 &&
-	    cli_try("task.submit", json_pack("{s[O] sb}", "tasks", common_task, "dry_run", true), NULL, NULL, &reply) !=
-		ZKQ_OK)
-		code = definition_report(&definition, reply);
+	if (code == 0) {
+		json_t *request = json_pack("{s[O] sb}", "tasks", common_task, "dry_run", true);
+
+		if (cli_try("task.submit", request, NULL, NULL, &reply) != ZKQ_OK)
+			code = definition_report(&definition, reply);
+	}
+
 	definition_free(&definition);
 	return code;
 }
@@ -335,25 +381,23 @@ read_options(void)
 static int
 cmd_cron_import(int argc, char **argv)
 {
-	const bool own = argc == 0 || strcmp(argv[0], "-") == 0;
-
 	if (argc > 1)
 		return cli_usage("only one crontab can be imported at a time");
 	if (argc == 0 && isatty(STDIN_FILENO))
 		return cli_usage("give a file name, or use: crontab -l | zkq cron import");
+
 	int code = read_options();
 	if (code)
 		return code;
-	FILE *in = own ? stdin : fopen(argv[0], "re");
-	if (in)
-		code = import_crontab(in, own ? "standard input" : argv[0]);
-	else
-		code = cli_fail_file(EXIT_NO_INPUT, "open", argv[0]);
-	if (in && !own)
-		fclose(in);
-	if (code)
-		return code;
-	return rejected_lines ? EXIT_NO : EXIT_OK;
+	if (argc == 0 || strcmp(argv[0], "-") == 0)
+		return import_crontab(stdin, "standard input");
+
+	FILE *in = fopen(argv[0], "re");
+	if (!in)
+		return cli_fail_file(EXIT_NO_INPUT, "open", argv[0]);
+	code = import_crontab(in, argv[0]);
+	fclose(in);
+	return code;
 }
 
 const struct command command_cron_import = {

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * zkq cron list and show: print schedules, with their past and upcoming runs.
+ *
+ * Both print items of schedule.list. The member "last" has a row for each past time, newest first. A row with a
+ * "reason_code" has no task, and one with "before_gap" is followed in time by scheduled times that have no row.
  */
 #include "config.h"
 
@@ -61,12 +64,25 @@ last_run(const json_t *schedule)
 	return get_element(schedule, "last", 0);
 }
 
+static void
+describe_pause(const json_t *schedule, char note[NOTE_SIZE])
+{
+	const char *reason = get_string(schedule, "paused_reason");
+	const char *by = get_string(schedule, "paused_by");
+
+	snprintf(note, NOTE_SIZE, "paused");
+	if (reason)
+		append_format(note, NOTE_SIZE, " ", "\"%s\"", reason);
+	if (by)
+		append_format(note, NOTE_SIZE, " ", "%s", by);
+}
+
 /* Describes what keeps the schedule from running as planned. Returns false if nothing does. */
 static bool
 describe_problem(const json_t *schedule, char note[NOTE_SIZE])
 {
-	const char *reason = get_string(schedule, "paused_reason"), *by = get_string(schedule, "paused_by");
-	const bool catching_up = get_bool(schedule, "catching_up"), overdue = get_bool(schedule, "overdue");
+	const bool catching_up = get_bool(schedule, "catching_up");
+	const bool overdue = get_bool(schedule, "overdue");
 	const int64_t next_ms = get_time(schedule, "next");
 	char time[CRON_TEXT];
 
@@ -75,8 +91,7 @@ describe_problem(const json_t *schedule, char note[NOTE_SIZE])
 	else if (get_bool(schedule, "removed"))
 		snprintf(note, NOTE_SIZE, "will be removed once there is a leader");
 	else if (get_bool(schedule, "paused"))
-		snprintf(note, NOTE_SIZE, "paused%s%s%s%s%s", reason ? " \"" : "", reason ? reason : "",
-		    reason ? "\"" : "", by ? " " : "", by ? by : "");
+		describe_pause(schedule, note);
 	else if (get_string(schedule, "missing_schedule"))
 		snprintf(note, NOTE_SIZE, "follows %s, which does not exist", get_string(schedule, "missing_schedule"));
 	else if (catching_up && !overdue)
@@ -92,12 +107,43 @@ describe_problem(const json_t *schedule, char note[NOTE_SIZE])
 	return true;
 }
 
+/* Returns the most important remark about a schedule, which may be in buffer, or NULL. */
+static const char *
+choose_note(const json_t *schedule, char buffer[NOTE_SIZE])
+{
+	const json_t *run = last_run(schedule);
+	const char *detail = get_string(run, "detail");
+	char time[CRON_TEXT];
+
+	if (describe_problem(schedule, buffer))
+		return buffer;
+
+	/* This reason begins with a task id, which would fill the column. */
+	if (has_string(run, "reason_code", "Overlap"))
+		detail = "the previous run had not ended";
+	if (detail && get_bool(run, "waits_for_followed")) {
+		snprintf(buffer, NOTE_SIZE, "%s; see --ignore-follows in 'zkq cron show'", detail);
+		return buffer;
+	}
+
+	if (detail)
+		return detail;
+
+	EACH_ITEM (failure, json_object_get(schedule, "open_failures")) {
+		if (get_time(failure, "at") != get_time(run, "at") && has_string(failure, "trigger", "dated")) {
+			snprintf(buffer, NOTE_SIZE, "the run for %s has failed",
+			    cron_clock(get_string(failure, "at"), time));
+			return buffer;
+		}
+	}
+	return NULL;
+}
+
 static void
 format_schedule(const json_t *schedule, json_t *cells)
 {
 	const json_t *run = last_run(schedule);
-	const char *why = get_string(run, "detail");
-	char text[CRON_TEXT], note[NOTE_SIZE];
+	char text[CRON_TEXT], buffer[NOTE_SIZE];
 
 	put_string(cells, "next", cron_clock(get_string(schedule, "next"), text));
 	put_string_or_null(cells, "last", run ? cli_format_age(get_time(run, "at"), text) : NULL);
@@ -106,28 +152,16 @@ format_schedule(const json_t *schedule, json_t *cells)
 		put_string(cells, "result", "no task");
 	else if (get_string(run, "state"))
 		put_string(cells, "result", task_state_title(run, text));
-	/* This reason begins with a task id, which would fill the column. */
-	if (has_string(run, "reason_code", "Overlap"))
-		why = "the previous run had not ended";
-	if (why && get_bool(run, "waits_for_followed")) {
-		snprintf(note, NOTE_SIZE, "%s; see --ignore-follows in 'zkq cron show'", why);
-		why = note;
-	}
-	EACH_ITEM (failure, json_object_get(schedule, "open_failures"))
-		if (!why && get_time(failure, "at") != get_time(run, "at") && has_string(failure, "trigger", "dated")) {
-			snprintf(note, NOTE_SIZE, "the run for %s has failed",
-			    cron_clock(get_string(failure, "at"), text));
-			why = note;
-		}
-	if (describe_problem(schedule, note))
-		why = note;
-	const long long gaps = get_count(schedule, "gaps");
 
-	/* The number comes first, because a narrow table cuts the text. */
-	if (gaps)
-		put_format(cells, "note", "%lld gap%s%s%s", gaps, plural(gaps), why ? "; " : "", why ? why : "");
+	/* The number of gaps comes first, because a narrow table cuts the text. */
+	const long long gaps = get_count(schedule, "gaps");
+	const char *note = choose_note(schedule, buffer);
+	if (gaps && note)
+		put_format(cells, "note", "%lld gap%s; %s", gaps, plural(gaps), note);
+	else if (gaps)
+		put_format(cells, "note", "%lld gap%s", gaps, plural(gaps));
 	else
-		put_format(cells, "note", "%s", why ? why : "");
+		put_format(cells, "note", "%s", note ? note : "");
 }
 
 static int
@@ -151,7 +185,8 @@ print_settings(const json_t *schedule)
 	print_optional("  in ", get_string(schedule, "zone"));
 	printf(", like all times shown\nPolicy    overlap %s, catch up %s", get_string(schedule, "overlap"),
 	    get_string(schedule, "catch_up"));
-	print_optional(", start within ", within_ms ? duration_exact(within_ms, text) : NULL);
+	if (within_ms)
+		printf(", start within %s", duration_exact(within_ms, text));
 	print_optional(", follows ", get_string(schedule, "follows"));
 	putchar('\n');
 }
@@ -174,33 +209,58 @@ print_upcoming(const json_t *runs)
 static bool
 is_alike(const json_t *run, const json_t *other)
 {
-	return other && !get_bool(other, "before_gap") && !get_string(run, "id") && !get_string(other, "id") &&
-	    has_string(other, "state", get_string(run, "state")) &&
+	if (!other || get_bool(other, "before_gap"))
+		return false;
+	if (get_string(run, "id") || get_string(other, "id"))
+		return false;
+	return has_string(other, "state", get_string(run, "state")) &&
 	    strcmp(get_string_or(run, "reason_code", ""), get_string_or(other, "reason_code", "")) == 0 &&
 	    strcmp(get_string_or(run, "detail", ""), get_string_or(other, "detail", "")) == 0;
+}
+
+/* Prints one line for count alike rows, beginning with the one at index. */
+static void
+print_rows(const json_t *runs, size_t index, size_t count)
+{
+	const json_t *run = json_array_get(runs, index);
+	const json_t *oldest = json_array_get(runs, index + count - 1);
+	const char *reason_code = get_string(run, "reason_code");
+	char text[CRON_TEXT];
+
+	printf("%-10s%s", index == 0 ? "Last" : "", cron_clock(get_string(run, "at"), text) ? text : "-");
+	if (count > 1)
+		printf(" back to %s (%zu times)", cron_clock(get_string(oldest, "at"), text), count);
+
+	print_optional("  ", get_string(run, "id"));
+	print_optional("  ", reason_code ? "no task" : task_state_title(run, text));
+	print_optional(": ", get_string_or(run, "detail", reason_code));
+	if (has_string(run, "trigger", "manual"))
+		fputs(", manual", stdout);
+	putchar('\n');
 }
 
 static void
 print_table(const json_t *runs)
 {
-	char text[CRON_TEXT];
+	size_t index = 0;
 
-	for (size_t i = 0, count; i < json_array_size(runs); i += count) {
-		const json_t *run = json_array_get(runs, i);
-		const bool has_task = !get_string(run, "reason_code");
+	while (index < json_array_size(runs)) {
+		size_t count = 1;
 
-		for (count = 1; is_alike(run, json_array_get(runs, i + count));)
+		while (is_alike(json_array_get(runs, index), json_array_get(runs, index + count)))
 			count++;
-		printf("%-10s%s", i == 0 ? "Last" : "", cron_clock(get_string(run, "at"), text) ? text : "-");
-		if (count > 1)
-			printf(" back to %s (%zu times)",
-			    cron_clock(get_string(json_array_get(runs, i + count - 1), "at"), text), count);
-		print_optional("  ", get_string(run, "id"));
-		print_optional("  ", has_task ? task_state_title(run, text) : "no task");
-		print_optional(": ", get_string(run, get_string(run, "detail") ? "detail" : "reason_code"));
-		print_optional(", ", has_string(run, "trigger", "manual") ? "manual" : NULL);
-		putchar('\n');
+		print_rows(runs, index, count);
+		index += count;
 	}
+}
+
+/* Returns whether the time of a row needs another run. Before a change of the zone, its date is uncertain. */
+static bool
+is_missing(const json_t *schedule, const json_t *run)
+{
+	if (has_any(run, "state", "done blocked unknown") || get_bool(run, "live"))
+		return false;
+	return !has_string(run, "trigger", "manual") && get_time(run, "at") > get_time(schedule, "zone_changed");
 }
 
 /*
@@ -211,19 +271,23 @@ static void
 print_missing(const json_t *schedule)
 {
 	const json_t *runs = json_object_get(schedule, "last");
-	const char *first = NULL, *last = NULL;
+	const char *first = NULL;
+	const char *last = NULL;
 	int count = 0;
 
 	EACH_ITEM (run, runs) {
 		const json_t *older = json_array_get(runs, run_index + 1);
+		const bool ends_range = !older || get_bool(older, "before_gap");
 
-		if (!has_any(run, "state", "done blocked unknown") && !get_bool(run, "live") &&
-		    !has_string(run, "trigger", "manual") && get_time(run, "at") > get_time(schedule, "zone_changed")) {
+		if (is_missing(schedule, run)) {
 			first = get_string(run, "at");
-			last = count++ ? last : first;
+			if (count == 0)
+				last = first;
+			count++;
 		}
-		if (count == 0 || (older && !get_bool(older, "before_gap")))
+		if (count == 0 || !ends_range)
 			continue;
+
 		char *command = advice_format_run(schedule, first, last);
 
 		printf("Missing   %d time%s: %s\n", count, plural(count), command);
@@ -243,6 +307,7 @@ print_waiting(const json_t *schedule)
 			oldest = get_string(run, "at");
 	if (!oldest)
 		return;
+
 	char *command = advice_format_run(schedule, oldest, NULL);
 
 	printf("Waiting   to run without %s: %s --ignore-follows\n", get_string(schedule, "follows"), command);
@@ -269,6 +334,7 @@ print_schedule(const json_t *schedule)
 	if (!get_string(schedule, "invalid_reason") && !get_bool(schedule, "removed"))
 		print_optional(", since ", cron_clock(get_string(schedule, "paused_at"), time));
 	putchar('\n');
+
 	print_upcoming(json_object_get(schedule, "upcoming"));
 	printf("Set       %s", cron_clock(get_string(schedule, "set"), time) ? time : "-");
 	print_optional(" by ", get_string(schedule, "by"));
@@ -279,6 +345,7 @@ print_schedule(const json_t *schedule)
 		printf("          other times up to %s are no longer remembered\n", time);
 	if (cron_clock(get_string(schedule, "zone_changed"), time))
 		printf("          the time zone was changed on %s; earlier times may have run for other dates\n", time);
+
 	print_missing(schedule);
 	print_waiting(schedule);
 	printf("See also  'zkq status -Q %s --schedule %s', which lists its runs\n", get_string(schedule, "queue"),

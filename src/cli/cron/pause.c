@@ -27,17 +27,22 @@ static const struct option_row options[] = { CRON_QUEUE_ROW, { 0 } };
 static int
 change_schedule(const char *method, const char *name, const char *with_leader, const char *without_leader)
 {
-	json_t *request = cron_request(name), *reply;
+	json_t *request = cron_request(name);
+	json_t *reply;
 
 	put_string(request, "reason", reason);
 	const int code = cli_call(method, request, &reply);
-	if (code == EXIT_OK && !settings.json)
-		cron_warn_left_behind(reply); /* only the reply to a removal has anything to name */
-	if (code != EXIT_OK || (settings.quiet && !settings.json))
+	if (code)
 		return code;
-	if (settings.json)
+	if (settings.json) {
 		cli_print_json(reply);
-	else if (json_is_false(json_object_get(reply, "changed")))
+		return EXIT_OK;
+	}
+
+	cron_warn_left_behind(reply); /* only the reply to a removal has anything to name */
+	if (settings.quiet)
+		return EXIT_OK;
+	if (json_is_false(json_object_get(reply, "changed")))
 		cli_message("%s: was not paused", name);
 	else
 		cli_message("%s: %s", name, get_bool(reply, "has_leader") ? with_leader : without_leader);
@@ -74,7 +79,8 @@ report_dropped_times(const json_t *schedule)
 static int
 cmd_cron_remove(int argc, char **argv)
 {
-	json_t *request = cron_request(argv[0]), *reply;
+	json_t *request = cron_request(argv[0]);
+	json_t *reply;
 
 	put_int(request, "history", CRON_ALL_ROWS);
 	const int error = cli_try("schedule.list", request, NULL, NULL, &reply);
@@ -82,6 +88,7 @@ cmd_cron_remove(int argc, char **argv)
 	/* A second timeout would only double the wait. */
 	if (error == ZKQ_EUNREACHABLE)
 		return cli_report(reply);
+
 	json_auto_t *schedule = json_incref(get_element(reply, "items", 0));
 	const int code = change_schedule("schedule.remove", argv[0], "removed; existing tasks continue",
 	    "removed; existing tasks continue" NO_LEADER);

@@ -1,9 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * zkq cron run and cancel: submit the task of a schedule for now or for past times, and cancel such a backfill.
+ *
+ * The library chooses the times and submits the stored definition. Its reply is a single run, or has "runs" for a
+ * range.
  */
 #include "config.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -81,7 +85,9 @@ parse_date(const char *text, const json_t *schedule, struct run_time *time)
 {
 	const char *why = run_time_parse(text, get_string_or(schedule, "zone", "UTC"), time);
 
-	return why ? cli_option_error("date", "'%s': %s", text, why) : 0;
+	if (why)
+		return cli_option_error("date", "'%s': %s", text, why);
+	return 0;
 }
 
 /* Like all times of a schedule, the dates are in the schedule's time zone. A range includes its end. */
@@ -89,19 +95,24 @@ static int
 add_date(json_t *request, const json_t *schedule)
 {
 	const char *dots = strstr(date, "..");
-	char *first = xasprintf("%.*s", (int)(dots ? (size_t)(dots - date) : strlen(date)), date);
+	char *first = xstrndup(date, dots ? (size_t)(dots - date) : strlen(date));
 	struct run_time time;
 	int code = parse_date(first, schedule, &time);
 
 	free(first);
+	if (code)
+		return code;
+
 	put_bool(request, "ignore_follows", ignore_follows);
 	put_bool(request, "replace", replace);
-	if (code == 0 && !dots)
+	if (!dots) {
 		put_time(request, time.is_day ? "day" : "scheduled_time", time.start_ms);
-	if (code || !dots)
-		return code;
+		return 0;
+	}
+
 	put_time(request, "since", time.start_ms);
-	if ((code = parse_date(dots + 2, schedule, &time)))
+	code = parse_date(dots + strlen(".."), schedule, &time);
+	if (code)
 		return code;
 	put_time(request, "until", time.end_ms);
 	put_int(request, "max_running", max_running);
@@ -110,19 +121,34 @@ add_date(json_t *request, const json_t *schedule)
 }
 
 static int
-add_options(json_t *request, char **arguments)
+add_env(json_t *request)
 {
 	struct layer *layer = layer_new(NULL);
-	int count, code = 0;
-	const struct option_use *variables = options_uses(&count);
+	int count;
+	const struct option_use *variables = options_uses(&count); /* --env is the only option without .into */
 
-	for (int i = 0; code == 0 && i < count; i++)
-		code = task_options_set(layer, task_options_find_field("env"), variables[i].argument);
+	for (int i = 0; i < count; i++) {
+		const int code = task_options_set(layer, task_options_find_field("env"), variables[i].argument);
+
+		if (code)
+			return code;
+	}
+
 	copy_members(request, layer->fields, "env");
-	for (; code == 0 && *arguments; arguments++)
-		if (json_array_append_new(ensure_array(request, "args"), json_string(*arguments)) != 0)
-			code = cli_usage("the argument '%s' is not UTF-8", *arguments);
-	return code;
+	return 0;
+}
+
+static int
+add_arguments(json_t *request, char **arguments)
+{
+	for (; *arguments; arguments++) {
+		json_t *argument = json_string(*arguments);
+
+		if (!argument)
+			return cli_usage("the argument '%s' is not UTF-8", *arguments);
+		add_value(ensure_array(request, "args"), argument);
+	}
+	return 0;
 }
 
 static void
@@ -170,10 +196,13 @@ cancel_replaced(const char *name, json_t *ids)
 		    plural((int64_t)count));
 	if (dry_run)
 		return EXIT_OK;
+
 	const int code =
 	    cli_call("task.cancel", json_pack("{sO ss}", "ids", ids, "reason", "replaced by a new run"), &reply);
 
-	return code ? code : check_cancelled(reply, "Ended");
+	if (code)
+		return code;
+	return check_cancelled(reply, "Ended");
 }
 
 /* Prints what a run without a date does about the failures of its schedule. */
@@ -187,6 +216,7 @@ print_failures(const json_t *reply)
 	if (get_bool(reply, "is_retry"))
 		cli_message("%s: this counts as a retry of the failed run for %s, with the present definition", name,
 		    cron_clock(get_string(reply, "scheduled_time"), time));
+
 	for (size_t i = 0; i < json_array_size(others) && i < FAILURES_SHOWN; i++) {
 		const char *at = get_string_or(json_array_get(others, i), "scheduled_time", "");
 		char *command = advice_format_run(reply, at, NULL);
@@ -195,6 +225,7 @@ print_failures(const json_t *reply)
 		    command);
 		free(command);
 	}
+
 	if (json_array_size(others) > FAILURES_SHOWN)
 		cli_message("%s: for the %zu earlier failures, see: zkq cron show %s -Q %s", name,
 		    json_array_size(others) - FAILURES_SHOWN, name, get_string(reply, "queue"));
@@ -214,8 +245,10 @@ submit_runs(json_t *request, json_t **reply)
 
 	if (!settings.quiet && !settings.json)
 		print_failures(*reply);
-	if ((date || get_bool(*reply, "is_retry")) &&
-	    (get_string(*reply, "scheduled_time") || get_element(*reply, "runs", 0)))
+
+	const bool is_past = date || get_bool(*reply, "is_retry");
+	const bool has_runs = get_string(*reply, "scheduled_time") || get_element(*reply, "runs", 0);
+	if (is_past && has_runs)
 		advice_report_repeat(get_string(*reply, "queue"), name);
 	return cancel_replaced(name, json_object_get(*reply, "replaced"));
 }
@@ -229,26 +262,39 @@ print_wait(const char *name, const json_t *run)
 	cli_message_once("%s: to run without waiting, repeat the command with --ignore-follows", name);
 }
 
+/* Returns a new reference to an array of the runs in a reply of schedule.run. */
+static json_t *
+list_runs(json_t *reply)
+{
+	json_t *runs = json_object_get(reply, "runs");
+
+	if (runs)
+		return json_incref(runs);
+	return json_pack("[O]", reply);
+}
+
 /* Prints the ids of a backfill, or the times of a dry run, and waits for the runs if that is wanted. */
 static int
 finish_runs(const char *name, json_t *reply)
 {
-	json_auto_t *runs =
-	    json_object_get(reply, "runs") ? json_incref(json_object_get(reply, "runs")) : json_pack("[O]", reply);
+	json_auto_t *runs = list_runs(reply);
 	json_auto_t *ids = json_array();
 	const size_t count = json_array_size(runs);
 	char time[CRON_TEXT];
 
 	if (settings.json)
 		cli_print_json(reply);
+
 	EACH_ITEM (run, runs) {
 		cron_clock(get_string(run, "scheduled_time"), time);
-		add_string(ids, dry_run ? time : get_string(run, "id"));
+		if (!dry_run)
+			add_string(ids, get_string(run, "id"));
 		if (!settings.json)
 			puts(dry_run ? time : get_string(run, "id"));
 		if (get_string(run, "detail") && !settings.quiet && !settings.json)
 			print_wait(name, run);
 	}
+
 	fflush(stdout);
 	if (!settings.quiet && !settings.json) {
 		cli_message("%s: %zu run%s %ssubmitted", name, count, plural((int64_t)count),
@@ -258,10 +304,13 @@ finish_runs(const char *name, json_t *reply)
 			cli_message("'zkq cron show %s' shows the progress, and 'zkq cron cancel %s' cancels the rest",
 			    name, name);
 	}
+
 	if (dry_run || count == 0)
 		return EXIT_OK;
 	cli_accepted();
-	return wait_for ? wait_for_ids(json_incref(ids)) : EXIT_OK;
+	if (wait_for)
+		return wait_for_ids(json_incref(ids));
+	return EXIT_OK;
 }
 
 /* Gives the "task" or "job" in holder the variables of a run, on which its returned files can depend. */
@@ -272,6 +321,7 @@ add_variables(const json_t *holder, json_t *variables)
 
 	if (json_is_object(task))
 		json_object_update(ensure_object(task, "env"), variables);
+
 	EACH_ITEM (stage, json_object_get(json_object_get(holder, "job"), "stages"))
 		add_variables(stage, variables);
 }
@@ -287,19 +337,62 @@ prepare_permit(const json_t *schedule, const json_t *request, const json_t *repl
 	declared_add(permit_get_declared(), request);
 	if (get_string(reply, "id"))
 		permit_save_task(queue, get_string(reply, "id"));
+
 	EACH_ITEM (run, json_object_get(reply, "runs"))
 		permit_save_task(queue, get_string(run, "id"));
 }
 
+/* Waits for a single run. schedule may be NULL without --follow. variables are those of --env, or NULL. */
 static int
-cmd_cron_run(int argc, char **argv)
+follow_run(const char *id, bool is_job, const json_t *schedule, json_t *variables)
 {
-	char id[ZKQ_ID_SIZE], time[CRON_TEXT];
-	json_auto_t *reply = NULL;
-	const bool is_range = date && strstr(date, "..");
+	const json_t *stored = json_object_get(schedule, "schedule");
 
-	if ((wait_for || follow) && !is_range)
-		cli_set_as_task();
+	add_variables(stored, variables);
+
+	const struct follow_options watch = {
+		.output = follow,
+		.stored = stored,
+		.queue = get_string(schedule, "queue"),
+		.is_foreign = !declared_covers(permit_get_declared(), stored, false),
+	};
+	if (is_job)
+		return follow_job(id, json_object_get(stored, "job"), &watch);
+	return follow_task(id, NULL, &watch);
+}
+
+/* Prints the id of a single run, and waits for it if that is wanted. */
+static int
+finish_run(const char *name, const json_t *schedule, const json_t *request, const json_t *reply)
+{
+	const bool is_job = json_object_get(reply, "size") != NULL;
+	char id[ZKQ_ID_SIZE], time[CRON_TEXT];
+
+	assert(!dry_run);
+	if (get_string(reply, "detail") && !settings.quiet)
+		print_wait(name, reply);
+	else if (date && !settings.quiet)
+		cli_message("%s: running for %s", name, cron_clock(get_string(reply, "scheduled_time"), time));
+
+	snprintf(id, sizeof id, "%s", get_string(reply, "id"));
+	if (settings.json)
+		cli_print_json(reply);
+	else
+		follow_print_id(id, follow);
+	fflush(stdout);
+	last_id_save(settings.zk, settings.root, id);
+	if (json_object_size(permit_get_declared()) > 0)
+		permit_save_try(id, false);
+	cli_accepted();
+
+	if (!wait_for && !follow)
+		return EXIT_OK;
+	return follow_run(id, is_job, schedule, json_object_get(request, "env"));
+}
+
+static int
+check_usage(int argc, char **argv, bool is_range)
+{
 	if (follow && is_range)
 		return cli_usage("--follow shows only one run; use --wait with a range");
 	if (options_given("max-running") && !is_range)
@@ -310,44 +403,56 @@ cmd_cron_run(int argc, char **argv)
 		return cli_usage("the name of a schedule is missing");
 	if (argc > 1 && !cli_has_separator(argv + 1))
 		return cli_usage("specify only one schedule; arguments for its command must follow '--'");
-	json_auto_t *request = cron_request(argv[0]);
-	json_auto_t *schedule = NULL;
+	return 0;
+}
+
+/* Fills in the request for schedule.run. Sets *schedule as cron_find() does, but only if an option needs it. */
+static int
+make_request(const char *name, char **arguments, json_t *request, json_t **schedule)
+{
 	put_bool(request, "dry_run", dry_run);
-	int code = add_options(request, argv + 1);
-	if (code == 0 && (date || follow || json_object_get(request, "env")))
-		code = cron_find(argv[0], &schedule);
-	if (code == 0 && date)
-		code = add_date(request, schedule);
-	if (code || (code = submit_runs(request, &reply)))
+
+	int code = add_env(request);
+	if (code == 0)
+		code = add_arguments(request, arguments);
+	if (code)
 		return code;
+
+	/* --date needs the zone of the schedule, --follow its definition, and --env its permit. */
+	if (date || follow || json_object_get(request, "env"))
+		code = cron_find(name, schedule);
+	if (code == 0 && date)
+		code = add_date(request, *schedule);
+	return code;
+}
+
+static int
+cmd_cron_run(int argc, char **argv)
+{
+	const bool is_range = date && strstr(date, "..");
+
+	if ((wait_for || follow) && !is_range)
+		cli_set_as_task();
+
+	int code = check_usage(argc, argv, is_range);
+	if (code)
+		return code;
+
+	const char *name = argv[0];
+	json_auto_t *request = cron_request(name);
+	json_auto_t *schedule = NULL;
+	json_auto_t *reply = NULL;
+	code = make_request(name, argv + 1, request, &schedule);
+	if (code)
+		return code;
+	code = submit_runs(request, &reply);
+	if (code)
+		return code;
+
 	prepare_permit(schedule, request, reply);
 	if (is_range || dry_run)
-		return finish_runs(argv[0], reply);
-	if (get_string(reply, "detail") && !settings.quiet)
-		print_wait(argv[0], reply);
-	else if (date && !settings.quiet)
-		cli_message("%s: running for %s", argv[0], cron_clock(get_string(reply, "scheduled_time"), time));
-	snprintf(id, sizeof id, "%s", get_string(reply, "id"));
-	const bool is_job = json_object_get(reply, "size") != NULL;
-	if (settings.json)
-		cli_print_json(reply);
-	else
-		follow_print_id(id, follow);
-	fflush(stdout);
-	last_id_save(settings.zk, settings.root, id);
-	if (json_object_size(permit_get_declared()) > 0)
-		permit_save_try(id, false);
-	cli_accepted();
-	if (!wait_for && !follow)
-		return EXIT_OK;
-	const json_t *stored = json_object_get(schedule, "schedule");
-
-	add_variables(stored, json_object_get(request, "env"));
-	const struct follow_options watch = { .output = follow,
-		.stored = stored,
-		.queue = get_string(schedule, "queue"),
-		.is_foreign = !declared_covers(permit_get_declared(), stored, false) };
-	return is_job ? follow_job(id, json_object_get(watch.stored, "job"), &watch) : follow_task(id, NULL, &watch);
+		return finish_runs(name, reply);
+	return finish_run(name, schedule, request, reply);
 }
 
 const struct command command_cron_run = {
@@ -371,7 +476,8 @@ static const struct option_row cancel_options[] = { CRON_QUEUE_ROW, { 0 } };
 static int
 cmd_cron_cancel(int argc, char **argv)
 {
-	json_t *request = cron_request(argv[0]), *reply;
+	json_t *request = cron_request(argv[0]);
+	json_t *reply;
 
 	put_int(request, "history", 2); /* a history includes the waiting runs */
 	int code = cli_call("schedule.list", request, &reply);
@@ -379,6 +485,7 @@ cmd_cron_cancel(int argc, char **argv)
 		return code;
 	if (get_element(reply, "items", 1))
 		return cli_usage("several queues have a schedule %s; add --queue", argv[0]);
+
 	json_auto_t *ids = json_incref(json_object_get(get_element(reply, "items", 0), "backfill"));
 	if (!ids) {
 		cli_message("%s: no run of a backfill is waiting; 'zkq cancel ID' cancels any other run, "
@@ -386,11 +493,13 @@ cmd_cron_cancel(int argc, char **argv)
 		    argv[0], argv[0]);
 		return EXIT_NO;
 	}
+
 	json_auto_t *schedule = json_incref(get_element(reply, "items", 0));
 	json_auto_t *commands = advice_list_repeats(schedule, ids, "--again");
 
 	request = json_pack("{sO ss}", "ids", ids, "reason", "the rest of its backfill was cancelled");
-	if ((code = cli_call("task.cancel", request, &reply)))
+	code = cli_call("task.cancel", request, &reply);
+	if (code)
 		return code;
 	if (settings.json)
 		cli_print_json(reply);

@@ -1,9 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * zkq cron set: creates or changes a schedule.
+ *
+ * What is sent for an existing schedule depends on the command line:
+ *
+ *   --replace                 a whole definition, as for a new schedule
+ *   a command or other input  a whole definition, made again from the stored options (origin.h) and the local files
+ *   anything else             only the given options; the stored paths are not read
+ *
+ * Without --replace, the library keeps every setting that the request leaves out. Stored paths come from the cluster,
+ * so a change never makes them the user's own: only a command line that names all of them does.
  */
 #include "config.h"
 
+#include <assert.h>
+#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -19,32 +30,37 @@
 #include "cli/submit/task_options.h"
 #include "core/util/alloc.h"
 
-static bool dry, replace;
-static bool has_command; /* the command line has a command, script or pipeline */
-static bool has_input;   /* it has a command, or changes the members or the files, so all files are read */
+static bool dry_run, replace;
 
 struct change {
 	struct definition definition; /* the first member, so that on_queue() can reach the others */
 	const char *name;
-	json_t *existing;     /* the item of schedule.list, or NULL */
-	const json_t *record; /* the existing record, unless it is replaced as a whole */
-	json_t *request;
-	json_t *fields; /* of definition.stored; the library keeps the other options */
+	bool has_command; /* the command line has a command, script or pipeline */
+	bool has_input;   /* it has a command, or changes the members or the files, so all files are read */
+	json_t *request;  /* for schedule.set */
+
+	/* Set by on_queue(): */
+	json_t *existing;      /* the item of schedule.list, or NULL */
+	const json_t *record;  /* the record in that item; NULL if there is none, or it is replaced as a whole */
+	json_t *stored_fields; /* owns definition.stored.fields; the library keeps the other options */
 };
 
 static const struct option_row options[] = {
 	{ .name = "replace", .kind = OPTION_FLAG, .into = &replace, .help = "reset all settings that are not given" },
-	{ .name = "dry-run", .kind = OPTION_FLAG, .into = &dry, .help = "show the next runs, and change nothing" },
+	{ .name = "dry-run", .kind = OPTION_FLAG, .into = &dry_run, .help = "show the next runs, and change nothing" },
 	TRUST_FILE_ROW,
 	{ 0 },
 };
+
+/* ---- messages ---- */
 
 static int
 report_error(const struct definition *definition, json_t *reply, const char *times)
 {
 	json_t *error = json_object_get(reply, "error");
+	const bool has_one_field = times && times[0] != '@' && !strchr(times, ' ');
 
-	if (has_string(error, "field", "times") && times && times[0] != '@' && !strchr(times, ' '))
+	if (has_string(error, "field", "times") && has_one_field)
 		put_format(error, "message", "%s; put the whole expression in quotes", get_string(error, "message"));
 	if (has_string(error, "field", "zone"))
 		return cli_usage("option '--tz'%s", strchrnul(get_string(error, "message"), ':'));
@@ -64,7 +80,7 @@ print_fields(FILE *out, const char *prefix, const json_t *fields)
 
 /* Prints a line such as "nightly: changed: times; removed: notify; next in UTC: Thu 2026-12-24 02:30, ...". */
 static void
-print_outcome(const char *name, const json_t *reply)
+print_outcome(const struct change *change, const json_t *reply)
 {
 	const json_t *runs = json_object_get(reply, "upcoming");
 	char time[CRON_TEXT], *text;
@@ -72,30 +88,47 @@ print_outcome(const char *name, const json_t *reply)
 	FILE *out = xcheck(open_memstream(&text, &size));
 
 	if (get_bool(reply, "changed"))
-		fprintf(out, "%s%s", dry ? "would be " : "", get_bool(reply, "existed") ? "changed" : "set");
+		fprintf(out, "%s%s", dry_run ? "would be " : "", get_bool(reply, "existed") ? "changed" : "set");
 	else
 		fputs("unchanged", out);
 	print_fields(out, ": ", json_object_get(reply, "changes"));
 	print_fields(out, "; removed: ", json_object_get(reply, "removed_fields"));
-	print_fields(out, "; kept: ", has_command ? json_object_get(reply, "kept_fields") : NULL);
+	if (change->has_command)
+		print_fields(out, "; kept: ", json_object_get(reply, "kept_fields"));
+
 	fprintf(out, "; next in %s", get_string(reply, "zone"));
 	EACH_ITEM (run, runs)
 		fprintf(out, "%s%s", run_index ? ", " : ": ", cron_clock(get_string(run, "at"), time));
 	fclose(out);
-	cli_message("%s: %s", name, text);
+
+	cli_message("%s: %s", change->name, text);
 	free(text);
 }
 
 static void
-print_warnings(const char *queue, const char *name, const char *script, const json_t *reply)
+warn_of_inverted_zone(const char *name, const char *zone)
 {
-	const char *used = get_string(reply, "zone");
+	const bool is_behind = has_prefix(zone, "Etc/GMT+");
 
-	if (has_command && json_object_get(reply, "kept_fields"))
+	if (!is_behind && !has_prefix(zone, "Etc/GMT-"))
+		return;
+
+	const char *hours = zone + strlen("Etc/GMT+");
+	if (hours[0] != '0')
+		cli_message("%s: %s is %s hours %s UTC: the sign in these zone names is inverted", name, zone, hours,
+		    is_behind ? "behind" : "ahead of");
+}
+
+static void
+print_warnings(const struct change *change, const json_t *reply)
+{
+	const char *name = change->name;
+	const char *queue = get_string(change->request, "queue");
+	const char *script = change->definition.script;
+
+	if (change->has_command && json_object_get(reply, "kept_fields"))
 		cli_message("%s: to remove the settings that were kept, repeat the command with --replace", name);
-	if (has_prefix(used, "Etc/GMT") && (used[7] == '+' || used[7] == '-') && used[8] != '0')
-		cli_message("%s: %s is %s hours %s UTC: the sign in these zone names is inverted", name, used, used + 8,
-		    used[7] == '+' ? "behind" : "ahead of");
+	warn_of_inverted_zone(name, get_string(reply, "zone"));
 	if (script && get_bool(reply, "changed"))
 		cli_message("%s: the schedule keeps a copy of %s; repeat this command after you change the script",
 		    name, script);
@@ -104,6 +137,53 @@ print_warnings(const char *queue, const char *name, const char *script, const js
 	if (!get_bool(reply, "has_leader"))
 		cli_message("%s: no dispatcher is the leader; tasks will be created once there is one", name);
 }
+
+/* Prints a reply of schedule.set as text. This calls other methods, so the caller needs a reference to the reply. */
+static void
+report_change(const struct change *change, const json_t *reply)
+{
+	const char *name = change->name;
+
+	if (!settings.quiet) {
+		print_outcome(change, reply);
+		print_warnings(change, reply);
+	}
+
+	if (get_string(reply, "no_worker"))
+		cli_message("warning: no worker can run the tasks of %s now: %s", name, get_string(reply, "no_worker"));
+	cron_warn_of_missing(name, reply);
+
+	advice_report_change(reply, dry_run);
+	if (advice_is_moved(reply)) {
+		json_auto_t *names = json_pack("[s]", get_string(reply, "name"));
+
+		advice_report_moves(get_string(reply, "queue"), names, dry_run);
+	}
+}
+
+static void
+on_namesake(void *context, json_t *schedule)
+{
+	const char *name = get_string(schedule, "name");
+	const char *queue = get_string(schedule, "queue");
+
+	if (strcmp(queue, cron_queue) != 0 && !get_bool(schedule, "removed"))
+		cli_message("warning: %s now exists in the queues %s and %s; to remove the older one: "
+			    "zkq cron remove -Q %s %s",
+		    name, cron_queue, queue, queue, name);
+}
+
+/* The default queue can differ between two shells, so a command that was meant to replace a schedule may add one. */
+static void
+warn_of_namesakes(const char *name)
+{
+	const bool is_default_queue = cron_queue && !options_given("queue");
+
+	if (is_default_queue)
+		cli_try("schedule.list", json_pack("{ss si}", "name", name, "history", 0), on_namesake, NULL, NULL);
+}
+
+/* ---- the existing schedule ---- */
 
 /* Returns the origin of the existing schedule, without its fields. */
 static struct origin
@@ -122,56 +202,93 @@ get_origin(const struct change *change)
 	return origin;
 }
 
-/* A pipeline file can choose the queue. Without a command, that is the queue of the existing schedule. */
+/* Prepares a change of options alone. They need only the directory, which decides what a relative output file means. */
 static int
-find_schedule(struct change *change)
+load_directory(struct change *change)
 {
-	struct definition *definition = &change->definition;
+	const json_t *job = json_object_get(change->record, "job");
 
-	cron_queue = has_command || options_given("queue") ? task_options_queue() : NULL;
-	const int code = cron_find(change->name, &change->existing);
-	const json_t *existing = change->existing;
-	if (code || replace || !existing || get_bool(existing, "removed") || get_string(existing, "invalid_reason"))
-		return code;
-	change->record = json_object_get(existing, "schedule");
-	definition->queue = get_string(existing, "queue");
-	if (!has_input) {
-		definition->stored.fields = change->fields = origin_copy_directory(change->record);
-		return job_options_check_mutex(json_object_get(json_object_get(change->record, "job"), "lineage"));
-	}
-	definition->stored = get_origin(change);
-	if (!definition->stored.local)
+	assert(!change->has_input);
+	change->stored_fields = origin_copy_directory(change->record);
+	change->definition.stored.fields = change->stored_fields;
+	return job_options_check_mutex(json_object_get(job, "lineage"));
+}
+
+/* Prepares a change of the input, for which definition_build() replays the stored options. */
+static int
+load_origin(struct change *change)
+{
+	struct origin *stored = &change->definition.stored;
+	const json_t *earlier = json_object_get(json_object_get(change->record, "given"), "options");
+
+	assert(change->has_input);
+	*stored = get_origin(change);
+	if (!stored->local)
 		return cli_usage(
 		    "%s was not set from a command line, so its other files and settings would be lost; "
 		    "change its file and use 'zkq cron apply', or give the whole definition with --replace",
 		    change->name);
-	const json_t *earlier = json_object_get(json_object_get(change->record, "given"), "options");
 
 	/* These options decide what a relative output file means, and which variables of --env-file apply. */
-	definition->stored.fields = change->fields = copy_members(json_object(), earlier, "cwd env");
+	change->stored_fields = copy_members(json_object(), earlier, "cwd env");
+	stored->fields = change->stored_fields;
 	return 0;
 }
 
-/* Mistakes in the times are reported without connecting. */
+/* Reads the existing schedule, and passes on to the definition what the change keeps of it. */
+static int
+load_schedule(struct change *change)
+{
+	if (change->has_command || options_given("queue"))
+		cron_queue = task_options_queue();
+	else
+		cron_queue = NULL; /* whichever queue has a schedule of this name */
+
+	const int code = cron_find(change->name, &change->existing);
+	if (code)
+		return code;
+
+	const json_t *existing = change->existing;
+	const bool is_usable = existing && !get_bool(existing, "removed") && !get_string(existing, "invalid_reason");
+	if (replace || !is_usable)
+		return 0;
+
+	change->record = json_object_get(existing, "schedule");
+	change->definition.queue = get_string(existing, "queue");
+	if (change->has_input)
+		return load_origin(change);
+	return load_directory(change);
+}
+
+/* ---- the request ---- */
+
+/*
+ * definition_build() calls this once it knows the queue. The schedule cannot be looked up earlier, because a pipeline
+ * file can choose the queue. The times come first, so that mistakes in them are reported without connecting.
+ */
 static int
 on_queue(struct definition *definition, struct layer *layer)
 {
+	static_assert(offsetof(struct change, definition) == 0, "the cast requires this");
 	struct change *change = (struct change *)definition;
 	const int code = cron_add_options(STACK(layer), change->request);
 
-	if (code == 0 && !has_command && !task_options_used() && !job_options_used() &&
-	    !json_object_size(change->request))
+	if (code)
+		return code;
+
+	const bool has_options = task_options_used() || job_options_used() || json_object_size(change->request) > 0;
+	if (!change->has_command && !has_options)
 		return cli_usage(
 		    "--at and a command are missing, as in zkq cron set %s --at '30 2 * * *' -- ./backup.sh",
 		    change->name);
-	return code ? code : find_schedule(change);
+	return load_schedule(change);
 }
 
 /* Returns whether the command line has the command and all paths of the schedule. */
 static bool
 is_complete(const struct change *change)
 {
-	return has_command && !change->definition.uses_stored_paths;
+	return change->has_command && !change->definition.uses_stored_paths;
 }
 
 /* A complete command line in another directory takes the schedule over. */
@@ -183,7 +300,9 @@ add_origin(const struct change *change)
 
 	if (!local)
 		return;
-	origin_set_token(local, is_complete(change) && !origin_is_own(&earlier) ? NULL : &earlier);
+
+	const bool takes_over = is_complete(change) && !origin_is_own(&earlier);
+	origin_set_token(local, takes_over ? NULL : &earlier);
 	json_object_set(change->request, "local", local);
 }
 
@@ -197,124 +316,130 @@ make_request(struct change *change, char **command)
 	const int code = definition_build(definition, command);
 	if (code)
 		return code;
-	if (!change->record && has_command && !get_string(request, "times"))
+
+	const bool keeps_job = !change->has_command && json_object_get(change->record, "job");
+	if (!change->record && change->has_command && !get_string(request, "times"))
 		return cli_usage("--at is missing; give the times to run, such as --at='30 2 * * *' or --at=@daily");
-	if (job_options_used() && !definition->job && (has_command || !json_object_get(change->record, "job")))
+	if (job_options_used() && !definition->job && !keeps_job)
 		return cli_usage("--%s requires a job: add --array, --each, --commands or --file", job_options_used());
-	if (has_command || definition->stored.local) {
+
+	if (change->has_command || definition->stored.local) {
 		cron_add_definition(definition, request);
 		add_origin(change);
 	}
-	if (has_input || task_options_used() || job_options_used())
+
+	if (change->has_input || task_options_used() || job_options_used())
 		put_value(request, "options", definition_omit_stored(definition, definition->options));
-	put_bool(request, "keep", change->record);
+	put_bool(request, "keep", change->record != NULL);
 	json_object_update_new(request, cron_request(change->name));
+	put_bool(request, "dry_run", dry_run);
+	put_bool(request, "check_workers", true);
 	return 0;
 }
 
-/* The default queue can differ between two shells, so a command that was meant to replace a schedule may add one. */
-static void
-warn_of_namesake(void *context, json_t *schedule)
-{
-	const char *name = get_string(schedule, "name"), *queue = get_string(schedule, "queue");
-
-	if (strcmp(queue, cron_queue) != 0 && !get_bool(schedule, "removed"))
-		cli_message("warning: %s now exists in the queues %s and %s; to remove the older one: "
-			    "zkq cron remove -Q %s %s",
-		    name, cron_queue, queue, queue, name);
-}
-
-static void
-report_effects(const json_t *reply)
-{
-	json_auto_t *names = json_pack("[s]", get_string(reply, "name"));
-
-	advice_report_change(reply, dry);
-	if (advice_is_moved(reply))
-		advice_report_moves(get_string(reply, "queue"), names, dry);
-}
+/* ---- the command ---- */
 
 /* A partial change inherits the ownership of a schedule, and never creates it. */
 static void
 save_permits(const struct change *change)
 {
 	const struct origin earlier = get_origin(change);
-	const bool has_own_paths = is_complete(change) || (has_input && origin_is_own(&earlier));
-	const bool was_own = permit_load_schedule(replace ? NULL : change->existing);
-	json_auto_t *own = definition_list_own(&change->definition);
+	const bool has_own_paths = is_complete(change) || (change->has_input && origin_is_own(&earlier));
+	bool was_own = false;
 
+	assert(!dry_run);
+	if (!replace)
+		was_own = permit_load_schedule(change->existing);
+
+	json_auto_t *own = definition_list_own(&change->definition);
 	declared_add(permit_get_declared(), own);
-	if (has_own_paths)
-		origin_save(&(struct origin){ .kind = PERMIT_SCHEDULE,
-		    .queue = cron_queue ? cron_queue : earlier.queue,
-		    .local = json_object_get(change->request, "local") });
+
+	if (has_own_paths) {
+		const struct origin origin = {
+			.kind = PERMIT_SCHEDULE,
+			.queue = cron_queue ? cron_queue : earlier.queue,
+			.local = json_object_get(change->request, "local"),
+		};
+
+		origin_save(&origin);
+	}
+
 	if (was_own || has_own_paths)
 		cron_save_permit(change->name, NULL);
-	else if (change->existing && !has_input)
+	else if (change->existing && !change->has_input)
 		cron_save_permit(change->name, change->existing);
 }
 
 static int
-store(const struct change *change)
+store_schedule(const struct change *change)
 {
-	const struct definition *definition = &change->definition;
-	const char *name = change->name;
-	json_t *request = change->request, *reply;
+	json_t *received;
 
-	put_bool(request, "dry_run", dry);
-	put_bool(request, "check_workers", true);
-	if (cli_try("schedule.set", json_incref(request), NULL, NULL, &reply) != ZKQ_OK)
-		return report_error(definition, reply, get_string(request, "times"));
-	if (settings.json) {
+	if (cli_try("schedule.set", json_incref(change->request), NULL, NULL, &received) != ZKQ_OK)
+		return report_error(&change->definition, received, get_string(change->request, "times"));
+
+	json_auto_t *reply = json_incref(received); /* keeps the reply during further calls */
+	if (settings.json)
 		cli_print_json(reply);
-	} else if (!settings.quiet) {
-		print_outcome(name, reply);
-		print_warnings(get_string(request, "queue"), name, definition->script, reply);
-	}
-	if (!settings.json && get_string(reply, "no_worker"))
-		cli_message("warning: no worker can run the tasks of %s now: %s", name, get_string(reply, "no_worker"));
-	cron_warn_of_missing(name, reply);
-	json_auto_t *outcome = json_incref(reply); /* keeps the reply during further calls */
-	if (!settings.json)
-		report_effects(outcome);
-	const bool existed = get_bool(reply, "existed");
-	if (!dry)
-		save_permits(change);
-	if (!dry && cron_queue && !options_given("queue") && !existed)
-		cli_try("schedule.list", json_pack("{ss si}", "name", name, "history", 0), warn_of_namesake, NULL,
-		    NULL);
+	else
+		report_change(change, reply);
+	if (dry_run)
+		return EXIT_OK;
+
+	save_permits(change);
+	if (!get_bool(reply, "existed"))
+		warn_of_namesakes(change->name);
 	return EXIT_OK;
+}
+
+static bool
+is_program(const char *word)
+{
+	char path[PATH_MAX];
+
+	return strchr(word, '/') || cli_in_path(word, path);
 }
 
 static int
 cmd_cron_set(int argc, char **argv)
 {
-	char path[PATH_MAX];
-
 	if (argc < 1)
 		return cli_usage("the name of the schedule is missing, as in "
 				 "zkq cron set nightly --at '30 2 * * *' -- ./backup.sh");
-	char **command = argv[1] && strcmp(argv[1], "--") == 0 ? argv + 2 : argv + 1;
-	has_command = command[0] || options_given("shell") || local_option_find_given(READS_COMMANDS);
-	has_input = has_command || local_option_find_given(READS_INPUT);
-	if (command[0] && !options_name_is_certain() && (strchr(argv[0], '/') || cli_in_path(argv[0], path)))
+
+	const char *name = argv[0];
+	char **command = argv + 1;
+	if (command[0] && strcmp(command[0], "--") == 0)
+		command++;
+	if (command[0] && !options_name_is_certain() && is_program(name))
 		return cli_usage("'%s' is a program, so the name of the schedule seems to be missing; "
 				 "put the name first, as in zkq cron set NAME --at=TIMES -- %s ...",
-		    argv[0], argv[0]);
+		    name, name);
+
+	const bool has_command = command[0] || options_given("shell") || local_option_find_given(READS_COMMANDS);
 	if (replace && !has_command)
 		return cli_usage("--replace requires the whole definition, with the times and the command");
-	json_auto_t *request = json_object();
-	struct change change = { .name = argv[0],
-		.request = request,
-		.definition = { .dry_run = dry, .partial = !has_command, .is_schedule = true, .on_queue = on_queue } };
+
+	struct change change = {
+		.definition = { .dry_run = dry_run,
+		    .partial = !has_command,
+		    .is_schedule = true,
+		    .on_queue = on_queue },
+		.name = name,
+		.has_command = has_command,
+		.has_input = has_command || local_option_find_given(READS_INPUT),
+		.request = json_object(),
+	};
 	int code = make_request(&change, command);
 	if (code == EXIT_OK) {
 		script_note_in_place();
-		code = store(&change);
+		code = store_schedule(&change);
 	}
+
 	definition_free(&change.definition);
 	json_decref(change.existing);
-	json_decref(change.fields);
+	json_decref(change.stored_fields);
+	json_decref(change.request);
 	return code;
 }
 

@@ -49,7 +49,9 @@ next_word(const char **at, struct word *word)
 	for (const char *p = word->start; p < *at; p++)
 		if (*p == '/')
 			word->base = p + 1;
-	size_t len = word->base_len = (size_t)(*at - word->base);
+	word->base_len = (size_t)(*at - word->base);
+
+	size_t len = word->base_len;
 	while (len > 1 && strchr("0123456789.", word->base[len - 1]))
 		len--;
 	snprintf(word->program, sizeof word->program, "%.*s", (int)len, word->base);
@@ -79,14 +81,16 @@ may_be_program(const struct word *word)
 const char *
 shell_line_subject(const char *command, size_t *len)
 {
-	struct word word, fallback = { .base = command };
+	struct word word;
+	struct word fallback = { .base = command };
 	bool skip_operand = false;
 
 	while (next_word(&command, &word)) {
 		const bool is_cat = strcmp(word.program, "cat") == 0;
 
 		if (has_word(PREPARATIONS, word.program) || is_cat) {
-			fallback = is_cat ? word : fallback;
+			if (is_cat)
+				fallback = word;
 			command += strcspn(command, ";&|");
 		} else if (has_word(LAUNCHERS, word.program)) {
 			fallback = word;
@@ -101,6 +105,7 @@ shell_line_subject(const char *command, size_t *len)
 			skip_operand = false;
 		}
 	}
+
 	*len = fallback.base_len;
 	return fallback.base;
 }
@@ -135,8 +140,10 @@ find_background_operator(const char *command, bool last_only)
 
 		if (*p == '\\' && p[1] && quote != '\'') {
 			p++;
-		} else if (quote ? *p == quote : *p == '\'' || *p == '"') {
-			quote = quote ? '\0' : *p;
+		} else if (*p == quote) {
+			quote = '\0';
+		} else if (!quote && (*p == '\'' || *p == '"')) {
+			quote = *p;
 			quoted = p + 1;
 		} else if (*p == '#' && !quote && strchr(BLANK, before)) {
 			break;
@@ -144,9 +151,11 @@ find_background_operator(const char *command, bool last_only)
 			return p - 1;
 		} else if (*p == '&' && p[1] != '&' && !strchr("&<>|", before)) {
 			const char next = p[1 + strspn(p + 1, BLANK)];
-
+			const bool is_last = !quote && (!next || next == '#');
 			/* Quoted text may be a script for sh -c, unless it looks like a URL. In sh, "&>" counts too. */
-			if (last_only ? !quote && (!next || next == '#') : !quote || !is_query_string(quoted, p))
+			const bool may_be_operator = !quote || !is_query_string(quoted, p);
+
+			if (last_only ? is_last : may_be_operator)
 				return p;
 		}
 	}
@@ -157,13 +166,15 @@ bool
 shell_line_drop_final_ampersand(char *command)
 {
 	const char *ampersand = find_background_operator(command, true);
-	size_t len = ampersand ? (size_t)(ampersand - command) : 0;
 
+	if (!ampersand || ampersand == command)
+		return false;
+
+	size_t len = (size_t)(ampersand - command);
 	while (len > 1 && strchr(BLANK, command[len - 1]) && command[len - 2] != '\\')
 		len--;
-	if (len)
-		command[len] = '\0';
-	return len > 0;
+	command[len] = '\0';
+	return true;
 }
 
 bool

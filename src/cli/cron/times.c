@@ -44,6 +44,7 @@ times_is_time_field(const char *word, size_t len)
 		return true;
 	if (len > 2 && has_prefix(word, "~/") && !isdigit((unsigned char)word[2]))
 		return false; /* a path such as ~/mon */
+
 	for (size_t at = 0; at <= len;) {
 		const bool may_be_empty = word[at] == '~' || (at > 0 && word[at - 1] == '~');
 		size_t part = strcspn(word + at, ",-/#~");
@@ -73,13 +74,18 @@ times_translate(const char *text)
 		{ "yearly", "@yearly" },
 		{ "annually", "@yearly" },
 	};
-	const char *time = strncasecmp(text, "daily ", 6) == 0 ? text + 6 : text;
+	const char *time = text;
 	struct tm clock;
 
 	for (size_t i = 0; i < sizeof words / sizeof *words; i++)
 		if (strcasecmp(text, words[i][0]) == 0)
 			return xstrdup(words[i][1]);
-	if (strchr(time, ':') == strrchr(time, ':') && timestamp_parse_time_of_day(time, &clock))
+
+	if (strncasecmp(time, "daily ", strlen("daily ")) == 0)
+		time += strlen("daily ");
+
+	const bool has_seconds = strchr(time, ':') != strrchr(time, ':');
+	if (!has_seconds && timestamp_parse_time_of_day(time, &clock))
 		return xasprintf("%d %d * * *", clock.tm_min, clock.tm_hour);
 	return xasprintf("%s%s", has_prefix(text, "every ") ? "@" : "", text);
 }
@@ -87,19 +93,22 @@ times_translate(const char *text)
 const char *
 times_find_mistake(const char *text)
 {
-	const char *sixth = text += strspn(text, BLANK);
-
+	text += strspn(text, BLANK);
 	if (has_prefix(text, "CRON_TZ=") || has_prefix(text, "TZ="))
 		return "the time zone has its own option, --tz";
 	if (strcasecmp(text, "weekly") == 0)
 		return "'weekly' is Monday in systemd but Sunday in cron: write '0 0 * * mon' or '0 0 * * sun'";
-	if (strchr(text, ':') && !text[strspn(text, DIGITS ":")] &&
-	    !timestamp_parse_time_of_day(text, &(struct tm){ 0 }))
+
+	const bool resembles_time = strchr(text, ':') && strspn(text, DIGITS ":") == strlen(text);
+	if (resembles_time && !timestamp_parse_time_of_day(text, &(struct tm){ 0 }))
 		return "not a time of day; write HH:MM, from 00:00 to 23:59";
+
+	const char *sixth = text;
 	for (int i = 0; i < 5; i++) {
 		sixth += strcspn(sixth, BLANK);
 		sixth += strspn(sixth, BLANK);
 	}
+
 	if (*sixth && !strchr(text, '(') && !times_is_time_field(sixth, strcspn(sixth, BLANK)))
 		return "takes only the five time fields of a crontab line; put the command after '--'";
 	return NULL;
