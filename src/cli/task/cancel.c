@@ -45,6 +45,7 @@ report_cancel(const json_t *item)
 		    request_result_text(item));
 		return EXIT_NO;
 	}
+
 	if (!dry_run || json_object_get(item, "error"))
 		return request_report(item);
 	request_print(item, "%s: %s, %s", get_string(item, "message"), name ? name : "no name",
@@ -66,25 +67,33 @@ confirm_cancel(int count, int running)
 static int
 cmd_cancel(int argc, char **argv)
 {
-	const struct request_command command = { .method = signal_name ? "task.signal" : "task.cancel",
-		.confirm = yes || dry_run || !isatty(STDIN_FILENO) ? NULL : confirm_cancel,
+	const bool asks = !yes && !dry_run && isatty(STDIN_FILENO);
+	const struct request_command command = {
+		.method = signal_name ? "task.signal" : "task.cancel",
+		.confirm = asks ? confirm_cancel : NULL,
 		.scope = "live",
-		.report = report_cancel };
+		.report = report_cancel,
+	};
 
 	if (signal_name && reason)
 		return cli_usage("--reason has no effect with --signal, which does not end the task");
 	if (signal_name && no_wait)
 		return cli_usage("--no-wait has no effect with --signal, which does not wait for the task to end");
-	choice.members |= signal_name != NULL;
+
+	if (signal_name)
+		choice.members = true;
+
 	/* The confirmation must count only the tasks that would be signalled. */
 	if (signal_name && argc == 0 && selector_has_filter() && !choice.states)
 		choice.states = "running";
+
 	json_t *request = json_object();
 	put_string(request, "signal", signal_name);
 	put_string(request, "reason", reason);
 	put_bool(request, "dry_run", dry_run);
 	if (no_wait)
 		put_bool(request, "no_wait", true);
+
 	/* The text output shows only the state of each result, so the details are needed only with --json. */
 	if (!signal_name)
 		put_bool(request, "brief", !settings.json);

@@ -42,7 +42,7 @@ time_until(const json_t *task, const char *key, char buffer[DURATION_SIZE])
 
 	if (left_ms <= 0)
 		return NULL;
-	return duration_short(left_ms < 1000 ? 1000 : left_ms, buffer);
+	return duration_short(MAX(left_ms, 1000), buffer);
 }
 
 /* ---- a waiting task ---- */
@@ -56,13 +56,15 @@ is_first(const json_t *task)
 static void
 print_position(const json_t *task)
 {
-	const long long before = get_count(task, "before"), behind = get_count(task, "behind");
+	const long long before = get_count(task, "before");
+	const long long behind = get_count(task, "behind");
 
 	fputs("Position  ", stdout);
 	if (has_any(task, "reason", "NoMatch NoWorker")) {
 		puts("irrelevant: no available worker can run it");
 		return;
 	}
+
 	if (is_first(task))
 		fputs("first", stdout);
 	else if (get_string(task, "to"))
@@ -111,10 +113,12 @@ print_workers(const json_t *workers, const char *room)
 		width = MAX(width, terminal_width(get_string(worker, "worker")));
 	if (json_array_size(workers) == 0)
 		puts("Workers   none is registered");
+
 	EACH_ITEM (worker, workers) {
 		char text[TASK_TEXT_SIZE];
 		const char *code = get_string(worker, "reason");
-		const long long slots = get_count(worker, "slots"), claims = get_count(worker, "claims");
+		const long long slots = get_count(worker, "slots");
+		const long long claims = get_count(worker, "claims");
 
 		print_labelled(worker_index ? "" : "Workers", "%-*s  %s", width, get_string(worker, "worker"),
 		    code ? task_format_reason(reason_text_of_worker(code), code, text) : room);
@@ -153,6 +157,7 @@ print_waiting(const json_t *task)
 		printf("Shares    %lld of its priority wait%s in other queues: its own queue gets %lld of %lld slots\n",
 		    in_other_queues, verb_ending(in_other_queues), get_count(task, "weight"),
 		    get_count(task, "total_weight"));
+
 	const bool reached = print_limits(json_object_get(task, "limits"));
 	/* Do not claim that other tasks get the free room first: they may be waiting for the same concurrency limit. */
 	if (has_string(task, "reason", "Limit") || (reached && !has_string(task, "reason", "Ready")))
@@ -234,8 +239,11 @@ print_live(const json_t *task)
 		    get_string(task, "id"));
 		putchar('\n');
 	}
+
 	print_last_end(task);
-	if (json_object_get(task, "higher"))
+
+	const bool has_position = json_object_get(task, "higher") != NULL;
+	if (has_position)
 		print_waiting(task);
 	if (get_bool(task, "preemptible"))
 		puts("Preempt   may be stopped for a long-waiting task of higher priority");
@@ -248,6 +256,7 @@ print_live(const json_t *task)
 		free(remedy);
 		putchar('\n');
 	}
+
 	if (!get_bool(task, "has_leader") && get_string(task, "worker"))
 		puts("Leader    none: if its worker is lost, the task is not requeued until there is a leader");
 }
@@ -267,7 +276,8 @@ static char *only_failure;
 static void
 print_retry(const char *id)
 {
-	char *refusal = NULL, *command = job_propose_retry(id, &refusal);
+	char *refusal = NULL;
+	char *command = job_propose_retry(id, &refusal);
 	char *text = print_add_connection(command ? command : refusal);
 
 	print_labelled(command ? "Retry" : "No retry", "%s\n", text);
@@ -282,14 +292,17 @@ print_explanation(const json_t *task, bool first)
 	char *id = shell_quote(TASK_ID(task));
 
 	free(only_failure);
-	only_failure =
-	    first && task_has_failed(task) && !get_string(task, "retried_as") ? xstrdup(TASK_ID(task)) : NULL;
+	only_failure = NULL;
+	if (first && task_has_failed(task) && !get_string(task, "retried_as"))
+		only_failure = xstrdup(TASK_ID(task));
+
 	if (!first)
 		putchar('\n');
 	if (task_has_ended(task)) {
 		task_print_line(task);
 		print_labelled("More", "zkq show %s", id);
-		print_optional("; zkq logs ", get_time(task, "started") ? id : NULL);
+		if (get_time(task, "started"))
+			printf("; zkq logs %s", id);
 		putchar('\n');
 	} else {
 		print_live(task);

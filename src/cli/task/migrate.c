@@ -25,8 +25,9 @@ static const struct option_row options[] = {
 static int
 cmd_migrate(int argc, char **argv)
 {
-	if (!to == !anywhere)
+	if ((to && anywhere) || (!to && !anywhere))
 		return cli_usage("one of --to and --anywhere is needed");
+
 	json_t *request = json_object();
 	put_string(request, "to", to);
 	put_bool(request, "anywhere", anywhere);

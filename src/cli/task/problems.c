@@ -10,6 +10,15 @@
 
 #include "cli/common/task_detail.h"
 
+static bool
+proposes_retry(const json_t *problems)
+{
+	EACH_ITEM (problem, problems)
+		if (has_string(json_object_get(problem, "action"), "method", "task.retry"))
+			return true;
+	return false;
+}
+
 void
 problems_print(json_t *problems, size_t max)
 {
@@ -21,20 +30,19 @@ problems_print(json_t *problems, size_t max)
 	printf("%zu %s attention:\n", count, count == 1 ? "problem needs" : "problems need");
 	for (size_t i = 0; i < count && i < max; i++) {
 		const json_t *problem = json_array_get(problems, i);
-		char *bare = join_command(json_object_get(problem, "command")), *command = print_add_connection(bare);
+		char *bare = join_command(json_object_get(problem, "command"));
+		char *command = print_add_connection(bare);
 
 		print_line("  %s: %s", get_string(problem, "title"), get_string(problem, "detail"));
 		printf("%s%s\n", *command ? "    -> " : "", command);
 		free(command);
 		free(bare);
 	}
+
 	if (count > max)
 		printf("  ... and %zu more ('zkq doctor' lists all)\n", count - max);
-	EACH_ITEM (problem, problems)
-		if (has_string(json_object_get(problem, "action"), "method", "task.retry")) {
-			puts("To dismiss a failure, write 'dismiss' in place of 'retry'.");
-			break;
-		}
+	if (proposes_retry(problems))
+		puts("To dismiss a failure, write 'dismiss' in place of 'retry'.");
 	putchar('\n');
 	wrap_end();
 }

@@ -87,6 +87,7 @@ report_unknown(const char *field)
 
 	for (int i = 0; i < TASK_COLUMNS; i++)
 		append_format(names, sizeof names, ", ", "%s", task_columns[i].field);
+
 	for (const struct column *own = own_columns; own->field; own++)
 		if (find_cell(own->field) < 0)
 			append_format(names, sizeof names, ", ", "%s", own->field);
@@ -103,8 +104,8 @@ add_column(struct csv *csv, const char *field)
 			return EXIT_OK;
 		}
 	}
-	const int cell = find_cell(field);
 
+	const int cell = find_cell(field);
 	if (cell < 0)
 		return report_unknown(field);
 	csv->columns[csv->count++] = (struct column){ task_columns[cell].field, FORMAT_CELL, .cell = cell };
@@ -176,10 +177,13 @@ write_member(FILE *out, const json_t *task, const char *key)
 static void
 write_exit(FILE *out, const json_t *task)
 {
-	const int64_t signal = get_int(task, "signal", 0), code = get_int(task, "exit", -1);
+	const int64_t signal = get_int(task, "signal", 0);
+	const int64_t code = get_int(task, "exit", -1);
 
-	if (signal > 0 || code >= 0)
-		fprintf(out, "%d", (int)(signal > 0 ? EXIT_SIGNAL + signal : code));
+	if (signal > 0)
+		fprintf(out, "%d", (int)(EXIT_SIGNAL + signal));
+	else if (code >= 0)
+		fprintf(out, "%d", (int)code);
 }
 
 static void
@@ -253,6 +257,7 @@ write_row(void *context, const char *const *cells)
 			putc(',', row->out);
 		write_value(row->out, &row->csv->columns[i], row->task, cells);
 	}
+
 	putc('\n', row->out);
 }
 
@@ -278,6 +283,7 @@ csv_print_task(const struct csv *csv, const json_t *task)
 		write_task(stdout, csv, task);
 		return;
 	}
+
 	FILE *out = xcheck(open_memstream(&line, &size));
 	write_task(out, csv, task);
 	fclose(out);

@@ -144,7 +144,8 @@ print_attempts(const json_t *attempts)
 	int64_t previous = 0;
 
 	EACH_ITEM (attempt, attempts) {
-		const long long number = get_int(attempt, "attempt", 0), count = get_int(attempt, "count", 1);
+		const long long number = get_int(attempt, "attempt", 0);
+		const long long count = get_int(attempt, "count", 1);
 
 		if (attempt_index > 0 && number > previous + count)
 			printf("%-*s%lld more, whose details are not kept\n", LABEL_WIDTH, "",
@@ -165,7 +166,8 @@ format_size(const json_t *task, const char *key, char buffer[SIZE_TEXT])
 static void
 print_usage(const json_t *task)
 {
-	const bool started = get_time(task, "started") != 0, complete = get_bool(task, "log_complete");
+	const bool started = get_time(task, "started") != 0;
+	const bool complete = get_bool(task, "log_complete");
 	char size[3][SIZE_TEXT];
 
 	if (started)
@@ -183,10 +185,11 @@ static void
 print_totals(const char *id, const json_t *job)
 {
 	const json_t *totals = json_object_get(job, "totals");
-	const long long members = get_count(totals, "members"), size = get_count(job, "size");
+	const long long members = get_count(totals, "members");
+	const long long size = get_count(job, "size");
 	char memory[SIZE_TEXT];
 
-	if (job && !totals)
+	if (!totals)
 		printf("Used      see 'zkq status -o cpu,mem %s'\n", id);
 	if (members == 0)
 		return;
@@ -213,30 +216,45 @@ print_block(const char *heading, const json_t *task, const char *key)
 	free(text);
 }
 
+/* Prints the names of the stages that a stage waits for. It refers to them by their positions in stages. */
+static void
+print_dependencies(const json_t *stages, const json_t *stage)
+{
+	static const char *const kinds[] = { "after", "after_any" };
+	const char *separator = "; after ";
+
+	for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {
+		EACH_ITEM (position, json_object_get(stage, kinds[i])) {
+			const json_t *other = json_array_get(stages, (size_t)json_integer_value(position));
+
+			print_optional(separator, get_string(other, "name"));
+			separator = ", ";
+		}
+	}
+}
+
 /* Prints a line such as "load: 0 of 2 done, 2 skipped; after transform". */
 static void
 print_stage(const char *label, const json_t *job, const json_t *stage)
 {
-	static const char *const states[] = { "running", "failed", "skipped", "kept" },
-				 *const dependencies[] = { "after", "after_any" };
-	const json_t *stages = json_object_get(job, "stages"),
-		     *progress = json_object_get(json_object_get(job, "task"), "job");
-	/* A stage has one count for both states. */
-	const char *alternative = get_count(json_object_get(progress, "counts"), "cancelled") ? " or cancelled" : "";
-	const char *name = get_string(stage, "name"), *separator = "; after ";
+	static const char *const states[] = { "running", "failed", "skipped", "kept" };
+	const json_t *progress = json_object_get(json_object_get(job, "task"), "job");
+	const bool has_cancelled = get_count(json_object_get(progress, "counts"), "cancelled") != 0;
 
-	print_labelled(label, "%s: %lld of %lld done", name ? name : "-", get_count(stage, "done"),
+	print_labelled(label, "%s: %lld of %lld done", get_string_or(stage, "name", "-"), get_count(stage, "done"),
 	    get_count(stage, "size"));
-	for (size_t i = 0; i < sizeof states / sizeof *states; i++)
-		if (get_count(stage, states[i]))
-			printf(", %lld %s%s", get_count(stage, states[i]), states[i],
-			    strcmp(states[i], "skipped") == 0 ? alternative : "");
-	for (size_t i = 0; i < sizeof dependencies / sizeof *dependencies; i++)
-		EACH_ITEM (index, json_object_get(stage, dependencies[i])) {
-			print_optional(separator,
-			    get_string(json_array_get(stages, (size_t)json_integer_value(index)), "name"));
-			separator = ", ";
-		}
+	for (size_t i = 0; i < sizeof states / sizeof *states; i++) {
+		const long long count = get_count(stage, states[i]);
+
+		if (count == 0)
+			continue;
+		printf(", %lld %s", count, states[i]);
+		/* A stage has one count for both states. */
+		if (has_cancelled && strcmp(states[i], "skipped") == 0)
+			fputs(" or cancelled", stdout);
+	}
+
+	print_dependencies(json_object_get(job, "stages"), stage);
 	print_optional("; ", get_string(stage, "description"));
 	putchar('\n');
 }
@@ -263,13 +281,17 @@ print_stages(const char *id)
 	if (cli_try("job.get", json_pack("{ss sb}", "id", id, "exact", true), NULL, NULL, &reply) != ZKQ_OK)
 		cli_message("%s: cannot read the stages: %s", id,
 		    get_string(json_object_get(reply, "error"), "message"));
-	json_t *stages = json_object_get(reply, "stages");
 
-	EACH_ITEM (stage, json_array_size(stages) > 1 ? stages : NULL)
-		print_stage(stage_index ? "" : "Stages", reply, stage);
+	json_t *stages = json_object_get(reply, "stages");
+	if (json_array_size(stages) > 1) {
+		EACH_ITEM (stage, stages)
+			print_stage(stage_index ? "" : "Stages", reply, stage);
+	}
+
 	if (get_count(reply, "stages_more"))
 		printf("%-*s(the last line includes %lld more stages)\n", LABEL_WIDTH, "",
 		    get_count(reply, "stages_more"));
+
 	EACH_ITEM (job, json_object_get(reply, "tries"))
 		print_try(job_index ? "" : "Tries", job);
 }
@@ -286,44 +308,53 @@ print_causes(const json_t *job)
 	causes_free(&causes);
 }
 
+/* Without its definition, a task still has a few of the fields as members of its own. */
 static void
-print_task(const json_t *task, bool first)
+print_definition(const json_t *task)
 {
-	if (brief) {
-		task_print_line(task);
-		return;
-	}
-	if (!first)
-		putchar('\n');
-	print_heading(task);
+	const json_t *definition = json_object_get(task, "task");
+
 	if (has_string(task, "reason_code", "Invalid"))
 		print_payload(task);
 	print_text("Command", "(first member) ", json_object_get(task, "job"), "first_command");
-	task_print_definition(json_object_get(task, "task"));
-	if (!json_object_get(task, "task")) {
+	if (definition) {
+		task_print_definition(definition);
+	} else {
 		print_text("About", "", task, "description");
 		print_text("Command", "", task, "command");
 		print_text("By", "", task, "submitter");
 		print_text("Hook of", "", task, "hook_of");
 		print_text("Schedule", "", task, "schedule");
 	}
+
 	print_date(task);
 	if (get_real(task, "time_limit_seconds") > 0)
 		printf("New limit %.15g s, set while it was running\n", get_real(task, "time_limit_seconds"));
 	else if (json_object_get(task, "time_limit_seconds"))
 		puts("New limit none, removed while it was running");
+}
+
+static void
+print_progress(const json_t *task)
+{
 	print_state(task);
 	if (get_string(task, "error_line")) {
 		print_labelled("Error", "%s  (--error %s)", get_string(task, "error_line"),
 		    get_string(task, "error_hash"));
 		putchar('\n');
 	}
+
 	print_text("Cancelled", "by ", task, "cancelled_by");
 	task_print_job(task);
 	if (json_object_get(task, "job"))
 		print_stages(get_string(task, "id"));
 	task_print_conditions(task);
 	print_text("Message", "", task, "message");
+}
+
+static void
+print_history(const json_t *task)
+{
 	print_time("Submitted", task, "submitted");
 	print_time("Started", task, "started");
 	if (get_real(task, "paused_seconds") > 0)
@@ -333,11 +364,11 @@ print_task(const json_t *task, bool first)
 		puts("Orphans   processes that outlived the main process were killed");
 	print_attempts(json_object_get(task, "attempts"));
 	print_time("Ended", task, "ended");
-	print_totals(get_string(task, "id"), json_object_get(task, "job"));
-	if (!json_object_get(task, "job"))
-		print_usage(task);
-	else if (!has_string(task, "state", "done"))
-		print_causes(task);
+}
+
+static void
+print_output(const json_t *task)
+{
 	if (json_object_get(task, "result_withheld_bytes"))
 		puts("Result    contains part of a secret; 'zkq get --result' fetches it");
 	wrap_end(); /* the output of the task is shown as it was written */
@@ -346,10 +377,40 @@ print_task(const json_t *task, bool first)
 	    "tail");
 }
 
+static void
+print_task(const json_t *task, bool first)
+{
+	const json_t *job = json_object_get(task, "job");
+
+	if (brief) {
+		task_print_line(task);
+		return;
+	}
+
+	if (!first)
+		putchar('\n');
+	print_heading(task);
+	print_definition(task);
+	print_progress(task);
+	print_history(task);
+
+	if (job) {
+		print_totals(get_string(task, "id"), job);
+		if (!has_string(task, "state", "done"))
+			print_causes(task);
+	} else {
+		print_usage(task);
+	}
+
+	print_output(task);
+}
+
 static int
 show_tasks(int argc, char **argv)
 {
-	if (choice.states && (strchr(choice.states, '.') || strcmp(choice.states, "last") == 0))
+	const bool state_is_id = choice.states && (strchr(choice.states, '.') || strcmp(choice.states, "last") == 0);
+
+	if (state_is_id)
 		return cli_usage("-s selects tasks by state; use --short to print one line for each task");
 	return task_query("task.get", json_pack("{si}", "totals_up_to", brief ? 0 : TOTALS_MAX), argv, print_task);
 }

@@ -1,9 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * zkq status: lists tasks, with a summary of the leader and the workers.
+ *
+ * The items of task.list pass through on_item() into a struct view, and finish_view() prints that with the reply, which
+ * is the summary. --watch keeps the latest complete reply instead, and passes it through a new view for each redraw.
  */
 #include "config.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -30,6 +34,7 @@
 #define PROBLEMS_REDRAWN 2
 /* Unless its columns are chosen, a list has totals only for jobs of this size, because each member costs a read. */
 #define TOTALS_LISTED_MAX 200
+#define WATCH_MIN_MS 100
 #define CLEAR_SCREEN "\x1b[H\x1b[2J"
 
 static bool all, outcome;
@@ -56,7 +61,7 @@ static const struct option_row options[] = {
 	    .bare = "2s",
 	    .kind = OPTION_TIME,
 	    .into = &watch_ms,
-	    .min = 100,
+	    .min = WATCH_MIN_MS,
 	    .max = 86400000,
 	    .last_wins = true,
 	    .help = "refresh every TIME (default: 2s)" },
@@ -81,8 +86,9 @@ struct view {
 	bool named; /* the user gave ids */
 	struct table *table;
 	struct json_stream stream; /* with --json */
-	int64_t shown, shown_failed, known;
-	int code;
+	int64_t known;             /* the tasks that exist, whether or not they are shown */
+	int64_t shown, shown_failed;
+	int code;             /* the exit code */
 	json_t *problems;     /* with --json; owned */
 	struct causes causes; /* of the listed tasks, if failed_jobs is not NULL */
 	json_t *failed_jobs;  /* the listed jobs, by id */
@@ -105,7 +111,9 @@ wants_summary(void)
 static bool
 wants_problems(bool named)
 {
-	return !named && is_overview() && !choice.worker && (settings.json || (wants_summary() && !settings.fields));
+	if (named || !is_overview() || choice.worker)
+		return false;
+	return settings.json || (wants_summary() && !settings.fields);
 }
 
 static size_t
@@ -116,44 +124,67 @@ max_problems(void)
 	return watch_ms ? PROBLEMS_REDRAWN : PROBLEMS_SHOWN;
 }
 
+/* The members of a job are read later, because a callback cannot call a method. */
 static void
-add_task(void *context, json_t *task)
+add_cause(struct view *view, json_t *task)
 {
-	struct view *view = context;
-	const bool unknown = json_object_get(task, "error") != NULL;
+	if (json_object_get(task, "job"))
+		put_value(view->failed_jobs, get_string(task, "id"), copy_members(json_object(), task, "id name job"));
+	else
+		causes_add(&view->causes, task);
+}
 
-	if (progress_show(task))
-		return;
-	if (json_object_get(task, "problems")) {
-		if (settings.json)
-			view->problems = json_incref(json_object_get(task, "problems"));
-		else
-			problems_print(json_object_get(task, "problems"), max_problems());
-		return;
-	}
-	if (unknown) {
-		const int code = selector_report_item(task);
+static void
+add_task(struct view *view, json_t *task)
+{
+	const bool is_full = view->named && options_given("count") && count && view->shown >= count;
 
-		view->code = view->code ? view->code : code;
-	} else {
-		view->known++;
-		if (choice.failed && !task_has_failed(task))
-			return;
-		if (view->named && options_given("count") && count && view->shown >= count)
-			return;
-		view->shown++;
-		columns[SCHEDULED_COLUMN].optional &= !get_string(task, "date");
-		view->shown_failed += task_has_failed(task);
-		if (view->failed_jobs && json_object_get(task, "job"))
-			put_value(view->failed_jobs, get_string(task, "id"),
-			    copy_members(json_object(), task, "id name job"));
-		else if (view->failed_jobs)
-			causes_add(&view->causes, task);
-	}
+	view->known++;
+	if (is_full || (choice.failed && !task_has_failed(task)))
+		return;
+
+	view->shown++;
+	if (task_has_failed(task))
+		view->shown_failed++;
+	if (get_string(task, "date"))
+		columns[SCHEDULED_COLUMN].optional = false;
+	if (view->failed_jobs)
+		add_cause(view, task);
+
 	if (settings.json)
 		json_stream_add(&view->stream, task);
-	else if (!unknown)
+	else
 		task_add_row(view->table, task);
+}
+
+static void
+add_error(struct view *view, const json_t *item)
+{
+	const int code = selector_report_item(item);
+
+	if (view->code == EXIT_OK)
+		view->code = code;
+	if (settings.json)
+		json_stream_add(&view->stream, item);
+}
+
+static void
+on_item(void *context, json_t *item)
+{
+	struct view *view = context;
+	json_t *problems = json_object_get(item, "problems");
+
+	if (progress_show(item))
+		return;
+
+	if (problems && settings.json)
+		view->problems = json_incref(problems);
+	else if (problems)
+		problems_print(problems, max_problems());
+	else if (json_object_get(item, "error"))
+		add_error(view, item);
+	else
+		add_task(view, item);
 }
 
 /* ---- the summary ---- */
@@ -185,7 +216,8 @@ print_failures(const json_t *summary)
 static void
 print_counts(const json_t *summary)
 {
-	const long long held = get_count(summary, "held"), inbox = get_count(summary, "inbox");
+	const long long held = get_count(summary, "held");
+	const long long inbox = get_count(summary, "inbox");
 	const long long results = get_count(summary, "results");
 
 	printf("%lld waiting", get_count(summary, "waiting"));
@@ -224,8 +256,10 @@ print_schedules(const json_t *summary)
 static void
 print_daemons(const json_t *summary)
 {
-	const long long workers = get_count(summary, "workers"), dispatchers = get_count(summary, "dispatchers");
-	const long long draining = get_count(summary, "workers_draining"), lost = get_count(summary, "workers_lost");
+	const long long workers = get_count(summary, "workers");
+	const long long dispatchers = get_count(summary, "dispatchers");
+	const long long draining = get_count(summary, "workers_draining");
+	const long long lost = get_count(summary, "workers_lost");
 	const char *leader = get_string(summary, "leader");
 	char connection[CLI_DAEMON_OPTIONS];
 
@@ -235,6 +269,7 @@ print_daemons(const json_t *summary)
 	} else {
 		printf("No leader: %s", dispatchers ? "an election is in progress" : "no dispatcher is up");
 	}
+
 	printf(", %lld worker%s", workers, plural(workers));
 	if (draining || lost)
 		printf(" (%lld draining, %lld lost)", draining, lost);
@@ -255,9 +290,19 @@ print_causes(struct view *view)
 		view->causes.job_name = get_string(job, "name");
 		causes_add_members(&view->causes, job);
 	}
+
 	if (view->causes.groups || view->causes.missing)
 		puts("\nCauses of the listed failures:");
 	causes_print(&view->causes, NULL);
+}
+
+static void
+propose_first_task(void)
+{
+	if (choice.queue)
+		printf("No tasks yet. Try: zkq submit -Q %s -- uname -a\n", choice.queue);
+	else
+		puts("No tasks yet. Try: zkq submit -- uname -a");
 }
 
 static void
@@ -280,8 +325,8 @@ print_summary(struct view *view, const json_t *summary)
 	else if (get_count(summary, "results") > 0)
 		puts("No active tasks. To list ended tasks: zkq status --all");
 	else if (!get_count(summary, "inbox"))
-		printf("No tasks yet. Try: zkq submit %s%s%s-- uname -a\n", choice.queue ? "-Q " : "",
-		    choice.queue ? choice.queue : "", choice.queue ? " " : "");
+		propose_first_task();
+
 	print_counts(summary);
 	print_schedules(summary);
 	print_daemons(summary);
@@ -296,16 +341,20 @@ finish_view(struct view *view, json_t *summary)
 	if (watch_ms)
 		table_truncate_rows(view->table);
 	cli_table_print(view->table);
-	json_object_set(summary, "problems", view->problems);
-	if (!settings.json)
-		wrap_begin(0);
-	if (settings.json)
+
+	if (settings.json) {
+		if (view->problems)
+			json_object_set(summary, "problems", view->problems);
 		json_stream_print(&view->stream, summary);
-	else if (!view->named && wants_summary())
-		print_summary(view, summary);
-	else
-		print_causes(view);
-	wrap_end();
+	} else {
+		wrap_begin(0);
+		if (!view->named && wants_summary())
+			print_summary(view, summary);
+		else
+			print_causes(view);
+		wrap_end();
+	}
+
 	if (get_bool(summary, "truncated") && !settings.json)
 		cli_message("there are more members; --count=0 shows all");
 	if (!view->shown && json_is_false(json_object_get(summary, "worker_known")))
@@ -318,7 +367,7 @@ finish_view(struct view *view, json_t *summary)
 struct watch {
 	json_t *list; /* the latest reply of task.list */
 	int64_t as_of_ms;
-	json_t *failure;   /* the reply, when the call has ended */
+	json_t *reply;     /* of cluster.watch, which ends only with an error; NULL while it runs */
 	bool disconnected; /* the list may be out of date, and is not drawn */
 };
 
@@ -333,6 +382,7 @@ on_update(void *context, json_t *update)
 			cli_message("the connection is lost, so the list is out of date; reconnecting");
 		return;
 	}
+
 	watch->as_of_ms = get_time(update, "as_of");
 	if (json_object_get(update, "reply")) {
 		json_decref(watch->list);
@@ -343,7 +393,7 @@ on_update(void *context, json_t *update)
 static void
 on_watch_ended(void *context, int error, json_t *reply)
 {
-	((struct watch *)context)->failure = json_incref(reply);
+	((struct watch *)context)->reply = json_incref(reply);
 }
 
 static int
@@ -361,11 +411,18 @@ redraw(const struct watch *watch, bool named, bool first, int *code)
 	struct view view = { .named = named };
 	json_auto_t *summary = json_copy(watch->list);
 
-	if (!settings.json && (isatty(STDOUT_FILENO) || !first))
-		fputs(isatty(STDOUT_FILENO) ? CLEAR_SCREEN : "\n", stdout);
-	create_table(&view.table);
-	EACH_ITEM (task, json_object_get(summary, "items"))
-		add_task(&view, task);
+	assert(watch->list);
+	if (!settings.json) {
+		if (isatty(STDOUT_FILENO))
+			fputs(CLEAR_SCREEN, stdout);
+		else if (!first)
+			putchar('\n');
+	}
+
+	create_table(&view.table); /* cmd_status() has validated the columns */
+	EACH_ITEM (item, json_object_get(summary, "items"))
+		on_item(&view, item);
+
 	json_object_del(summary, "items");
 	put_time(summary, "time", watch->as_of_ms);
 	*code = finish_view(&view, summary);
@@ -381,10 +438,16 @@ is_relative(const char *text)
 	const int64_t now_ms = cli_wall();
 	int64_t first_ms, second_ms;
 
-	return text && strcmp(text, "0") != 0 && !timestamp_parse(text, settings.utc, now_ms, &first_ms) &&
-	    !timestamp_parse(text, settings.utc, now_ms + 1, &second_ms) && second_ms == first_ms + 1;
+	if (!text || strcmp(text, "0") == 0)
+		return false;
+	if (timestamp_parse(text, settings.utc, now_ms, &first_ms) != NULL)
+		return false;
+	if (timestamp_parse(text, settings.utc, now_ms + 1, &second_ms) != NULL)
+		return false;
+	return second_ms == first_ms + 1;
 }
 
+/* Takes ownership of the request for task.list. */
 static int
 watch_tasks(json_t *list_request, bool named)
 {
@@ -395,13 +458,14 @@ watch_tasks(json_t *list_request, bool named)
 	int code = EXIT_OK;
 
 	/* The list is read twice as often as it is drawn, so that a change shows within one period. */
-	put_ms(request, "interval_seconds", watch_ms / 2 > 100 ? watch_ms / 2 : 100);
+	put_ms(request, "interval_seconds", MAX(watch_ms / 2, WATCH_MIN_MS));
 	if (is_relative(choice.since))
 		add_string(sliding, "since");
 	if (is_relative(choice.until))
 		add_string(sliding, "until");
+
 	struct zkq_call *call = cli_start("cluster.watch", request, on_update, on_watch_ended, &watch);
-	while (!watch.failure) {
+	while (!watch.reply) {
 		const bool current = watch.list && !watch.disconnected;
 
 		if (current && cli_now() >= due_ms) {
@@ -409,19 +473,23 @@ watch_tasks(json_t *list_request, bool named)
 				break;
 			due_ms = cli_now() + watch_ms;
 		}
+
 		const int64_t left_ms = due_ms - cli_now();
 		if (current)
 			cli_poll(MAX(left_ms, 0), -1);
 		else
 			cli_poll(-1, -1);
 	}
-	if (watch.failure)
-		code = cli_report(watch.failure);
+
+	if (watch.reply)
+		code = cli_report(watch.reply);
 	else
 		zkq_call_cancel(call);
-	while (!watch.failure)
+
+	/* The callbacks use watch until the call has ended. */
+	while (!watch.reply)
 		cli_poll(-1, -1);
-	json_decref(watch.failure);
+	json_decref(watch.reply);
 	json_decref(watch.list);
 	return code;
 }
@@ -440,6 +508,7 @@ max_rows(void)
 		return 0;
 	if (!watch_ms || ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) != 0 || size.ws_row <= RESERVED_LINES + 1)
 		return count;
+
 	const int room = size.ws_row - RESERVED_LINES - (is_overview() ? FAILURE_LINES : 0);
 	if (room < 1)
 		return 1;
@@ -453,7 +522,9 @@ choose_scope(bool has_ids)
 		return "failed";
 	if (is_overview() && !has_ids)
 		return "recent";
-	return all || has_ids || choice.schedule || choice.since || choice.until ? "all" : "live";
+	if (all || has_ids || choice.schedule || choice.since || choice.until)
+		return "all";
+	return "live";
 }
 
 static void
@@ -476,52 +547,79 @@ show_outcome(int argc, char **argv)
 	return task_query("task.get", json_object(), argv, print_outcome);
 }
 
+/* Adds what the view needs besides the selector to a request for task.list. */
+static void
+complete_request(const struct view *view, json_t *request)
+{
+	const bool shows_only_ids = !settings.json && settings.fields && strcmp(settings.fields, "id") == 0;
+
+	put_string(request, "scope", choose_scope(view->named));
+	put_int(request, "count", max_rows());
+	put_bool(request, "summary", true);
+	put_bool(request, "earlier_members", true);
+	put_bool(request, "problems", wants_problems(view->named));
+
+	if (settings.fields) {
+		if (table_has_column(view->table, "cpu") || table_has_column(view->table, "mem"))
+			put_int(request, "totals_up_to", INT32_MAX);
+	} else if (!settings.json && !watch_ms && isatty(STDOUT_FILENO)) {
+		put_int(request, "totals_up_to", view->named ? TOTALS_MAX : TOTALS_LISTED_MAX);
+	}
+
+	put_bool(request, "brief", shows_only_ids);
+}
+
+/* Prints the list once. Takes ownership of request, and frees the members of view. */
+static int
+list_tasks(struct view *view, json_t *request)
+{
+	const bool shows_causes = choice.failed && wants_summary() && !settings.json && !settings.fields;
+	json_t *reply;
+	int code;
+
+	if (shows_causes)
+		view->failed_jobs = json_object();
+
+	const int error = cli_try("task.list", request, on_item, view, &reply);
+	json_auto_t *summary = json_incref(reply); /* it must outlive the calls for the causes */
+
+	progress_show(NULL);
+	if (error == ZKQ_OK) {
+		code = finish_view(view, summary);
+	} else {
+		table_free(view->table);
+		json_stream_print(&view->stream, NULL);
+		code = cli_report(reply);
+	}
+
+	causes_free(&view->causes);
+	json_decref(view->failed_jobs);
+	json_decref(view->problems);
+	return code;
+}
+
 static int
 cmd_status(int argc, char **argv)
 {
 	if (outcome)
 		return show_outcome(argc, argv);
-	struct view view = { .named = argc > 0, .causes.print = print_line };
-	json_t *request = progress_request(), *reply;
-	int code = selector_request(argv, request);
 
+	struct view view = { .named = argc > 0, .causes.print = print_line };
+	json_t *request = progress_request();
+	int code = selector_request(argv, request);
 	if (code == EXIT_OK)
 		code = create_table(&view.table);
 	if (code != EXIT_OK) {
 		json_decref(request);
 		return code;
 	}
-	put_string(request, "scope", choose_scope(view.named));
-	put_int(request, "count", max_rows());
-	put_bool(request, "summary", true);
-	put_bool(request, "earlier_members", true);
-	put_bool(request, "problems", wants_problems(view.named));
-	if (settings.fields && (table_has_column(view.table, "cpu") || table_has_column(view.table, "mem")))
-		put_int(request, "totals_up_to", INT32_MAX);
-	else if (!settings.fields && !settings.json && !watch_ms && isatty(STDOUT_FILENO))
-		put_int(request, "totals_up_to", view.named ? TOTALS_MAX : TOTALS_LISTED_MAX);
-	put_bool(request, "brief", !settings.json && settings.fields && strcmp(settings.fields, "id") == 0);
+
+	complete_request(&view, request);
 	if (watch_ms) {
 		table_free(view.table);
 		return watch_tasks(request, view.named);
 	}
-	if (choice.failed && wants_summary() && !settings.json && !settings.fields)
-		view.failed_jobs = json_object();
-	const int error = cli_try("task.list", request, add_task, &view, &reply);
-	json_auto_t *summary = json_incref(reply); /* it must outlive the calls for the causes */
-
-	progress_show(NULL);
-	if (error == ZKQ_OK) {
-		code = finish_view(&view, summary);
-	} else {
-		table_free(view.table);
-		json_stream_print(&view.stream, NULL);
-		code = cli_report(reply);
-	}
-	causes_free(&view.causes);
-	json_decref(view.failed_jobs);
-	json_decref(view.problems);
-	return code;
+	return list_tasks(&view, request);
 }
 
 const struct command command_status = {

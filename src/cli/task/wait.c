@@ -1,11 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * zkq wait: waits until tasks have ended, and exits with their exit code.
+ *
+ * The first item of task.wait announces the number of selected tasks. Each further one is the progress of a job, or a
+ * task or job that has ended. Reporting a job calls methods, which a callback must not do, so the main loop does that.
  */
 #include "config.h"
 
 #include "cli/task/wait.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -33,19 +37,22 @@ static const struct option_row options[] = {
 	{ 0 },
 };
 
-/* The counts of the summary. The first three are shown even if they are 0. */
-static const struct {
+/* The counts of the summary. */
+static struct category {
 	const char *key, *label;
+	bool shows_zero;
+	int64_t count;
 } categories[] = {
-	{ "done", "done" },
-	{ "failed", "failed" },
-	{ "lost", "lost" },
-	{ "timeout", "time limit" },
-	{ "cancelled", "cancelled" },
-	{ "expired", "expired" },
-	{ "skipped", "skipped" },
-	{ "unknown", "unknown" },
-	{ "again", "ran again" },
+	{ "done", .label = "done", .shows_zero = true },
+	{ "failed", .label = "failed", .shows_zero = true },
+	{ "lost", .label = "lost", .shows_zero = true },
+	{ "timeout", .label = "time limit" },
+	{ "cancelled", .label = "cancelled" },
+	{ "expired", .label = "expired" },
+	{ "skipped", .label = "skipped" },
+	{ "unknown", .label = "unknown" },
+	{ "again", .label = "ran again" },
+	{ 0 },
 };
 
 static struct {
@@ -53,7 +60,6 @@ static struct {
 	int ended;
 	int reported;     /* unsuccessful tasks and jobs that were listed */
 	int unsuccessful; /* tasks that ended in any state but done */
-	json_t *counts;   /* by the keys of categories */
 	int code;         /* the exit code that the unsuccessful tasks share, or else EXIT_NO */
 	int running;      /* on all workers; -1 = unknown */
 	int64_t began_ms, shown_ms, workers_ms;
@@ -65,10 +71,22 @@ static struct {
 	json_t *reply;      /* NULL until the call has ended */
 } state = { .selected = -1, .running = -1 };
 
+static struct category *
+find_category(const char *key)
+{
+	for (struct category *category = categories; category->key; category++)
+		if (strcmp(category->key, key) == 0)
+			return category;
+	return NULL;
+}
+
 static void
 count(const char *key)
 {
-	add_int(state.counts, key, 1);
+	struct category *category = find_category(key);
+
+	if (category)
+		category->count++;
 }
 
 static bool
@@ -80,7 +98,10 @@ prints_failures(void)
 static void
 count_failure(int code)
 {
-	state.code = !state.unsuccessful || state.code == code ? code : EXIT_NO;
+	if (state.unsuccessful == 0)
+		state.code = code;
+	else if (state.code != code)
+		state.code = EXIT_NO;
 	state.unsuccessful++;
 }
 
@@ -93,6 +114,7 @@ report_failure(const json_t *task)
 		follow_report_failure(task);
 		state.reported++;
 	}
+
 	count_failure(task_exit_code(task));
 }
 
@@ -101,15 +123,19 @@ report_jobs(void)
 {
 	/* More jobs may end while the failures of one are read. */
 	EACH_ITEM (job, state.ended_jobs) {
-		const bool done = has_string(job, "state", "done");
-		const bool print = done ? progress || settings.verbose || (state.shows_jobs && state.selected == 1)
-					: !settings.quiet && prints_failures();
-		const int code = job_report_end(job, print);
+		if (has_string(job, "state", "done")) {
+			const bool is_only_job = state.shows_jobs && state.selected == 1;
 
-		state.reported += !done && print;
-		if (!done)
-			count_failure(code);
+			job_report_end(job, progress || settings.verbose || is_only_job);
+		} else {
+			const bool print = !settings.quiet && prints_failures();
+
+			count_failure(job_report_end(job, print));
+			if (print)
+				state.reported++;
+		}
 	}
+
 	json_array_clear(state.ended_jobs);
 }
 
@@ -122,28 +148,34 @@ on_item(void *context, json_t *item)
 		follow_waiting(json_object_get(item, "first_ids"), progress);
 		return;
 	}
-	const bool is_progress = json_object_get(item, "progress"), is_job = json_object_get(item, "job");
+
+	const bool is_progress = json_object_get(item, "progress");
+	const bool is_job = json_object_get(item, "job");
 	if (state.shows_jobs && (is_progress || is_job)) {
 		state.has_jobs = true;
 		job_progress_update(item);
 	}
+
 	if (is_progress) {
 		follow_job_progress(json_object_get(item, "progress"));
 		return;
 	}
+
 	job_progress_erase();
 	state.ended++;
 	if (settings.json) {
 		cli_print_item("task.wait", item);
 		fflush(stdout);
 	}
+
 	if (json_object_get(item, "error")) {
 		count("unknown");
 		selector_report_item(item);
 		return;
 	}
+
 	follow_warn_of_orphans(item);
-	count(get_string(item, "state"));
+	count(get_string_or(item, "state", ""));
 	if (get_int(item, "attempt", 1) > 1)
 		count("again");
 	if (is_job)
@@ -168,12 +200,9 @@ print_counts(FILE *out, double seconds)
 {
 	char number[NUMBER_SIZE];
 
-	for (size_t i = 0; i < sizeof categories / sizeof *categories; i++) {
-		const int64_t tasks = get_count(state.counts, categories[i].key);
-
-		if (tasks || i < 3)
-			fprintf(out, "   %s %s", categories[i].label, number_grouped(tasks, number));
-	}
+	for (const struct category *category = categories; category->key; category++)
+		if (category->count || category->shows_zero)
+			fprintf(out, "   %s %s", category->label, number_grouped(category->count, number));
 	fprintf(out, "   %.1f s", seconds);
 }
 
@@ -194,7 +223,8 @@ count_running(void)
 	json_t *reply;
 
 	state.workers_ms = cli_now();
-	state.running = cli_try("worker.list", json_pack("{si}", "timeout_seconds", 1), NULL, NULL, &reply) ? -1 : 0;
+	const int error = cli_try("worker.list", json_pack("{si}", "timeout_seconds", 1), NULL, NULL, &reply);
+	state.running = error == ZKQ_OK ? 0 : -1;
 	EACH_ITEM (worker, json_object_get(reply, "items"))
 		state.running += (int)get_count(worker, "running");
 }
@@ -203,20 +233,34 @@ count_running(void)
 static void
 show_progress(bool last)
 {
-	const int tenth = (int)(10LL * state.ended / state.selected);
-	const int64_t now = cli_now();
-	const double seconds = (double)(now - state.began_ms) / 1000;
+	assert(state.selected > 0);
 
-	if (!last && (state.terminal ? now - state.shown_ms < SHOW_MS : tenth <= state.shown_tenth))
+	const int tenth = (int)(10LL * state.ended / state.selected);
+	const int64_t now_ms = cli_now();
+	const double seconds = (double)(now_ms - state.began_ms) / 1000;
+
+	if (!last && state.terminal) {
+		if (now_ms - state.shown_ms < SHOW_MS)
+			return;
+		if (now_ms - state.workers_ms >= WORKERS_MS)
+			count_running();
+	} else if (!last && tenth <= state.shown_tenth) {
 		return;
-	if (!last && state.terminal && now - state.workers_ms >= WORKERS_MS)
-		count_running();
-	state.shown_ms = now;
+	}
+
+	state.shown_ms = now_ms;
 	state.shown_tenth = tenth;
+
 	fprintf(stderr, "%s%6d/%d  %3d %%", state.terminal ? "\r" : "", state.ended, state.selected,
 	    (int)(100LL * state.ended / state.selected));
-	(last ? print_counts : print_rate)(stderr, seconds);
-	fprintf(stderr, "%s%s", state.terminal ? "\x1b[K" : "", last || !state.terminal ? "\n" : "");
+	if (last)
+		print_counts(stderr, seconds);
+	else
+		print_rate(stderr, seconds);
+	if (state.terminal)
+		fputs("\x1b[K", stderr);
+	if (last || !state.terminal)
+		fputs("\n", stderr);
 }
 
 /* ---- the command ---- */
@@ -225,26 +269,33 @@ static int
 report_end(bool ids_given)
 {
 	const json_t *error = json_object_get(state.reply, "error");
+	const bool is_single_job = state.has_jobs && state.selected == 1;
+	const bool has_omitted = state.unsuccessful > FAILURES_SHOWN && !settings.verbose;
 
 	job_progress_erase();
-	if (progress && state.selected > (state.has_jobs ? 1 : 0))
+	if (progress && state.selected > 0 && !is_single_job)
 		show_progress(true);
 	if (state.unsuccessful && state.selected > 1 && !any && !settings.quiet)
 		cli_message("%d of %d tasks did not succeed%s", state.unsuccessful, state.selected,
-		    state.unsuccessful > FAILURES_SHOWN && !settings.verbose ? "; use --verbose to list all of them"
-									     : "");
+		    has_omitted ? "; use --verbose to list all of them" : "");
+
 	if (state.selected > 0 && has_any(error, "code", "NoAnswer Unreachable"))
 		return cli_fail_timeout(NULL, "timed out: %d of %d ended; the other tasks continue", state.ended,
 		    state.selected);
 	if (error)
 		return cli_report(state.reply);
+
 	/* An empty queue is a success, but a name that matches nothing may be mistyped. */
-	if (state.selected == 0 &&
-	    (ids_given || choice.name || choice.user || choice.worker || choice.schedule || choice.error))
+	const bool may_be_mistyped =
+	    ids_given || choice.name || choice.user || choice.worker || choice.schedule || choice.error;
+	if (state.selected == 0 && may_be_mistyped)
 		return cli_fail(EXIT_NO, "NotFound", NULL, true, "no task matches");
 	if (state.selected == 0 && !settings.quiet)
 		cli_message("no task matches");
-	return json_object_get(state.counts, "unknown") ? EXIT_ZKQ_ERROR : state.code;
+
+	const struct category *unknown = find_category("unknown");
+	assert(unknown);
+	return unknown->count > 0 ? EXIT_ZKQ_ERROR : state.code;
 }
 
 /* Takes ownership of request, which has the selector. */
@@ -258,20 +309,25 @@ wait_for_selected(json_t *request, bool ids_given)
 	/* Progress also reveals a job that is stuck, but costs a read for each selected task. */
 	if (state.shows_jobs || (ids_given && json_array_size(json_object_get(request, "ids")) <= FOLLOWED_MAX))
 		put_bool(request, "progress", true);
-	state.counts = json_object();
+
 	state.ended_jobs = json_array();
 	cli_start("task.wait", request, on_item, on_reply, NULL);
 	while (!state.reply) {
-		cli_poll((progress || state.has_jobs) && state.terminal ? SHOW_MS : -1, -1);
+		const bool redraws = (progress || state.has_jobs) && state.terminal;
+
+		cli_poll(redraws ? SHOW_MS : -1, -1);
 		report_jobs();
-		if (state.has_jobs && !state.reply)
+		if (state.reply)
+			break;
+
+		if (state.has_jobs)
 			job_progress_show();
-		else if (progress && state.selected > 0 && !state.reply)
+		else if (progress && state.selected > 0)
 			show_progress(false);
 	}
+
 	const int code = report_end(ids_given);
 	json_decref(state.reply);
-	json_decref(state.counts);
 	json_decref(state.ended_jobs);
 	return code;
 }
@@ -287,6 +343,7 @@ cmd_wait(int argc, char **argv)
 {
 	if (argc == 0 && !selector_has_filter())
 		return selector_missing();
+
 	json_t *request = json_object();
 	const int code = selector_request(argv, request);
 

@@ -6,5 +6,8 @@
 
 #include "cli/common/call.h"
 
-/* Does what zkq wait does for an array of complete ids, of which it takes ownership. Returns the exit code. */
+/*
+ * Does what zkq wait does for an array of complete ids, of which it takes ownership. Returns the exit code. A command
+ * may call this only once.
+ */
 int wait_for_ids(json_t *ids);
