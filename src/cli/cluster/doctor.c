@@ -2,11 +2,13 @@
 /* zkq doctor: examines the cluster, and reports each problem with its remedy. */
 #include "config.h"
 
+#include <assert.h>
 #include <string.h>
 
 #include "base/exit_codes.h"
 #include "base/words.h"
 #include "cli/common/call.h"
+#include "cli/common/task_view.h"
 
 static bool dry_run;
 
@@ -34,15 +36,19 @@ add_access(struct table *table, const json_t *values)
 	const json_t *names = json_object_get(values, "workers");
 	const size_t count = json_array_size(names);
 	const char *user = get_string(values, "user");
-	char workers[512] = "none";
-	size_t len = count > 1 ? (size_t)snprintf(workers, sizeof workers, "%zu: ", count) : 0;
+	char workers[512] = "";
 
-	for (size_t i = 0; i < count && len < sizeof workers; i++)
-		len += (size_t)snprintf(workers + len, sizeof workers - len, "%s%s", i ? ", " : "",
-		    json_string_value(json_array_get(names, i)));
-	table_row(table,
-	    (const char *[COLUMNS]){ get_string(values, "queue"), get_string(values, "submitters"),
-		user && !*user ? "the worker's user" : user, workers });
+	if (count > 1)
+		snprintf(workers, sizeof workers, "%zu: ", count);
+
+	EACH_ITEM (name, names)
+		append_format(workers, sizeof workers, name_index ? ", " : "", "%s", json_string_value(name));
+	if (user && !*user)
+		user = "the worker's user";
+
+	const char *cells[COLUMNS] = { get_string(values, "queue"), get_string(values, "submitters"), user,
+		count ? workers : "none" };
+	table_row(table, cells);
 }
 
 /* Prints the findings with the code "Access" that begin at index as a table. Returns the index of the last one. */
@@ -64,10 +70,10 @@ static int
 color_of(const char *level)
 {
 	if (strcmp(level, "ok") == 0)
-		return 32;
+		return SGR_GREEN;
 	if (strcmp(level, "note") == 0)
-		return 36;
-	return strcmp(level, "warning") == 0 ? 33 : 31;
+		return SGR_CYAN;
+	return strcmp(level, "warning") == 0 ? SGR_YELLOW : SGR_RED;
 }
 
 /* Removes the later findings that repeat the one at index for another object. Returns their number. */
@@ -77,12 +83,18 @@ remove_repetitions(json_t *findings, size_t index)
 	const json_t *finding = json_array_get(findings, index);
 	int count = 0;
 
-	for (size_t i = json_array_size(findings) - 1; i > index && !has_string(finding, "check", "problems"); i--) {
+	assert(finding);
+	if (has_string(finding, "check", "problems"))
+		return 0;
+
+	for (size_t i = json_array_size(findings) - 1; i > index; i--) {
 		const json_t *other = json_array_get(findings, i);
 
 		if (has_string(other, "value", get_string(finding, "value")) &&
-		    has_string(other, "code", get_string(finding, "code")))
-			count += json_array_remove(findings, i) == 0;
+		    has_string(other, "code", get_string(finding, "code"))) {
+			json_array_remove(findings, i);
+			count++;
+		}
 	}
 	return count;
 }
@@ -113,30 +125,49 @@ print_finding(const json_t *finding, int others)
 	wrap_end();
 }
 
+/* Without --verbose, prints only warnings and errors, and removes their repetitions from findings. */
+static void
+print_findings(json_t *findings)
+{
+	for (size_t i = 0; i < json_array_size(findings); i++) {
+		const json_t *finding = json_array_get(findings, i);
+
+		if (has_any(finding, "level", "ok note") && !settings.verbose)
+			continue;
+		if (has_string(finding, "code", "Access"))
+			i = print_access(findings, i);
+		else if (settings.verbose)
+			print_finding(finding, 0);
+		else
+			print_finding(finding, remove_repetitions(findings, i));
+	}
+}
+
+static int
+choose_exit_code(const json_t *reply)
+{
+	int code = get_count(reply, "errors") ? EXIT_NO : EXIT_OK;
+
+	EACH_ITEM (finding, json_object_get(reply, "items")) {
+		if (has_string(finding, "code", "NoSession"))
+			code = EXIT_UNAVAILABLE;
+		else if (has_any(finding, "code", "SaslRequired KerberosFailed"))
+			code = EXIT_CONFIG;
+	}
+	return code;
+}
+
 static int
 cmd_doctor(int argc, char **argv)
 {
 	json_t *reply;
 	const int error = cli_try("cluster.doctor", json_pack("{sb}", "dry_run", dry_run), NULL, NULL, &reply);
-	json_t *findings = json_object_get(reply, "items");
-	const long long errors = get_count(reply, "errors"), warnings = get_count(reply, "warnings");
+	const long long errors = get_count(reply, "errors");
+	const long long warnings = get_count(reply, "warnings");
 	const long long notes = get_count(reply, "notes");
-	int code = errors ? EXIT_NO : EXIT_OK;
 
-	EACH_ITEM (finding, findings) {
-		const bool minor = has_any(finding, "level", "ok note");
-
-		if (has_string(finding, "code", "NoSession"))
-			code = EXIT_UNAVAILABLE;
-		else if (has_any(finding, "code", "SaslRequired KerberosFailed"))
-			code = EXIT_CONFIG;
-		if (settings.json || (minor && !settings.verbose))
-			continue;
-		if (has_string(finding, "code", "Access"))
-			finding_index = print_access(findings, finding_index);
-		else
-			print_finding(finding, settings.verbose ? 0 : remove_repetitions(findings, finding_index));
-	}
+	if (!settings.json)
+		print_findings(json_object_get(reply, "items"));
 	if (error != ZKQ_OK)
 		return cli_report(reply);
 	if (settings.json)
@@ -144,7 +175,7 @@ cmd_doctor(int argc, char **argv)
 	else if (!settings.quiet)
 		printf("%lld error%s, %lld warning%s, %lld note%s%s\n", errors, plural(errors), warnings,
 		    plural(warnings), notes, plural(notes), settings.verbose ? "" : "; --verbose shows all checks");
-	return code;
+	return choose_exit_code(reply);
 }
 
 const struct command command_doctor = {

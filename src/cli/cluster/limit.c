@@ -47,12 +47,16 @@ cmd_limit_list(int argc, char **argv)
 static int
 cmd_limit_set(int argc, char **argv)
 {
-	if (argc != 2)
-		return cli_usage(argc < 2 ? "give a name and a number, as in zkq limit set db 3"
-					  : "only one limit can be set at a time");
+	if (argc < 2)
+		return cli_usage("give a name and a number, as in zkq limit set db 3");
+	if (argc > 2)
+		return cli_usage("only one limit can be set at a time");
+
+	const bool is_number = argv[1][0] && strspn(argv[1], "0123456789") == strlen(argv[1]);
 	const long long max = strtoll(argv[1], NULL, 10);
-	if (!argv[1][0] || strspn(argv[1], "0123456789") != strlen(argv[1]) || max > LIMIT_VALUE_MAX)
+	if (!is_number || max > LIMIT_VALUE_MAX)
 		return cli_usage("'%s': must be a number from 0 to %d", argv[1], LIMIT_VALUE_MAX);
+
 	json_t *request = cli_request("name", argv[0]);
 	put_int(request, "max", max);
 	return cli_change("limit.set", request, "%s: at most %lld at once; running tasks continue", argv[0], max);

@@ -29,8 +29,10 @@ static const struct option_row rows[] = {
 static void
 print_status(const json_t *reply)
 {
-	const char *server = get_string(reply, "server"), *host = get_string(reply, "leader_host");
-	const int64_t age_ms = cli_wall() - get_time(reply, "candidate_since"), count = get_count(reply, "candidates");
+	const char *server = get_string(reply, "server");
+	const char *host = get_string(reply, "leader_host");
+	const int64_t age_ms = cli_wall() - get_time(reply, "candidate_since");
+	const int64_t count = get_count(reply, "candidates");
 	char time[DURATION_SIZE];
 
 	printf("ZooKeeper %s: %.1f ms, session timeout %s\n", server ? server : settings.zk,
@@ -43,6 +45,7 @@ print_status(const json_t *reply)
 		fputs(" on ", stdout);
 		terminal_print(host);
 	}
+
 	printf(", connected for %s; %lld dispatcher%s\n", duration_short(MAX(age_ms, 0), time), (long long)count,
 	    plural(count));
 	if (wait_ms && isatty(STDOUT_FILENO))
@@ -59,12 +62,14 @@ on_waiting(void *context, json_t *item)
 static int
 cmd_ping(int argc, char **argv)
 {
-	json_t *request = json_object(), *reply;
+	json_t *request = json_object();
+	json_t *reply;
 	char time[DURATION_SIZE];
 
 	put_ms(request, "wait_seconds", wait_ms);
 	if (cli_try("cluster.ping", request, on_waiting, NULL, &reply) != ZKQ_OK)
 		return cli_report(reply);
+
 	const bool ready = get_bool(reply, "ready");
 	if (!ready && wait_ms)
 		return cli_fail_timeout(NULL, "not ready within %s: %s", duration_exact(wait_ms, time),

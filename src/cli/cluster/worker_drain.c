@@ -59,38 +59,47 @@ static const struct option_row options[] = {
 static void
 on_worker(void *context, json_t *item)
 {
+	int *exit_code = context;
 	const json_t *error = json_object_get(item, "error");
+	const char *name = get_string(item, "name");
 
 	if (error) {
-		*(int *)context = EXIT_NO;
-		cli_message("%s: %s", get_string(item, "name"), get_string(error, "message"));
-	} else if (settings.quiet || settings.json) {
+		*exit_code = EXIT_NO;
+		cli_message("%s: %s", name, get_string(error, "message"));
 		return;
-	} else if (get_bool(item, "removed")) {
-		cli_message("%s: removed", get_string(item, "name"));
-	} else {
-		cli_message("%s: %s%s", get_string(item, "name"),
-		    get_bool(item, "drained") ? "takes no new tasks" : "takes tasks again",
-		    get_bool(item, "registered") ? "" : " when it starts: no worker with this name is running");
 	}
+
+	if (settings.quiet || settings.json)
+		return;
+
+	if (get_bool(item, "removed"))
+		cli_message("%s: removed", name);
+	else
+		cli_message("%s: %s%s", name, get_bool(item, "drained") ? "takes no new tasks" : "takes tasks again",
+		    get_bool(item, "registered") ? "" : " when it starts: no worker with this name is running");
 }
 
 static int
 change_workers(const char *method, json_t *request, char **names)
 {
-	json_t *workers = put_value(request, "workers", json_array()), *reply;
+	json_t *workers = put_value(request, "workers", json_array());
+	json_t *reply;
 	int code = EXIT_OK;
 
 	if (!*names) {
 		json_decref(request);
 		return cli_usage("the name of a worker is missing");
 	}
+
 	while (*names)
 		add_string(workers, *names++);
+
+	/* Text is printed as the items arrive. With --json, they stay in the reply, and are checked afterwards. */
 	const int error = cli_try(method, request, settings.json ? NULL : on_worker, &code, &reply);
 	const json_t *items = json_object_get(reply, "items");
 	EACH_ITEM (item, items)
 		on_worker(&code, item);
+
 	json_t *object = json_object_get(reply, "error");
 	if (error == ZKQ_ENOENT && get_string(object, "hint") && strcmp(method, "worker.drain") == 0)
 		put_format(object, "hint", "%s (for one that will start later, use --absent)",

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * zkq worker list and show: print the state of workers.
+ *
+ * Both commands format an item of worker.list into the cells of struct item_table. A field without a cell shows the
+ * member of the item itself.
  */
 #include "config.h"
 
@@ -47,7 +50,12 @@ append(json_t *cells, const char *key, const char *separator, const char *text)
 {
 	const char *before = get_string(cells, key);
 
-	put_format(cells, key, "%s%s%s", before ? before : "", before ? separator : "", text ? text : "");
+	if (!text)
+		text = "";
+	if (before)
+		put_format(cells, key, "%s%s%s", before, separator, text);
+	else
+		put_format(cells, key, "%s", text);
 }
 
 /* Sets "resources" to "gpu 0/2, mem 3.0 GiB/12 GiB", and "note" to those that are in use. */
@@ -58,7 +66,8 @@ format_resources(const json_t *worker, json_t *cells)
 	json_t *resource;
 
 	json_object_foreach (json_object_get(worker, "resources"), name, resource) {
-		const double all = get_real(resource, "all"), used = all - get_real(resource, "free");
+		const double all = get_real(resource, "all");
+		const double used = all - get_real(resource, "free");
 		char text[128], sizes[2][SIZE_TEXT];
 
 		if (strcmp(name, "mem") == 0)
@@ -82,8 +91,10 @@ format_lists(const json_t *worker, json_t *cells)
 
 	json_array_foreach (json_object_get(worker, "queues"), i, value)
 		append(cells, "queues", ",", json_string_value(value));
+
 	json_object_foreach (json_object_get(worker, "users"), name, value)
 		append(cells, "users", ",", json_string_value(value));
+
 	json_object_foreach (json_object_get(worker, "labels"), name, value) {
 		append(cells, "labels", ",", name);
 		if (json_string_length(value))
@@ -91,14 +102,27 @@ format_lists(const json_t *worker, json_t *cells)
 	}
 }
 
+static void
+format_drain(const json_t *drain, json_t *cells)
+{
+	char age[32];
+
+	put_format(cells, "note", "drained %s ago by %s", cli_format_age(get_time(drain, "since"), age),
+	    get_string_or(drain, "by", "an unknown user"));
+	if (get_string(drain, "reason"))
+		append(cells, "note", ": ", get_string(drain, "reason"));
+	if (has_string(drain, "then", "exit"))
+		append(cells, "note", "; ", "then it exits");
+}
+
 /* Sets "note" if there is a reason why the worker takes no tasks, or a warning. */
 static void
 format_note(const json_t *worker, json_t *cells)
 {
 	const json_t *drain = json_object_get(worker, "drain");
-	const char *unhealthy_reason = get_string(worker, "unhealthy_reason"), *by = get_string(drain, "by"),
-		   *why = get_string(drain, "reason");
-	const int64_t claims = get_count(worker, "claims"), lost_after_ms = get_ms(worker, "lost_after_seconds", 0);
+	const char *unhealthy_reason = get_string(worker, "unhealthy_reason");
+	const int64_t claims = get_count(worker, "claims");
+	const int64_t lost_after_ms = get_ms(worker, "lost_after_seconds", 0);
 	const bool lost = has_string(worker, "state", "lost");
 	char time[32];
 
@@ -110,9 +134,7 @@ format_note(const json_t *worker, json_t *cells)
 	else if (lost)
 		put_string(cells, "note", "session ended");
 	else if (drain)
-		put_format(cells, "note", "drained %s ago by %s%s%s%s", cli_format_age(get_time(drain, "since"), time),
-		    by ? by : "an unknown user", why ? ": " : "", why ? why : "",
-		    has_string(drain, "then", "exit") ? "; then it exits" : "");
+		format_drain(drain, cells);
 	else if (has_string(worker, "state", "draining"))
 		put_string(cells, "note", "takes no new tasks");
 	else if (unhealthy_reason)
@@ -132,7 +154,8 @@ is_stopped(const json_t *worker)
 static void
 format_worker(const json_t *worker, json_t *cells)
 {
-	const int64_t memory = get_count(worker, "mem_total_bytes"), disk = get_count(worker, "disk_free_bytes");
+	const int64_t memory = get_count(worker, "mem_total_bytes");
+	const int64_t disk = get_count(worker, "disk_free_bytes");
 	char text[32];
 
 	format_resources(worker, cells);
@@ -144,11 +167,12 @@ format_worker(const json_t *worker, json_t *cells)
 		put_string(cells, "reported", duration_age(get_ms(worker, "reported_seconds", 0), text));
 	put_string(cells, "age", cli_format_age(get_time(worker, "since"), text));
 	if (has_string(worker, "state", "lost") || is_stopped(worker)) {
-		put_int(cells, "color", has_string(worker, "state", "absent") ? 0 : 31);
+		put_int(cells, "color", has_string(worker, "state", "absent") ? SGR_NONE : SGR_RED);
 		put_value(cells, "slots", json_null());
 		return;
 	}
-	put_int(cells, "color", has_string(worker, "state", "up") ? 32 : 33);
+
+	put_int(cells, "color", has_string(worker, "state", "up") ? SGR_GREEN : SGR_YELLOW);
 	put_format(cells, "slots", "%g/%g", get_real(worker, "slots_used"), get_real(worker, "slots"));
 	if (json_object_get(worker, "load1"))
 		put_format(cells, "load", "%.1f", get_real(worker, "load1"));
@@ -171,12 +195,15 @@ cmd_worker_list(int argc, char **argv)
 static void
 print_worker(const json_t *worker)
 {
-	static const char *const lines[][2] = { { "Worker", "name" }, { "State", "state" }, { "Note", "note" },
-		{ "Host", "host" }, { "Version", "version" }, { "Since", "since" }, { "Queues", "queues" },
-		{ "Users", "users" }, { "Unserved", "unserved" }, { "Warning", "unenforced" }, { "Labels", "labels" },
+	static const struct {
+		const char *label, *field;
+	} lines[] = { { "Worker", "name" }, { "State", "state" }, { "Note", "note" }, { "Host", "host" },
+		{ "Version", "version" }, { "Since", "since" }, { "Queues", "queues" }, { "Users", "users" },
+		{ "Unserved", "unserved" }, { "Warning", "unenforced" }, { "Labels", "labels" },
 		{ "Features", "features" }, { "Resources", "resources" }, { "Output", "log" }, { "Slots", "slots" },
 		{ "Load", "load" }, { "Memory", "mem" }, { "Disk", "disk" }, { "Reported", "reported" },
 		{ "Claims", "claims" } };
+
 	json_t *cells = json_object();
 	char text[2][32];
 
@@ -197,12 +224,13 @@ print_worker(const json_t *worker)
 		put_format(cells, "claims", "%.0f assigned, %.0f running; see 'zkq status -W %s'",
 		    get_real(worker, "claims"), get_real(worker, "running"), get_string(worker, "name"));
 	}
+
 	for (size_t i = 0; i < sizeof lines / sizeof *lines; i++) {
-		const char *value = get_string_or(cells, lines[i][1], get_string(worker, lines[i][1]));
+		const char *value = get_string_or(cells, lines[i].field, get_string(worker, lines[i].field));
 
 		if (!value || !*value)
 			continue;
-		printf("%-10s", lines[i][0]);
+		printf("%-10s", lines[i].label);
 		terminal_print(value);
 		putchar('\n');
 	}

@@ -51,6 +51,7 @@ open_memory_file(void)
 	return xcheck(fdopen(memfd_create("zkq-notify", 0), "w+"));
 }
 
+/* The signal only has to interrupt waitpid(). */
 static void
 on_alarm(int number)
 {
@@ -71,6 +72,7 @@ run_program(const char *const *argv, FILE *input, FILE *output, const char *pack
 	if (fflush(input) != 0)
 		out_of_memory();
 	rewind(input);
+
 	posix_spawn_file_actions_init(&actions);
 	posix_spawn_file_actions_adddup2(&actions, fileno(input), STDIN_FILENO);
 	posix_spawn_file_actions_adddup2(&actions, fileno(output), STDOUT_FILENO);
@@ -79,6 +81,7 @@ run_program(const char *const *argv, FILE *input, FILE *output, const char *pack
 	if (error)
 		return cli_fail(EXIT_UNAVAILABLE, "NotInstalled", NULL, true,
 		    "cannot run %s: %s; install %s on this machine", argv[0], strerror(error), package);
+
 	sigaction(SIGALRM, &(struct sigaction){ .sa_handler = on_alarm }, NULL);
 	alarm(DELIVERY_TIMEOUT_S);
 	if (waitpid(pid, &status, 0) != pid) {
@@ -87,6 +90,7 @@ run_program(const char *const *argv, FILE *input, FILE *output, const char *pack
 		    "%s has not finished within %d s; the message may not have been delivered", argv[0],
 		    DELIVERY_TIMEOUT_S);
 	}
+
 	if (status != 0)
 		return cli_fail(EXIT_TEMPORARY, "NotDelivered", NULL, true,
 		    "not delivered: %s has failed with exit status %d", argv[0],
@@ -103,11 +107,14 @@ write_subject(FILE *out, const char *subject)
 
 	while (*at && *at < 0x80)
 		at++;
+
 	/* A mail reader would decode "=?" in a plain subject. */
 	if (!*at && !strstr(subject, "=?")) {
 		fprintf(out, "Subject: %s\n", subject);
 		return;
 	}
+
+	/* An encoded word must not end before a continuation byte of UTF-8. */
 	fputs("Subject:", out);
 	for (at = (const unsigned char *)subject; *at;) {
 		fputs(" =?utf-8?q?", out);
@@ -133,6 +140,7 @@ send_mail(const char *address, const char *id, const char *subject, const char *
 	fwrite(body, 1, strlen(body), mail);
 	if (dry_run)
 		return EXIT_OK;
+
 	const int code = run_program(argv, mail, stderr, "a mail transfer agent such as postfix or msmtp-mta");
 	if (code == EXIT_TEMPORARY && prctl(PR_GET_NO_NEW_PRIVS, 0, 0, 0, 0) == 1)
 		cli_message(
@@ -161,8 +169,10 @@ disarm_markup(char *text)
 static int
 post_json(const char *url, const char *id, FILE *body)
 {
-	FILE *config = open_memory_file(), *answer = open_memory_file();
-	char config_path[32], status[4] = "";
+	FILE *config = open_memory_file();
+	FILE *answer = open_memory_file();
+	char config_path[32];
+	char status[4] = "";
 	const char *const argv[] = { "curl", "--disable", "--silent", "--show-error", "--globoff", "--output",
 		"/dev/null", "--write-out", "%{http_code}", "--header", "Content-Type: application/json", "--header",
 		"Expect:", "--data-binary", "@-", "--config", config_path, NULL };
@@ -199,6 +209,7 @@ send_to_webhook(const char *url, const char *id, char *subject, char *body, json
 	fputc('\n', file);
 	if (dry_run)
 		return EXIT_OK;
+
 	const int code = post_json(url, id, file);
 	fclose(file);
 	return code;
@@ -206,15 +217,24 @@ send_to_webhook(const char *url, const char *id, char *subject, char *body, json
 
 /* ---- the command ---- */
 
+/* Returns the address in a target, or NULL if the target is not for mail. */
+static const char *
+find_address(const char *target)
+{
+	return has_prefix(target, "mailto:") ? target + strlen("mailto:") : NULL;
+}
+
 /* Rejects whatever could add a header or a recipient, or that sendmail takes for an option, a program or a file. */
 static bool
-is_valid_target(const char *target, const char *address)
+is_valid_target(const char *target)
 {
+	const char *address = find_address(target);
+
 	for (const char *at = target; *at; at++)
-		if ((unsigned char)*at <= ' ' || *at == 0x7f || (address && strchr("\"\\,;<>()?", *at)))
+		if ((unsigned char)*at <= ' ' || *at == 0x7f)
 			return false;
 	if (address)
-		return !strchr("-|/@", *address);
+		return address[0] && !strchr("-|/@", address[0]) && !strpbrk(address, "\"\\,;<>()?");
 	return has_prefix(target, "https://") || has_prefix(target, "http://");
 }
 
@@ -236,22 +256,37 @@ read_events(json_t *events)
 			    "standard input: expected one JSON object for each event: %s",
 			    event ? "found an array" : error.text);
 	}
+
 	if (json_array_size(events) == 0)
 		return cli_fail(EXIT_DATA, "Invalid", NULL, true,
 		    "no event on standard input; --test sends a test message");
 	return EXIT_OK;
 }
 
-static int
-deliver(const char *target, const char *address, json_t *events)
+/* Returns the new id of the message. All attempts of a task use the same one, so a receiver can drop duplicates. */
+static char *
+make_message_id(void)
 {
 	const char *task_id = getenv("ZKQ_ID");
-	char *id = task_id && *task_id && !task_id[strspn(task_id, ID_CHARACTERS)]
-	    ? xstrdup(task_id)
-	    : xasprintf("manual.%lld.%d", (long long)cli_wall(), getpid());
-	char *subject = notification_subject(events), *body = notification_body(events, console_url);
-	const int code =
-	    address ? send_mail(address, id, subject, body) : send_to_webhook(target, id, subject, body, events);
+
+	if (task_id && *task_id && strspn(task_id, ID_CHARACTERS) == strlen(task_id))
+		return xstrdup(task_id);
+	return xasprintf("manual.%lld.%d", (long long)cli_wall(), getpid());
+}
+
+static int
+deliver(const char *target, json_t *events)
+{
+	const char *address = find_address(target);
+	char *id = make_message_id();
+	char *subject = notification_subject(events);
+	char *body = notification_body(events, console_url);
+	int code;
+
+	if (address)
+		code = send_mail(address, id, subject, body);
+	else
+		code = send_to_webhook(target, id, subject, body, events);
 
 	if (code == EXIT_OK && !dry_run && !settings.quiet)
 		cli_message("message %s was accepted by %s", id, address ? "sendmail" : "the webhook");
@@ -266,19 +301,24 @@ cmd_notify(int argc, char **argv)
 {
 	if (argc != 1)
 		return cli_usage("expected one target: mailto:ADDRESS or https://URL");
-	if (!is_valid_target(argv[0], has_prefix(argv[0], "mailto:") ? argv[0] + 7 : NULL))
+	if (!is_valid_target(argv[0]))
 		return cli_usage(
 		    "'%s' is not a target: expected mailto:ADDRESS with one address, or an http:// or https:// URL",
 		    argv[0]);
 	if (!test && isatty(STDIN_FILENO))
 		return cli_usage("events are expected on standard input; --test sends a test message");
-	char *target = xstrdup(argv[0]);
-	json_auto_t *events = test ? json_pack("[{ss ss}]", "event", "test", "name", "test") : json_array();
 
+	char *target = xstrdup(argv[0]);
 	memset(argv[0], '*', strlen(target)); /* hides the URL from ps(1) */
-	int code = test ? EXIT_OK : read_events(events);
+
+	json_auto_t *events = json_array();
+	int code = EXIT_OK;
+	if (test)
+		add_value(events, json_pack("{ss ss}", "event", "test", "name", "test"));
+	else
+		code = read_events(events);
 	if (code == EXIT_OK)
-		code = deliver(target, has_prefix(target, "mailto:") ? target + 7 : NULL, events);
+		code = deliver(target, events);
 	free(target);
 	return code;
 }

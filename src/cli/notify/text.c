@@ -1,11 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * text.c: formats the subject and the body of a notification.
+ *
+ * Events are not trusted: any member may be missing or have another type, and all their text passes through sanitize().
+ * Several events make a digest, whose last event may be "omitted", with the number of those that were left out.
  */
 #include "config.h"
 
 #include "cli/notify/text.h"
 
+#include <assert.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,6 +23,10 @@
 #define OUTPUT_LINES 20
 #define DIGEST_OUTPUT_LINES 3
 #define DIGEST_EXAMPLES 20 /* for each error; further tasks are listed only if they have a new name */
+
+struct labelled_member {
+	const char *label, *key;
+};
 
 static char *
 sanitize(const char *text, size_t len)
@@ -35,7 +43,8 @@ static void __attribute__((format(printf, 2, 3))) print_line(FILE *out, const ch
 	va_list list;
 
 	va_start(list, format);
-	char *text = xvasprintf(format, list), *line = sanitize(text, strlen(text));
+	char *text = xvasprintf(format, list);
+	char *line = sanitize(text, strlen(text));
 	va_end(list);
 	fprintf(out, "%s\n", line);
 	free(line);
@@ -87,24 +96,37 @@ format_title(const json_t *event)
 {
 	if (has_string(event, "event", "problem"))
 		return xstrdup(get_string_or(event, "title", "-"));
-	char date[32];
-	const char *stage = get_string(find_cause(event), "member_name"), *time = task_format_date(event, date);
-	char *what = describe_event(event);
-	char *title = xasprintf("%s %s%s%s%s%s", name_of(event), what, stage ? "; stage " : "", stage ? stage : "",
-	    time ? "; scheduled for " : "", time ? time : "");
 
+	char date[32];
+	const char *stage = get_string(find_cause(event), "member_name");
+	const char *time = task_format_date(event, date);
+	char *what = describe_event(event);
+	char *title;
+	size_t len;
+	FILE *out = xcheck(open_memstream(&title, &len));
+
+	fprintf(out, "%s %s", name_of(event), what);
+	if (stage)
+		fprintf(out, "; stage %s", stage);
+	if (time)
+		fprintf(out, "; scheduled for %s", time);
+	fclose(out);
 	free(what);
-	return title;
+	return xcheck(title);
 }
 
 /* Returns the number of events, including those that the digest omits. */
 static long long
 count_events(const json_t *events)
 {
-	const json_t *last = json_array_get(events, json_array_size(events) - 1);
-	const int64_t omitted = has_string(last, "event", "omitted") ? get_count(last, "count") : -1;
+	const size_t size = json_array_size(events);
+	const json_t *last = json_array_get(events, size - 1);
+	const long long omitted = get_count(last, "count");
+	const bool is_plausible = omitted >= 0 && omitted < INT64_MAX / 2;
 
-	return (long long)json_array_size(events) + (omitted >= 0 && omitted < INT64_MAX / 2 ? omitted - 1 : 0);
+	if (has_string(last, "event", "omitted") && is_plausible)
+		return (long long)size - 1 + omitted;
+	return (long long)size;
 }
 
 static bool
@@ -117,15 +139,35 @@ char *
 notification_subject(const json_t *events)
 {
 	const json_t *first = json_array_get(events, 0);
-	char *what = format_title(first);
-	char *text = is_digest(events) ? xasprintf("zkq: %lld notifications from queue %s", count_events(events),
-					     get_string_or(first, "queue", "-"))
-				       : xasprintf("zkq: %s", what);
-	char *subject = sanitize(text, strlen(text));
+	char *text;
 
+	if (is_digest(events)) {
+		text = xasprintf("zkq: %lld notifications from queue %s", count_events(events),
+		    get_string_or(first, "queue", "-"));
+	} else {
+		char *title = format_title(first);
+
+		text = xasprintf("zkq: %s", title);
+		free(title);
+	}
+
+	char *subject = sanitize(text, strlen(text));
 	free(text);
-	free(what);
 	return subject;
+}
+
+/* Returns the offset of the last count lines in a text of len bytes that has no final newline. */
+static size_t
+find_last_lines(const char *text, size_t len, int count)
+{
+	assert(count > 0);
+	for (size_t start = len; start > 0; start--) {
+		if (text[start - 1] == '\n')
+			count--;
+		if (count == 0)
+			return start;
+	}
+	return 0;
 }
 
 static void
@@ -136,16 +178,18 @@ print_output(FILE *out, const char *heading, const json_t *event, int lines)
 
 	while (len > 0 && tail[len - 1] == '\n')
 		len--;
-	size_t start = len;
-	while (start > 0 && (tail[start - 1] != '\n' || --lines > 0))
-		start--;
 	if (len > 0)
 		fputs(heading, out);
-	for (size_t end; start < len; start = end + 1) {
+
+	size_t start = find_last_lines(tail, len, lines);
+	while (start < len) {
+		size_t end;
+
 		for (end = start; end < len && tail[end] != '\n'; end++)
 			if (tail[end] == '\t' || tail[end] == '\r' || !tail[end])
 				tail[end] = ' ';
 		print_line(out, "  %.*s", (int)(end - start), tail + start);
+		start = end + 1;
 	}
 	free(tail);
 }
@@ -154,8 +198,8 @@ print_output(FILE *out, const char *heading, const json_t *event, int lines)
 static void
 print_summary(FILE *out, const json_t *event)
 {
-	static const char *const parts[][2] = { { "stage ", "member_name" }, { "item ", "item" }, { "of ", "hook_of" },
-		{ "on ", "worker" }, { "", "stderr_file" }, { "", "detail" } };
+	static const struct labelled_member parts[] = { { "stage ", "member_name" }, { "item ", "item" },
+		{ "of ", "hook_of" }, { "on ", "worker" }, { "", "stderr_file" }, { "", "detail" } };
 	const json_t *cause = find_cause(event);
 	char *text;
 	size_t len;
@@ -163,8 +207,8 @@ print_summary(FILE *out, const json_t *event)
 
 	fprintf(line, "  %s  %s", name_of(event), get_string_or(event, "id", ""));
 	for (size_t i = 0; i < sizeof parts / sizeof *parts; i++)
-		if (get_string(cause, parts[i][1]))
-			fprintf(line, "  %s%s", parts[i][0], get_string(cause, parts[i][1]));
+		if (get_string(cause, parts[i].key))
+			fprintf(line, "  %s%s", parts[i].label, get_string(cause, parts[i].key));
 	if (!get_string(cause, "stderr_file") && get_string(cause, "stdout_file"))
 		fprintf(line, "  %s", get_string(cause, "stdout_file"));
 	if (get_count(cause, "exit"))
@@ -179,13 +223,20 @@ print_summary(FILE *out, const json_t *event)
 static void
 print_link(FILE *out, const json_t *events, const char *url)
 {
-	const json_t *event = is_digest(events) ? NULL : json_array_get(events, 0);
-	const int len = (int)strlen(url) - (url[strlen(url) - 1] == '/');
+	const json_t *event = json_array_get(events, 0);
+	const bool is_single = !is_digest(events);
+	int len = (int)strlen(url);
 
-	if (get_string(event, "id"))
+	assert(len > 0);
+	if (url[len - 1] == '/')
+		len--;
+
+	if (is_single && get_string(event, "id"))
 		print_line(out, "Console:      %.*s/task/%s", len, url, get_string(event, "id"));
+	else if (is_single && get_string(event, "schedule"))
+		print_line(out, "Console:      %.*s/schedules", len, url);
 	else
-		print_line(out, "Console:      %.*s/%s", len, url, get_string(event, "schedule") ? "schedules" : "");
+		print_line(out, "Console:      %.*s/", len, url);
 }
 
 /* Returns a member for use in a proposed command. A worker writes the events, and no real id or name needs quotes. */
@@ -201,8 +252,14 @@ static void
 print_logs_command(FILE *out, const json_t *event, const char *id)
 {
 	const json_t *cause = find_cause(event);
-	const char *name = cause != event ? get_string(cause, "member_name") : NULL;
-	char *operand = name ? xasprintf("%s/%s", id, name) : xstrdup(get_word(cause, "id", id));
+	const char *name = get_string(cause, "member_name");
+	char *operand;
+
+	if (cause != event && name)
+		operand = xasprintf("%s/%s", id, name);
+	else
+		operand = xstrdup(get_word(cause, "id", id));
+
 	char *quoted = shell_quote(operand);
 
 	print_line(out, "Full output:  zkq logs %s", quoted);
@@ -211,9 +268,27 @@ print_logs_command(FILE *out, const json_t *event, const char *id)
 }
 
 static void
+print_remedy(FILE *out, const json_t *event, const char *id)
+{
+	const json_t *cause = find_cause(event);
+	const bool has_failure = task_has_failed(event) || cause != event;
+
+	if (has_string(event, "code", "ScheduleOverdue"))
+		print_line(out, "Stop the run: zkq cancel %s", id);
+
+	if (has_string(event, "event", "failing"))
+		print_line(out, "Progress:     zkq show %s", id);
+	else if (has_failure && has_string(cause, "reason_code", "InputLost"))
+		print_line(out, "Next step:    zkq explain %s", id);
+	else if (has_failure)
+		print_line(out, "Run it again: zkq retry %s", id);
+}
+
+static void
 print_next_steps(FILE *out, const json_t *event)
 {
-	const char *id = get_word(event, "id", NULL), *queue = get_word(event, "queue", "default");
+	const char *id = get_word(event, "id", NULL);
+	const char *queue = get_word(event, "queue", "default");
 	const char *schedule = get_word(event, "schedule", NULL);
 
 	if (id && has_string(event, "state", "expired") && !get_string(event, "worker")) {
@@ -223,19 +298,16 @@ print_next_steps(FILE *out, const json_t *event)
 		print_line(out, "Requirements: zkq show %s", id);
 		print_line(out, "Workers:      zkq worker list --all -o name,state,queues,labels");
 	} else if (has_string(event, "event", "problem") && !get_string(event, "worker")) {
-		print_line(out, "Diagnosis:    zkq %s %s", id ? "explain" : "status -Q", id ? id : queue);
+		if (id)
+			print_line(out, "Diagnosis:    zkq explain %s", id);
+		else
+			print_line(out, "Diagnosis:    zkq status -Q %s", queue);
 	} else if (id && !(get_string(event, "stdout_file") && get_string(event, "stderr_file"))) {
 		print_logs_command(out, event, id);
 	}
-	if (id && has_string(event, "code", "ScheduleOverdue"))
-		print_line(out, "Stop the run: zkq cancel %s", id);
-	if (id && has_string(event, "event", "failing"))
-		print_line(out, "Progress:     zkq show %s", id);
-	else if (id && (task_has_failed(event) || find_cause(event) != event))
-		print_line(out,
-		    has_string(find_cause(event), "reason_code", "InputLost") ? "Next step:    zkq explain %s"
-									      : "Run it again: zkq retry %s",
-		    id);
+
+	if (id)
+		print_remedy(out, event, id);
 	if (!schedule)
 		return;
 	print_line(out, "Recent runs:  zkq status -Q %s --schedule %s", queue, schedule);
@@ -245,18 +317,19 @@ print_next_steps(FILE *out, const json_t *event)
 static void
 print_event(FILE *out, const json_t *event)
 {
-	static const char *const rows[][2] = { { "Problem", "detail" }, { "Error", "error_line" }, { "Task", "id" },
-		{ "About", "description" }, { "Stage", "member_name" }, { "Item", "item" }, { "Hook of", "hook_of" },
-		{ "Queue", "queue" }, { "Schedule", "schedule" }, { "Date", "date" }, { "Command", "command" },
-		{ "Submitter", "submitter" }, { "Worker", "worker" }, { "Started", "started" }, { "Ended", "ended" },
-		{ "Message", "message" }, { "Stdout", "stdout_file" }, { "Stderr", "stderr_file" } };
+	static const struct labelled_member rows[] = { { "Problem", "detail" }, { "Error", "error_line" },
+		{ "Task", "id" }, { "About", "description" }, { "Stage", "member_name" }, { "Item", "item" },
+		{ "Hook of", "hook_of" }, { "Queue", "queue" }, { "Schedule", "schedule" }, { "Date", "date" },
+		{ "Command", "command" }, { "Submitter", "submitter" }, { "Worker", "worker" },
+		{ "Started", "started" }, { "Ended", "ended" }, { "Message", "message" }, { "Stdout", "stdout_file" },
+		{ "Stderr", "stderr_file" } };
 	char *what = format_title(event);
 
 	print_line(out, "%s", what);
 	fputc('\n', out);
 	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
-		if (get_string(event, rows[i][1]))
-			print_line(out, "%-11s%s", rows[i][0], get_string(event, rows[i][1]));
+		if (get_string(event, rows[i].key))
+			print_line(out, "%-11s%s", rows[i].label, get_string(event, rows[i].key));
 	if (get_int(event, "attempt", 0) > 1)
 		print_line(out, "Attempts   %lld", get_count(event, "attempt"));
 	if (get_count(event, "missed") > 0)
@@ -268,6 +341,7 @@ print_event(FILE *out, const json_t *event)
 		print_line(out, "Exit code  %lld", get_count(event, "exit"));
 	if (find_cause(event) != event)
 		fputs("\nFirst failed tasks:\n", out);
+
 	EACH_ITEM (member, json_object_get(event, "failed_members"))
 		print_summary(out, member);
 	print_output(out, "\nLast lines of output:\n", find_cause(event), OUTPUT_LINES);
@@ -319,6 +393,7 @@ print_group(FILE *out, const json_t *group)
 		print_summary(out, event);
 		printed++;
 	}
+
 	if (printed < json_array_size(group))
 		print_line(out, "  and %zu more with these names", json_array_size(group) - printed);
 	print_output(out, "Last lines of output of the first:\n", find_cause(json_array_get(group, 0)),
@@ -329,13 +404,15 @@ print_group(FILE *out, const json_t *group)
 static void
 print_digest(FILE *out, const json_t *events)
 {
-	json_t *groups = group_events(events), *group;
+	json_t *groups = group_events(events);
+	json_t *group;
 	long long left = count_events(events);
 	const char *key;
 
 	EACH_ITEM (event, events) {
 		if (!changes_state(event))
 			continue;
+
 		char *title = format_title(event);
 
 		print_line(out, "%s", title);
@@ -344,10 +421,12 @@ print_digest(FILE *out, const json_t *events)
 		free(title);
 		left--;
 	}
+
 	json_object_foreach (groups, key, group) {
 		print_group(out, group);
 		left -= (long long)json_array_size(group);
 	}
+
 	if (left > 0)
 		fprintf(out, "%lld more tasks have failed.\n\n", left);
 	print_line(out, "All failures: zkq status --failed -Q %s",

@@ -51,9 +51,11 @@ state_of(const json_t *queue)
 static void
 format_pause(const json_t *queue, json_t *cells)
 {
-	const char *reason = get_string(queue, "paused_reason"), *by = get_string(queue, "paused_by");
+	const char *reason = get_string(queue, "paused_reason");
+	const char *by = get_string(queue, "paused_by");
 	const int64_t left_ms = get_ms(queue, "paused_left_seconds", -1);
-	char time[DURATION_SIZE], left[DURATION_SIZE + 8] = "";
+	char time[DURATION_SIZE];
+	char left[DURATION_SIZE + 8] = "";
 
 	if (left_ms >= 0)
 		snprintf(left, sizeof left, "%s left%s", duration_short(left_ms, time), reason || by ? ", " : "");
@@ -83,16 +85,18 @@ format_queue(const json_t *queue, json_t *cells)
 		put_string(cells, "stored", size_short(get_count(queue, "stored_bytes"), size));
 	put_string(cells, "reason", reason);
 	put_string(cells, "state", state_of(queue));
-	put_int(cells, "color", get_bool(queue, "paused") ? 33 : 0);
+	put_int(cells, "color", get_bool(queue, "paused") ? SGR_YELLOW : SGR_NONE);
 	put_format(cells, "slots", "%lld/%lld", get_count(queue, "slots") - get_count(queue, "free_slots"),
 	    get_count(queue, "slots"));
 	if (json_object_get(queue, "oldest_seconds"))
 		put_string(cells, "oldest", duration_age(get_ms(queue, "oldest_seconds", 0), time));
 	if (get_count(queue, "max_running") == 0)
 		put_value(cells, "max_running", json_null());
+
+	const bool has_waiting = get_count(queue, "waiting") + get_count(queue, "inbox") > 0;
 	if (get_string(queue, "unreadable"))
 		put_format(cells, "note", "not allowed to read %s", get_string(queue, "unreadable"));
-	else if (!get_bool(queue, "paused") && reason && get_count(queue, "waiting") + get_count(queue, "inbox") > 0)
+	else if (!get_bool(queue, "paused") && reason && has_waiting)
 		put_format(cells, "note", "%s", reason);
 	else
 		format_pause(queue, cells);
@@ -119,21 +123,34 @@ print_between(const char *before, const char *text, const char *after)
 }
 
 static void
+print_setting(const json_t *value)
+{
+	if (json_is_string(value)) {
+		terminal_print(json_string_value(value));
+	} else if (json_is_number(value)) {
+		printf("%.15g", json_number_value(value));
+	} else {
+		char *text = xcheck(json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY));
+
+		terminal_print(text);
+		free(text);
+	}
+}
+
+static void
 print_settings(json_t *config)
 {
-	const char *separator = "Settings  ", *key;
+	const char *separator = "Settings  ";
+	const char *key;
 	json_t *value;
 
 	json_object_del(config, "v");
 	json_object_foreach (config, key, value) {
-		char *text = json_is_number(value) ? xasprintf("%.15g", json_number_value(value))
-						   : xcheck(json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY));
-
 		print_between(separator, key, "=");
-		terminal_print(json_is_string(value) ? json_string_value(value) : text);
+		print_setting(value);
 		separator = ", ";
-		free(text);
 	}
+
 	if (json_object_size(config))
 		putchar('\n');
 }
@@ -150,6 +167,7 @@ print_queue(const json_t *queue)
 	if (get_time(queue, "paused_until"))
 		printf("\n%-10s%s (%s left)", "Until", cli_format_time(get_time(queue, "paused_until"), until),
 		    duration_short(get_ms(queue, "paused_left_seconds", 0), time));
+
 	printf("\n%-10s%lld waiting", "Tasks", get_count(queue, "waiting"));
 	if (get_count(queue, "held"))
 		printf(", %lld held", get_count(queue, "held"));
@@ -157,15 +175,19 @@ print_queue(const json_t *queue)
 	print_between("          and possibly more: not allowed to read ", get_string(queue, "unreadable"), "\n");
 	if (json_object_get(queue, "oldest_seconds"))
 		printf("%-10s%s\n", "Oldest", duration_age(get_ms(queue, "oldest_seconds", 0), time));
+
 	printf("%-10s%lld with %lld slots, %lld free", "Workers", get_count(queue, "workers"),
 	    get_count(queue, "slots"), get_count(queue, "free_slots"));
 	if (get_count(queue, "slots_wanted"))
 		printf(", %lld more wanted", get_count(queue, "slots_wanted"));
-	print_between(": ", get_bool(queue, "paused") ? NULL : format_reason(queue), "");
+	if (!get_bool(queue, "paused"))
+		print_between(": ", format_reason(queue), "");
+
 	printf("\n%-10s%lld result%s\n", "Ended", results, plural(results));
 	if (get_count(queue, "stored_bytes"))
 		printf("%-10s%s of %s\n", "Stored", size_short(get_count(queue, "stored_bytes"), size[0]),
 		    size_short(get_count(queue, "max_stored_bytes"), size[1]));
+
 	printf("%-10sweight %lld, ", "Shares", get_count(queue, "weight"));
 	if (get_count(queue, "max_running"))
 		printf("at most %lld at once, ", get_count(queue, "max_running"));
