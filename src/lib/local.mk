@@ -67,6 +67,7 @@ libclient_a_SOURCES = \
 	%D%/methods/cluster/queue_edit.c \
 	%D%/methods/cluster/setting.c %D%/methods/cluster/setting.h \
 	%D%/methods/cluster/worker.c %D%/methods/cluster/worker.h \
+	%D%/methods/cluster/worker_drain.c \
 	%D%/methods/job/graph.c %D%/methods/job/graph.h \
 	%D%/methods/job/lineage.c %D%/methods/job/lineage.h \
 	%D%/methods/job/output_files.c %D%/methods/job/output_files.h \

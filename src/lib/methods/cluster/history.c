@@ -1,5 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* history.c: the method cluster.history. */
+/*
+ * history.c: the method cluster.history.
+ *
+ * The leader stores finished steps (time intervals) in one znode for each hour. The unfinished step is computed here,
+ * from the totals in the workers' reports. No task is counted in both, and "partial" marks sums that may be too low.
+ */
 #include "config.h"
 
 #include <string.h>
@@ -28,7 +33,9 @@ struct history_reader {
 static bool
 is_wanted(const struct history_reader *reader, const char *queue)
 {
-	return reader->queue ? strcmp(queue, reader->queue) == 0 : call_sees_queue(reader->call, queue);
+	if (reader->queue)
+		return strcmp(queue, reader->queue) == 0;
+	return call_sees_queue(reader->call, queue);
 }
 
 static void
@@ -43,15 +50,20 @@ static void
 take_step(struct history_reader *reader, const struct rec_step *step)
 {
 	const int64_t position = (step->start_ms - reader->since_ms) / HISTORY_STEP_MS;
-	bool listed = false, merged = false;
+	bool listed = false;
+	bool merged = false;
 
-	/*
-	 * Skip a step that is too old, a duplicate, or written after the totals were read; the unfinished step still
-	 * includes the latter.
-	 */
-	if (step->start_ms < reader->since_ms || (reader->open_ms && step->start_ms >= reader->open_ms) ||
-	    !json_is_null(json_array_get(reader->steps, (size_t)position)))
+	if (step->start_ms < reader->since_ms)
 		return;
+
+	/* The unfinished step still includes one that was written after the totals were read. */
+	if (reader->open_ms && step->start_ms >= reader->open_ms)
+		return;
+
+	/* Skip a duplicate, and a step that is too far in the future. */
+	if (!json_is_null(json_array_get(reader->steps, (size_t)position)))
+		return;
+
 	json_t *object = json_pack("{si si si si}", "submitted", 0, "done", 0, "failed", 0, "waiting", 0);
 
 	for (const struct rec_activity *each = step->queues; each != step->queues + step->queue_count; each++) {
@@ -63,6 +75,7 @@ take_step(struct history_reader *reader, const struct rec_step *step)
 		add_int(object, "waiting", each->waiting);
 		add_activity(ensure_object(reader->queues, each->queue), each);
 	}
+
 	put_time(object, "start", step->start_ms);
 	put_int(object, "slots", step->slots);
 	put_real(object, "slots_used", step->slots_used);
@@ -100,13 +113,17 @@ on_record(void *context, const struct zk_reply *reply)
 	reader->denied |= reply->rc == RC_NOAUTH;
 	if (!has_record(reply))
 		return;
-	for (int i = 0; record->kind == REC_HISTORY && i < record->history.step_count; i++)
-		take_step(reader, &record->history.steps[i]);
-	for (int i = 0; record->kind == REC_REPORT && i < record->report.counts_count; i++) {
-		const struct queue_count *count = &record->report.counts[i];
 
-		add_open(reader, count->queue, history_add(0, count->done),
-		    history_add(0, count->failed - count->cancelled));
+	if (record->kind == REC_HISTORY) {
+		for (int i = 0; i < record->history.step_count; i++)
+			take_step(reader, &record->history.steps[i]);
+	} else if (record->kind == REC_REPORT) {
+		for (int i = 0; i < record->report.counts_count; i++) {
+			const struct queue_count *count = &record->report.counts[i];
+
+			add_open(reader, count->queue, history_add(0, count->done),
+			    history_add(0, count->failed - count->cancelled));
+		}
 	}
 }
 
@@ -114,8 +131,11 @@ static int
 read_history(struct zkq_call *call, struct history_reader *reader)
 {
 	const struct zk_reply *root = call_exists(call, node_plain(NODE_ROOT));
-	const struct zk_reply *queue =
-	    reader->queue ? call_exists(call, node_of_queue(NODE_QUEUE, reader->queue)) : root;
+	const struct zk_reply *queue = root;
+
+	if (reader->queue)
+		queue = call_exists(call, node_of_queue(NODE_QUEUE, reader->queue));
+
 	const struct zk_reply *totals = call_get(call, node_plain(NODE_HISTORY), REC_HISTORY);
 	const struct zk_reply *hours = call_list(call, node_plain(NODE_HISTORY));
 	const struct zk_reply *workers = call_list(call, node_plain(NODE_ASSIGN));
@@ -129,25 +149,31 @@ read_history(struct zkq_call *call, struct history_reader *reader)
 		return root->rc == RC_NONODE ? ZKQ_ENOTREE : ZKQ_ENOQUEUE;
 	if (totals->rc == RC_OK)
 		take_totals(reader, totals);
+
 	EACH_CHILD (child, hours, NODE_HOUR)
 		if (child->hour >= reader->since_ms / HOUR_MS)
 			plan_get(&call->plan, 0, 0, *child, REC_HISTORY, false);
+
 	EACH_CHILD (child, workers, NODE_ASSIGNMENT)
 		plan_get(&call->plan, 0, 0, *child, REC_REPORT, false);
 	error = call_read(call, on_record, reader);
-	return error == ZKQ_OK && reader->denied ? ZKQ_ENOAUTH : error;
+	if (error != ZKQ_OK)
+		return error;
+	return reader->denied ? ZKQ_ENOAUTH : ZKQ_OK;
 }
 
 /* Returns the unfinished step, and adds it to the sums of the queues. */
 static json_t *
 describe_open_step(struct history_reader *reader)
 {
-	json_t *step = json_pack("{sb si si}", "open", true, "done", 0, "failed", 0), *sums;
+	json_t *step = json_pack("{sb si si}", "open", true, "done", 0, "failed", 0);
+	json_t *sums;
 	const char *queue;
 
 	put_time(step, "start", reader->open_ms);
 	json_object_foreach (reader->open, queue, sums) {
-		const int64_t done = get_count(sums, "done"), failed = get_count(sums, "failed");
+		const int64_t done = get_count(sums, "done");
+		const int64_t failed = get_count(sums, "failed");
 		const struct rec_activity activity = { .done = MAX(done, 0), .failed = MAX(failed, 0) };
 
 		/* A count can be negative, because the totals of the workers' reports shrink when a worker leaves. */
@@ -158,6 +184,7 @@ describe_open_step(struct history_reader *reader)
 		add_activity(step, &activity);
 		add_activity(ensure_object(reader->queues, queue), &activity);
 	}
+
 	json_object_del(step, "submitted");
 	return step;
 }
@@ -173,15 +200,19 @@ describe_steps(struct history_reader *reader, json_t *reply)
 			add_value(steps, json_incref(step));
 	if (reader->open_ms >= reader->since_ms)
 		add_value(steps, describe_open_step(reader));
-	add_activity(reply, &(struct rec_activity){ 0 });
+
+	add_activity(reply, &(struct rec_activity){ 0 }); /* the sums exist even without a step */
 	EACH_ITEM (step, steps) {
+		const bool follows_gap = expected_ms && get_time(step, "start") != expected_ms;
+
 		add_int(reply, "submitted", get_count(step, "submitted"));
 		add_int(reply, "done", get_count(step, "done"));
 		add_int(reply, "failed", get_count(step, "failed"));
-		if (get_bool(step, "partial") || (expected_ms && get_time(step, "start") != expected_ms))
+		if (get_bool(step, "partial") || follows_gap)
 			put_bool(reply, "partial", true);
 		expected_ms = get_time(step, "start") + HISTORY_STEP_MS;
 	}
+
 	if (reader->open_ms < reader->since_ms)
 		put_bool(reply, "partial", true);
 	put_ms(reply, "step_seconds", HISTORY_STEP_MS);
@@ -190,7 +221,8 @@ describe_steps(struct history_reader *reader, json_t *reply)
 static int
 describe_history(struct zkq_call *call, const char *queue, int64_t period_ms, json_t *reply)
 {
-	const int64_t now_ms = ensemble_clock_now(call->handle), since_ms = now_ms - period_ms;
+	const int64_t now_ms = ensemble_clock_now(call->handle);
+	const int64_t since_ms = now_ms - period_ms;
 	struct history_reader reader = { .call = call,
 		.queue = queue,
 		.since_ms = since_ms - since_ms % HISTORY_STEP_MS,
@@ -201,6 +233,7 @@ describe_history(struct zkq_call *call, const char *queue, int64_t period_ms, js
 	/* The servers' clock may be ahead of this one. */
 	for (int64_t start_ms = reader.since_ms; start_ms < now_ms + HOUR_MS; start_ms += HISTORY_STEP_MS)
 		add_value(reader.steps, json_null());
+
 	const int error = read_history(call, &reader);
 	describe_steps(&reader, reply);
 	json_decref(reader.steps);
@@ -212,9 +245,11 @@ static int
 run_history(struct zkq_call *call, const json_t *request)
 {
 	struct tree_snapshot turn = { 0 };
-	/* While the cache is being filled, wait for a snapshot that reads the same reports, instead of delaying it. */
-	int error = call->source == READ_PACED ? ZKQ_OK : tree_snapshot_reserve(call, &turn);
+	int error = ZKQ_OK;
 
+	/* While the cache is being filled, wait for a snapshot that reads the same reports, instead of delaying it. */
+	if (call->source != READ_PACED)
+		error = tree_snapshot_reserve(call, &turn);
 	if (error == ZKQ_OK)
 		error = describe_history(call, get_string(request, "queue"),
 		    get_ms(request, "period_seconds", 24 * HOUR_MS), call->reply);

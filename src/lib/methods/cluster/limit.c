@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * limit.c: named limits, which bound the number of tasks that run at once.
+ *
+ * A limit that an operator has set is listed once, for all queues. Any other is listed for each queue whose running
+ * tasks use it.
  */
 #include "config.h"
 
@@ -35,6 +38,7 @@ find_or_add(struct limit_list *list, const char *name, const char *queue)
 	for (int i = 0; i < list->count; i++)
 		if (strcmp(list->items[i].name, name) == 0 && (!list->items[i].queue || list->items[i].queue == queue))
 			return &list->items[i];
+
 	struct limit_usage *usage = array_add(&list->items, &list->count, &list->room, sizeof *usage);
 	*usage = (struct limit_usage){ .name = name, .queue = queue, .smallest = INT64_MAX };
 	return usage;
@@ -43,7 +47,10 @@ find_or_add(struct limit_list *list, const char *name, const char *queue)
 static void
 count_running(struct limit_list *list, const struct class *class)
 {
-	for (int i = 0; class->round.claims && i < class->round.place.placing.limit_count; i++) {
+	if (class->round.claims == 0)
+		return;
+
+	for (int i = 0; i < class->round.place.placing.limit_count; i++) {
 		const struct limit *limit = &class->round.place.placing.limits[i];
 		struct limit_usage *usage = find_or_add(list, limit->name, class->queue->name);
 
@@ -56,10 +63,13 @@ count_running(struct limit_list *list, const struct class *class)
 static int
 compare_names(const void *a, const void *b)
 {
-	const struct limit_usage *one = a, *other = b;
+	const struct limit_usage *one = a;
+	const struct limit_usage *other = b;
 	const int order = strcmp(one->name, other->name);
 
-	return order || !one->queue ? order : strcmp(one->queue, other->queue);
+	if (order != 0 || !one->queue)
+		return order;
+	return strcmp(one->queue, other->queue);
 }
 
 static json_t *
@@ -73,7 +83,8 @@ describe(const struct limit_usage *usage)
 	put_bool(item, "set", usage->set != NULL);
 	put_int(item, "running", usage->running);
 	put_string_or_null(item, "by", usage->set ? usage->set->by : NULL);
-	put_time(item, "at", usage->set ? usage->set->mtime_ms : 0);
+	if (usage->set)
+		put_time(item, "at", usage->set->mtime_ms);
 	return item;
 }
 
@@ -84,11 +95,13 @@ emit_limits(struct zkq_call *call, const struct tree_snapshot *snapshot)
 
 	for (const struct snapshot_limit *set = snapshot->limits; set; set = set->hh.next)
 		find_or_add(&list, set->name, NULL)->set = set;
+
 	for (const struct queue *queue = tree_snapshot_tree(snapshot)->queues; queue; queue = queue->hh.next)
 		for (const struct class *class = queue->classes; class; class = class->hh.next)
 			count_running(&list, class);
 	if (list.count)
 		qsort(list.items, (size_t)list.count, sizeof *list.items, compare_names);
+
 	for (int i = 0; i < list.count; i++)
 		call_emit(call, describe(&list.items[i]));
 	free(list.items);
@@ -124,7 +137,9 @@ remove_limit(struct zkq_call *call, const json_t *request)
 	const int error = setting_store(call, node_of_queue(NODE_LIMIT, name), NULL);
 
 	put_string(call->reply, "name", name);
-	return error == ZKQ_ENOENT ? call_fail(call, error, "%s: this limit is not set", name) : error;
+	if (error == ZKQ_ENOENT)
+		return call_fail(call, error, "%s: this limit is not set", name);
+	return error;
 }
 
 const struct method method_limit_list = {

@@ -27,13 +27,13 @@ set_not_ready(json_t *reply, const char *reason, const char *message)
 static void
 describe_cluster(struct zkq_call *call, bool has_tree, int queues, const json_t *dispatchers)
 {
-	static const char *const stale[] = { "reason", "message", "leader_host", "candidate_since" };
 	const json_t *leader = json_array_get(dispatchers, 0);
 	json_t *reply = call->reply;
 	char server[ZK_SERVER_SIZE];
 
-	for (size_t i = 0; i < sizeof stale / sizeof *stale; i++)
-		json_object_del(reply, stale[i]);
+	/* While the call waits, the reply has the result of the previous check. */
+	delete_members(reply, "reason message leader_host candidate_since");
+
 	put_bool(reply, "ready", true);
 	put_string_or_null(reply, "server",
 	    zk_server(link_zk(call->handle->link), server, sizeof server) ? server : NULL);
@@ -44,6 +44,7 @@ describe_cluster(struct zkq_call *call, bool has_tree, int queues, const json_t 
 	put_string_or_null(reply, "leader", get_string(leader, "name"));
 	put_string(reply, "leader_host", get_string(leader, "host"));
 	put_string(reply, "candidate_since", get_string(leader, "since"));
+
 	if (!has_tree)
 		set_not_ready(reply, "NoTree", "there is no zkq tree; create it with 'zkq admin init'");
 	else if (!leader)
@@ -85,7 +86,8 @@ ping_once(struct zkq_call *call)
 static int
 wait_until_ready(struct zkq_call *call, int64_t wait_ms)
 {
-	const int64_t began_ms = link_now_ms(), end_ms = began_ms + wait_ms;
+	const int64_t began_ms = link_now_ms();
+	const int64_t end_ms = began_ms + wait_ms;
 	const char *reported = "";
 
 	for (;;) {
@@ -93,7 +95,9 @@ wait_until_ready(struct zkq_call *call, int64_t wait_ms)
 		const int64_t left_ms = end_ms - link_now_ms();
 
 		call_set_timeout(call, MAX(left_ms, 0));
-		int error = call->handle->connected ? ping_once(call) : ZKQ_EUNREACHABLE;
+		int error = ZKQ_EUNREACHABLE;
+		if (call->handle->connected)
+			error = ping_once(call);
 		if (error != ZKQ_OK && error != ZKQ_EUNREACHABLE && error != ZKQ_ETIMEOUT)
 			return error;
 		/*
@@ -105,6 +109,7 @@ wait_until_ready(struct zkq_call *call, int64_t wait_ms)
 		arena_release(&call->arena, mark);
 		if (get_bool(call->reply, "ready") || link_now_ms() >= end_ms)
 			return ZKQ_OK;
+
 		if (link_now_ms() - began_ms >= QUIET_MS && !has_string(call->reply, "message", reported)) {
 			reported = arena_string(&call->arena, get_string(call->reply, "message"));
 			call_emit(call, copy_members(json_object(), call->reply, "reason message"));
@@ -123,8 +128,11 @@ ping_cluster(struct zkq_call *call, const json_t *request)
 
 	if (wait_ms)
 		return wait_until_ready(call, wait_ms);
+
 	const int error = call_connect(call);
-	return error != ZKQ_OK ? error : ping_once(call);
+	if (error != ZKQ_OK)
+		return error;
+	return ping_once(call);
 }
 
 const struct method method_cluster_ping = {

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * queue.c: lists queues, with the numbers of their tasks, results and workers.
+ *
+ * Live tasks and workers are counted in a snapshot. Inboxes and results are read afterwards, so the numbers of a busy
+ * queue need not add up.
  */
 #include "config.h"
 
@@ -60,7 +63,9 @@ starts_before(const struct task *task, const struct task *other)
 		return !delayed;
 	if (delayed)
 		return task->seen_ms < other->seen_ms;
-	return task->priority != other->priority ? task->priority > other->priority : is_older(task, other);
+	if (task->priority != other->priority)
+		return task->priority > other->priority;
+	return is_older(task, other);
 }
 
 static void
@@ -75,7 +80,9 @@ count_task(struct queue_summary *counts, const struct task *task)
 	counts->running += state == STATE_RUNNING || state == STATE_STOPPING;
 	if (!counts->oldest || is_older(task, counts->oldest))
 		counts->oldest = task;
-	if ((state == STATE_WAITING || state == STATE_DELAYED) && (!counts->next || starts_before(task, counts->next)))
+
+	const bool can_be_next = state == STATE_WAITING || state == STATE_DELAYED;
+	if (can_be_next && (!counts->next || starts_before(task, counts->next)))
 		counts->next = task;
 }
 
@@ -123,6 +130,7 @@ on_count(void *context, const struct zk_reply *reply)
 		counts->results += reply_count_children(reply, NODE_RESULT);
 	else if (reply->node.kind == NODE_TASK)
 		counts->oldest_ctime_ms = reply->stat.ctime_ms;
+
 	for (int i = 0; i < reply->child_count; i++)
 		if (reply->children[i].kind == NODE_DONE_SEG)
 			plan_list(&list->call->plan, 0, reply->arg, reply->children[i], false);
@@ -134,7 +142,11 @@ static void
 add_workers(json_t *item, const struct tree *tree, const struct queue *queue)
 {
 	const struct place_class any = { .queue = queue->name };
-	int64_t workers = 0, slots = 0, free_slots = 0, done = 0, failed = 0;
+	int64_t workers = 0;
+	int64_t slots = 0;
+	int64_t free_slots = 0;
+	int64_t done = 0;
+	int64_t failed = 0;
 
 	for (const struct worker *worker = tree->workers; worker; worker = worker->hh.next) {
 		if (worker->live != LIVE_PRESENT)
@@ -148,8 +160,10 @@ add_workers(json_t *item, const struct tree *tree, const struct queue *queue)
 			continue;
 		workers++;
 		slots += worker->slots;
-		free_slots += worker->place.load.free > 0 ? worker->place.load.free / UNIT : 0;
+		if (worker->place.load.free > 0)
+			free_slots += worker->place.load.free / UNIT;
 	}
+
 	put_int(item, "workers", workers);
 	put_int(item, "slots", slots);
 	put_int(item, "free_slots", free_slots);
@@ -174,7 +188,8 @@ describe_queue(const struct tree *tree, const struct queue_summary *counts)
 {
 	const struct queue *queue = counts->queue;
 	const char *config = counts->record->json;
-	const enum reason reason = !counts->next && counts->inbox ? waiting_in_inbox(tree) : counts->reason;
+	const bool waits_in_inbox = !counts->next && counts->inbox > 0;
+	const enum reason reason = waits_in_inbox ? waiting_in_inbox(tree) : counts->reason;
 	const int64_t oldest_ms = counts->oldest_ctime_ms ? clock_age(tree, counts->oldest_ctime_ms) : -1;
 	json_auto_t *files = store_record_parse(counts->files);
 	json_t *item = json_object();
@@ -187,6 +202,7 @@ describe_queue(const struct tree *tree, const struct queue_summary *counts)
 		put_bool(item, "deleting", true);
 	put_string(item, "unreadable", unreadable_part(tree, queue));
 	put_string_or_null(item, "reason", reason == REASON_READY ? NULL : reason_word(reason));
+
 	put_int(item, "waiting", counts->live - counts->running - counts->held);
 	put_int(item, "held", counts->held);
 	put_int(item, "blocked", counts->blocked);
@@ -196,13 +212,15 @@ describe_queue(const struct tree *tree, const struct queue_summary *counts)
 	put_int(item, "results", counts->results);
 	add_workers(item, tree, queue);
 	put_int(item, "slots_wanted", demand_slots(queue));
+
 	put_int(item, "weight", queue->round.weight);
 	put_int(item, "max_running", queue->round.limit);
 	put_int(item, "max_stored_bytes",
 	    counts->record->conf.stored_max ? counts->record->conf.stored_max : STORED_DEFAULT_MAX);
 	put_int(item, "stored_bytes", get_count(files, "bytes"));
 	put_string(item, "store_problem", get_string(files, "problem"));
-	json_object_set(item, "missing_input", json_object_get(files, "missing"));
+	if (json_object_get(files, "missing"))
+		json_object_set(item, "missing_input", json_object_get(files, "missing"));
 	put_int(item, "max_waiting", counts->record->conf.waiting_max);
 	put_string(item, "policy",
 	    policy_word(queue->round.policy != POLICY_UNSET ? queue->round.policy : POLICY_DEFAULT));
@@ -237,16 +255,21 @@ describe_queues(struct zkq_call *call, const struct tree_snapshot *snapshot, boo
 		HASH_FIND_STR(snapshot->queues, queue->name, record);
 		if (!record && unreadable_part(tree, queue))
 			record = &unreadable;
-		if (record && !queue->gone && !record->conf.deleted && (!only || strcmp(queue->name, only) == 0))
+		if (!record || queue->gone || record->conf.deleted)
+			continue;
+		if (!only || strcmp(queue->name, only) == 0)
 			add_queue(&list, queue, record, with_age);
 	}
+
 	observer_evaluate(snapshot->observer, find_reasons, &list);
 	demand_update(tree_snapshot_tree(snapshot));
 	const int error = call_read(call, on_count, &list);
-	qsort(list.items, list.count, sizeof *list.items, compare_queues);
 	*array = json_array();
-	for (size_t i = 0; error == ZKQ_OK && i < list.count; i++)
-		add_value(*array, describe_queue(tree, &list.items[i]));
+	if (error == ZKQ_OK) {
+		qsort(list.items, list.count, sizeof *list.items, compare_queues);
+		for (size_t i = 0; i < list.count; i++)
+			add_value(*array, describe_queue(tree, &list.items[i]));
+	}
 	free(list.items);
 	return error;
 }
@@ -266,7 +289,9 @@ queue_read_all(struct zkq_call *call, json_t **array)
 		return error;
 	if (get_string(call->request, "queue"))
 		return ZKQ_ENOQUEUE;
-	return call_is_limited(call) ? call_fail_no_visible_queue(call) : ZKQ_OK;
+	if (call_is_limited(call))
+		return call_fail_no_visible_queue(call);
+	return ZKQ_OK;
 }
 
 static int

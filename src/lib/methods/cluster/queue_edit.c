@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * queue_edit.c: creates, configures, pauses and deletes queues.
+ *
+ * Every write is conditional on what was read, and starts over if another client was faster. A new queue never reuses
+ * the segment numbers, and thus the task ids, of an earlier one with its name. A client only requests a deletion, in
+ * the record of the queue; the leader carries it out.
  */
 #include "config.h"
 
@@ -129,6 +133,7 @@ plan_creation(struct plan *plan, const char *name, const struct hooks *hooks, co
 	for (int i = 0; i < QUEUE_PARTS; i++)
 		if (!remains->parts[i] || remains->parts[i]->rc == RC_NONODE)
 			add_create(plan, multi, queue_part(name, i), 0, NULL);
+
 	for (size_t i = 0; i < sizeof segments / sizeof *segments; i++)
 		add_create(plan, multi, node_of_segment(segments[i], name, first_segment), 0, NULL);
 	if (retired->rc == RC_OK)
@@ -140,6 +145,7 @@ was_used(const struct zk_reply *part)
 {
 	if (part->rc != RC_OK)
 		return part->rc != RC_NONODE;
+
 	/* The pzxid of a znode that has never had a child is that of its own creation. */
 	return part->node.kind != NODE_INBOX && (part->stat.children || part->stat.pzxid != part->stat.czxid);
 }
@@ -157,15 +163,22 @@ read_remains(struct zkq_call *call, const char *name, const struct config *confi
 		for (int i = 0; i < QUEUE_PARTS; i++)
 			remains->parts[i] = call_exists(call, queue_part(name, i));
 	}
+
 	remains->retired = call_get(call, node_of_queue(NODE_RETIRED, name), REC_TAIL);
 	const int error = call_await(call);
 	if (error != ZKQ_OK)
 		return error;
-	bool used = (tasks && tasks->rc != RC_NONODE) || (config->znode->record.bytes.len && !config->valid);
-	for (int i = 0; tasks && i < QUEUE_PARTS; i++)
-		used |= was_used(remains->parts[i]);
-	if (used)
+
+	const bool has_invalid_record = config->znode->record.bytes.len > 0 && !config->valid;
+	if (has_invalid_record)
 		return ZKQ_EEXIST;
+	if (tasks) {
+		if (tasks->rc != RC_NONODE)
+			return ZKQ_EEXIST;
+		for (int i = 0; i < QUEUE_PARTS; i++)
+			if (was_used(remains->parts[i]))
+				return ZKQ_EEXIST;
+	}
 	return remains->retired->rc == RC_NONODE ? ZKQ_OK : error_of_rc(remains->retired->rc);
 }
 
@@ -181,12 +194,14 @@ find_queue_key(struct zkq_call *call, const char *name, const char **key)
 	*key = NULL;
 	if (has_record(root))
 		acl_load_keys(&keys, &root->record.root, "");
+
 	for (int i = 0; i < keys.count; i++) {
 		const char *id = keys.list[i].id;
 
 		if (strcmp(keys.list[i].queue, name) == 0 && !acl_is_placeholder(id))
 			*key = arena_copy(&call->arena, id, strcspn(id, ":"));
 	}
+
 	acl_free_keys(&keys);
 	return error;
 }
@@ -217,7 +232,8 @@ create_with_hooks(struct zkq_call *call, const char *name, const struct hooks *h
 			    "%s: not created: the access key '%s' of an earlier queue would open it", name, old_key);
 		}
 		plan_creation(&call->plan, name, hooks, config.znode, &remains);
-		if ((error = call_result(call, &rc)) != ZKQ_OK)
+		error = call_result(call, &rc);
+		if (error != ZKQ_OK)
 			return error;
 		/* Start over if a record has changed, or if our server did not know the queue yet. */
 	} while (rc == RC_BADVERSION || (rc == RC_NODEEXISTS && config.znode->rc == RC_NONODE));
@@ -241,7 +257,8 @@ null_if_empty(const char *text)
 static int
 create_queue(struct zkq_call *call, const json_t *request)
 {
-	const char *name = get_string(request, "queue"), *old_key;
+	const char *name = get_string(request, "queue");
+	const char *old_key;
 	struct hooks hooks = requested_hooks(request);
 
 	hooks.on_fail = null_if_empty(hooks.on_fail);
@@ -252,7 +269,9 @@ create_queue(struct zkq_call *call, const json_t *request)
 	if (error == ZKQ_OK)
 		error = create_with_hooks(call, name, &hooks, old_key);
 	put_string(call->reply, "name", name);
-	return error == ZKQ_EEXIST ? call_fail(call, error, "%s: the queue already exists", name) : error;
+	if (error == ZKQ_EEXIST)
+		return call_fail(call, error, "%s: the queue already exists", name);
+	return error;
 }
 
 /* ---- configuring ---- */
@@ -273,15 +292,19 @@ edit_config(struct zkq_call *call, edit_fn *edit)
 		int error = read_config(call, name, &config);
 		if (error != ZKQ_OK)
 			return error;
+
 		const char *text = edit(call, &config);
 		if (!text)
 			return call_fail(call, ZKQ_EINVAL, "%s: its record is not a JSON object; see 'zkq admin fsck'",
 			    name);
 		if (text == config.text)
 			return ZKQ_OK;
-		add_set(&call->plan, plan_multi(&call->plan, "configure", 0, 0), node_of_queue(NODE_QUEUE, name),
-		    config.znode->stat.version, &(struct record){ .kind = REC_BYTES, .bytes = { text, strlen(text) } });
-		if ((error = call_result(call, &rc)) != ZKQ_OK)
+
+		const struct record record = { .kind = REC_BYTES, .bytes = { text, strlen(text) } };
+		struct zk_request *multi = plan_multi(&call->plan, "configure", 0, 0);
+		add_set(&call->plan, multi, node_of_queue(NODE_QUEUE, name), config.znode->stat.version, &record);
+		error = call_result(call, &rc);
+		if (error != ZKQ_OK)
 			return error;
 	} while (rc == RC_BADVERSION || rc == RC_UNKNOWN);
 	return rc == RC_NONODE ? ZKQ_ENOQUEUE : error_of_rc(rc);
@@ -323,8 +346,11 @@ read_pause_znode(struct zkq_call *call, struct node node, const struct zk_reply 
 	struct config config;
 	int error = read_config(call, node.queue, &config);
 
-	if (error != ZKQ_OK || config.record.deleted)
-		return error != ZKQ_OK ? error : ZKQ_ENOQUEUE;
+	if (error != ZKQ_OK)
+		return error;
+	if (config.record.deleted)
+		return ZKQ_ENOQUEUE;
+
 	plan_sync(&call->plan, 0, 0, node);
 	*znode = call_exists(call, node);
 	return call_await_optional(call, *znode);
@@ -348,15 +374,20 @@ write_pause(struct zkq_call *call, const struct record *record)
 	put_bool(call->reply, "paused", record != NULL);
 	do {
 		const bool repeated = rc == RC_UNKNOWN;
-		int error = repeated ? ZKQ_OK : read_pause_znode(call, node, &znode);
+		int error = ZKQ_OK;
+
+		if (!repeated)
+			error = read_pause_znode(call, node, &znode);
 		if (error != ZKQ_OK)
 			return error;
+
 		struct zk_request *multi = plan_multi(&call->plan, "pause", 0, 0);
 		if (znode->rc == RC_NONODE)
 			add_create(&call->plan, multi, node, 0, record);
 		else
 			add_set(&call->plan, multi, node, znode->stat.version, record);
-		if ((error = call_result(call, &rc)) != ZKQ_OK)
+		error = call_result(call, &rc);
+		if (error != ZKQ_OK)
 			return error;
 		if (repeated && (rc == RC_BADVERSION || rc == RC_NODEEXISTS))
 			return ZKQ_OK;
@@ -383,13 +414,14 @@ resume_queue(struct zkq_call *call, const json_t *request)
 
 /* ---- deleting ---- */
 
-/* Adds "empty" and "contents" to the reply. Unless the request has "force", refuses a queue that is in use. */
+/* Adds "name", "empty" and "contents" to the reply. queue is an item of queue.list. */
 static int
-check_contents(struct zkq_call *call, const json_t *queue)
+describe_contents(struct zkq_call *call, const json_t *queue)
 {
 	const char *name = get_string(queue, "name");
 	const json_int_t waiting = get_count(queue, "waiting") + get_count(queue, "held");
-	const json_int_t running = get_count(queue, "running"), inbox = get_count(queue, "inbox");
+	const json_int_t running = get_count(queue, "running");
+	const json_int_t inbox = get_count(queue, "inbox");
 	const json_int_t results = get_count(queue, "results");
 	const struct zk_reply *names = call_list(call, node_of_queue(NODE_SCHEDULES, name));
 
@@ -406,11 +438,22 @@ check_contents(struct zkq_call *call, const json_t *queue)
 		schedules_text = arena_printf(&call->arena, ", %lld schedule%s", schedules, plural(schedules));
 	put_format(contents, "summary", "%lld waiting, %lld running, %lld in the inbox, %lld result%s%s", waiting,
 	    running, inbox, results, plural(results), schedules_text);
-	if (error != ZKQ_OK || get_bool(call->request, "force"))
-		return error;
+	return error;
+}
+
+/* Refuses to remove a queue that is in use, according to what describe_contents() has added to the reply. */
+static int
+check_unused(struct zkq_call *call, const json_t *queue)
+{
+	const char *name = get_string(queue, "name");
+	const json_t *contents = json_object_get(call->reply, "contents");
+	const bool empty = get_bool(call->reply, "empty");
+
+	assert(contents);
 	if (get_string(queue, "unreadable"))
 		return call_fail(call, ZKQ_ENOAUTH, "%s: not removed: not allowed to read %s", name,
 		    get_string(queue, "unreadable"));
+
 	const bool is_default = strcmp(name, "default") == 0;
 	if (!is_default && (empty || get_bool(queue, "deleting")))
 		return ZKQ_OK;
@@ -426,8 +469,9 @@ static const char *
 edit_deleting(struct zkq_call *call, const struct config *config)
 {
 	const bool force = get_bool(call->request, "force");
+	const bool is_requested = config->record.deleting && (config->record.delete_force || !force);
 
-	if (config->record.deleted || (config->record.deleting && (config->record.delete_force || !force)))
+	if (config->record.deleted || is_requested)
 		return config->text;
 	return queue_text_deleting(&call->arena, config->text, force, call->by, link_wall_ms());
 }
@@ -445,7 +489,11 @@ wait_for_deletion(struct zkq_call *call)
 		call_set_timeout(call, NO_DISPATCHER_WAIT_MS);
 	json_decref(dispatchers);
 	const struct arena_mark mark = arena_mark(&call->arena);
-	while (error == ZKQ_OK && (error = call_sleep(call, DELETE_POLL_MS)) == ZKQ_OK) {
+	while (error == ZKQ_OK) {
+		error = call_sleep(call, DELETE_POLL_MS);
+		if (error != ZKQ_OK)
+			return error;
+
 		arena_release(&call->arena, mark);
 		error = read_config(call, get_string(call->request, "queue"), &config);
 		/* A new queue has taken the name. */
@@ -466,9 +514,13 @@ remove_queue(struct zkq_call *call, const json_t *request)
 		error_put_missing_key(call->handle, call->error, "admin");
 		error = ZKQ_ENOAUTH;
 	}
+
 	if (error == ZKQ_OK)
-		error = check_contents(call, json_array_get(queues, 0));
+		error = describe_contents(call, json_array_get(queues, 0));
+	if (error == ZKQ_OK && !get_bool(request, "force"))
+		error = check_unused(call, json_array_get(queues, 0));
 	json_decref(queues);
+
 	put_bool(call->reply, "removed", false);
 	put_bool(call->reply, "requested", !get_bool(request, "dry_run"));
 	if (error != ZKQ_OK || get_bool(request, "dry_run"))
@@ -476,9 +528,11 @@ remove_queue(struct zkq_call *call, const json_t *request)
 	error = edit_config(call, edit_deleting);
 	if (error == ZKQ_OK) {
 		error = wait_for_deletion(call);
+		/* The request is stored, so the reply has "requested" without "removed". */
 		if (error == ZKQ_ETIMEOUT || error == ZKQ_EUNREACHABLE)
 			return ZKQ_OK;
 	}
+
 	put_bool(call->reply, "removed", true);
 	return error == ZKQ_ENOQUEUE ? ZKQ_OK : error;
 }

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * worker.c: lists workers and dispatchers, and drains and removes workers. A drain is the znode R/drain/<worker>, which
- * the worker watches.
+ * worker.c: lists workers and dispatchers.
+ *
+ * A worker is known from three sources: its incarnations in a snapshot (up, unhealthy, draining or lost), the leader's
+ * roster (down), and a drain alone (absent). One name can occur twice, because a lost incarnation may still have
+ * claims.
  */
 #include "config.h"
 
@@ -15,22 +18,16 @@
 #include "base/conf.h"
 #include "core/tree/workload.h"
 #include "core/util/alloc.h"
-#include "core/util/keywords.h"
 #include "lib/handle/connect.h"
 #include "lib/handle/method.h"
-#include "lib/methods/cluster/setting.h"
-
-#define DEADLINE_MAX_MS (366LL * 24 * 3600 * 1000)
-#define DRAIN_POLL_MS 500
-/* Names in one request. Each one is compared with all workers. */
-#define NAMES_MAX 10000
 
 /* Adds the words of a text, which may be NULL, as an array. */
 static void
 put_words(json_t *object, const char *key, const char *text)
 {
 	json_t *words = put_value(object, key, json_array());
-	char *copy = xstrdup(text), *rest = copy;
+	char *copy = xstrdup(text);
+	char *rest = copy;
 
 	while (rest && *rest)
 		add_string(words, strsep(&rest, " "));
@@ -87,6 +84,7 @@ add_report(json_t *item, const struct tree *tree, const struct worker *worker, c
 		put_int(item, "mem_total_bytes", (int64_t)report->mem_total_bytes);
 		put_int(item, "mem_free_bytes", (int64_t)report->mem_free_bytes);
 	}
+
 	if (report->disk_total_bytes)
 		put_int(item, "disk_total_bytes", (int64_t)report->disk_total_bytes);
 	if (report->disk_free_bytes)
@@ -119,13 +117,15 @@ add_queues(json_t *item, const struct rec_worker *record)
 {
 	json_t *queues = put_value(item, "queues", json_array());
 	json_t *users = put_value(item, "users", json_object());
-	char *copy = xstrdup(record->users), *rest = copy;
+	char *copy = xstrdup(record->users);
+	char *rest = copy;
 
 	for (int i = 0; i < record->queue_count; i++) {
 		const char *user = strsep(&rest, ",");
 
 		add_string(queues, record->queues[i]);
-		put_string(users, record->queues[i], user && *user ? user : NULL);
+		if (user && *user)
+			put_string(users, record->queues[i], user);
 	}
 	free(copy);
 }
@@ -161,24 +161,39 @@ add_record(const struct zkq_call *call, json_t *item, const struct snapshot_reco
 		put_value(item, "drain", describe_drain(call, &seen->drain, seen->drain.at_wall_ms));
 }
 
+/* Returns NULL if the worker is healthy. */
+static const char *
+find_unhealthy_reason(const struct tree_snapshot *snapshot, const struct worker *worker, bool has_own_record)
+{
+	if (has_own_record)
+		return tree_snapshot_unhealthy(snapshot, worker);
+
+	/*
+	 * The worker has restarted, but keeps this earlier incarnation registered because its tasks may still be
+	 * running.
+	 */
+	if (worker->live == LIVE_PRESENT && worker->draining)
+		return "processes of its previous incarnation cannot be killed";
+	return NULL;
+}
+
 static json_t *
 describe_worker(const struct tree_snapshot *snapshot, const struct worker *worker)
 {
 	const struct snapshot_report *report = tree_snapshot_report(snapshot, worker);
 	const struct snapshot_record *record = tree_snapshot_record(snapshot, worker);
 	const struct policy_worker *load = &worker->place.load;
-	const char *unhealthy_reason = record ? tree_snapshot_unhealthy(snapshot, worker) : NULL;
-	const char *state = unhealthy_reason ? "unhealthy" : "up";
+	const char *unhealthy_reason = find_unhealthy_reason(snapshot, worker, record != NULL);
+	const char *state = "up";
 	json_t *item = json_object();
 
-	if (!record || worker->draining)
-		state = record ? "draining" : "lost";
-	/*
-	 * The worker has restarted, but keeps this earlier incarnation registered because its tasks may still be
-	 * running.
-	 */
-	if (!record && worker->live == LIVE_PRESENT && worker->draining)
-		unhealthy_reason = "processes of its previous incarnation cannot be killed";
+	if (!record)
+		state = "lost";
+	else if (worker->draining)
+		state = "draining";
+	else if (unhealthy_reason)
+		state = "unhealthy";
+
 	put_string(item, "name", worker->name);
 	put_string(item, "state", state);
 	put_string(item, "unhealthy_reason", unhealthy_reason);
@@ -226,13 +241,16 @@ describe_workers(const struct tree_snapshot *snapshot)
 	return array;
 }
 
-static int
-read_workers(struct zkq_call *call, json_t **array)
+int
+worker_read_active(struct zkq_call *call, json_t **array)
 {
 	struct tree_snapshot snapshot = { .conf.no_queues = true };
 	const int error = tree_snapshot_load(call, &snapshot);
 
-	*array = error == ZKQ_OK ? describe_workers(&snapshot) : json_array();
+	if (error == ZKQ_OK)
+		*array = describe_workers(&snapshot);
+	else
+		*array = json_array();
 	tree_snapshot_free(&snapshot);
 	return error;
 }
@@ -245,6 +263,7 @@ worker_read_roster(struct zkq_call *call, const json_t *skipped, reply_fn *each,
 
 	if (error != ZKQ_OK)
 		return error;
+
 	EACH_CHILD (child, roster, NODE_ROSTER_WORKER)
 		if (!get_bool(skipped, child->worker))
 			plan_get(&call->plan, 0, 0, *child, REC_WORKER, false);
@@ -264,6 +283,7 @@ add_down_worker(void *array, const struct zk_reply *entry)
 {
 	if (!has_record(entry))
 		return;
+
 	json_t *item = add_value(array, json_pack("{ss ss}", "name", entry->node.worker, "state", "down"));
 	put_time(item, "since", worker_down_ms(entry));
 	add_identity(item, &entry->record.worker);
@@ -304,6 +324,7 @@ worker_add_drains(struct zkq_call *call, json_t *array)
 
 	if (error != ZKQ_OK)
 		return error;
+
 	const struct arena_mark mark = arena_mark(&call->arena);
 	const struct zk_reply **drains = call_get_children(call, names, NODE_DRAIN_WORKER, REC_DRAIN);
 	error = call_await(call);
@@ -317,11 +338,13 @@ worker_add_drains(struct zkq_call *call, json_t *array)
 int
 worker_read_known(struct zkq_call *call, bool down, json_t **array)
 {
-	int error = read_workers(call, array);
+	int error = worker_read_active(call, array);
 
 	if (error == ZKQ_OK && down)
 		error = worker_add_down(call, *array);
-	return error != ZKQ_OK ? error : worker_add_drains(call, *array);
+	if (error != ZKQ_OK)
+		return error;
+	return worker_add_drains(call, *array);
 }
 
 int
@@ -334,175 +357,9 @@ worker_require(struct zkq_call *call, const json_t *workers, const char *name)
 			return ZKQ_OK;
 		nearest_consider(&nearest, get_string(worker, "name"));
 	}
+
 	error_put_suggestion(call->error, &nearest, "worker");
 	return call_fail(call, ZKQ_ENOENT, "%s: no such worker", name);
-}
-
-/* ---- draining ---- */
-
-static bool
-has_session(const json_t *worker)
-{
-	return !has_any(worker, "state", "lost absent down");
-}
-
-static bool
-is_registered(const json_t *workers, const char *name)
-{
-	EACH_ITEM (worker, workers)
-		if (has_string(worker, "name", name) && has_session(worker))
-			return true;
-	return false;
-}
-
-/* Stores the drain of one worker, or removes it if record is NULL, and emits the item. */
-static int
-store_drain(struct zkq_call *call, const json_t *workers, const char *name, const struct record *record)
-{
-	const int error = call_outcome(call, setting_store(call, node_of_worker(NODE_DRAIN_WORKER, name), record));
-	const bool registered = is_registered(workers, name);
-
-	if (error != ZKQ_OK && error != ZKQ_ENOENT)
-		return call_fail(call, error, "%s: %s", name, zkq_strerror(error));
-	json_t *item = json_pack("{ss sb sb}", "name", name, "drained", record != NULL, "registered", registered);
-	if (error == ZKQ_ENOENT)
-		put_value(item, "error",
-		    json_pack("{ss ss sb}", "code", "NotDrained", "message", "is not drained", "retry_safe", true));
-	call_emit(call, item);
-	return ZKQ_OK;
-}
-
-/* Applies a drain, or NULL to resume, to the workers of the request. */
-static int
-store_drains(struct zkq_call *call, const struct record *record)
-{
-	const json_t *names = json_object_get(call->request, "workers");
-	json_t *workers;
-
-	if (json_array_size(names) == 0)
-		return call_fail(call, ZKQ_EREQUEST, "workers: expected at least one name");
-	int error = worker_read_known(call, true, &workers);
-	/* An unknown name is probably mistyped, and its drain would go unnoticed. */
-	const bool must_exist = record && !get_bool(call->request, "absent");
-	for (size_t i = 0; error == ZKQ_OK && must_exist && i < json_array_size(names); i++)
-		error = worker_require(call, workers, json_string_value(json_array_get(names, i)));
-	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(names); i++)
-		error = store_drain(call, workers, json_string_value(json_array_get(names, i)), record);
-	json_decref(workers);
-	return error;
-}
-
-/* Returns the names, separated by commas, of the requested workers that have not finished draining, or NULL. */
-static char *
-find_unfinished(const json_t *request, const json_t *workers)
-{
-	const json_t *names = json_object_get(request, "workers");
-	char *list = NULL;
-
-	EACH_ITEM (item, names) {
-		const char *name = json_string_value(item);
-		bool busy = false;
-
-		EACH_ITEM (worker, workers) {
-			/* A worker can get tasks until it has reported that it drains. */
-			const bool stopped = has_string(worker, "state", "draining") &&
-			    !get_bool(worker, "uploading") && !has_string(request, "then", "exit");
-
-			if (has_string(worker, "name", name))
-				busy |= get_count(worker, "claims") > 0 || (has_session(worker) && !stopped);
-		}
-		if (busy) {
-			char *longer = list ? xasprintf("%s, %s", list, name) : xstrdup(name);
-
-			free(list);
-			list = longer;
-		}
-	}
-	return list;
-}
-
-static int
-wait_until_drained(struct zkq_call *call)
-{
-	int error = ZKQ_OK;
-
-	call_set_timeout(call, get_ms(call->request, "timeout_seconds", -1));
-	while (error == ZKQ_OK) {
-		json_t *workers;
-
-		error = read_workers(call, &workers);
-		char *unfinished = find_unfinished(call->request, workers);
-		json_decref(workers);
-		if (!unfinished)
-			break;
-		call_fail(call, ZKQ_ETIMEOUT, "%s: has not finished in time; the drain continues", unfinished);
-		free(unfinished);
-		error = call_sleep(call, DRAIN_POLL_MS);
-	}
-	if (error == ZKQ_ETIMEOUT || error == ZKQ_EUNREACHABLE)
-		return ZKQ_ETIMEOUT;
-	json_object_clear(call->error);
-	return error;
-}
-
-static int
-drain_workers(struct zkq_call *call, const json_t *request)
-{
-	struct record record = { .kind = REC_DRAIN,
-		.drain = { .deadline_ms = get_ms(request, "deadline_seconds", 0),
-		    .then_exit = has_string(request, "then", "exit"),
-		    .reason = get_string(request, "reason"),
-		    .by = call->by,
-		    .at_wall_ms = link_wall_ms() } };
-
-	drain_mode_parse(get_string(request, "mode"), &record.drain.mode);
-	const int error = store_drains(call, &record);
-	return error == ZKQ_OK && get_bool(request, "wait") ? wait_until_drained(call) : error;
-}
-
-static int
-resume_workers(struct zkq_call *call, const json_t *request)
-{
-	return store_drains(call, NULL);
-}
-
-/* ---- removing ---- */
-
-static int
-remove_worker(struct zkq_call *call, const char *name)
-{
-	int error = call_outcome(call, setting_store(call, node_of_worker(NODE_DRAIN_WORKER, name), NULL));
-
-	if (error == ZKQ_OK || error == ZKQ_ENOENT)
-		error = call_outcome(call, setting_store(call, node_of_worker(NODE_ROSTER_WORKER, name), NULL));
-	if (error != ZKQ_OK && error != ZKQ_ENOENT)
-		return call_fail(call, error, "%s: %s", name, zkq_strerror(error));
-	call_emit(call, json_pack("{ss sb}", "name", name, "removed", true));
-	return ZKQ_OK;
-}
-
-static int
-remove_workers(struct zkq_call *call, const json_t *request)
-{
-	const json_t *names = json_object_get(request, "workers");
-	json_t *workers;
-
-	if (json_array_size(names) == 0)
-		return call_fail(call, ZKQ_EREQUEST, "workers: expected at least one name");
-	int error = worker_read_known(call, true, &workers);
-	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(names); i++) {
-		const char *name = json_string_value(json_array_get(names, i));
-
-		error = worker_require(call, workers, name);
-		if (is_registered(workers, name))
-			error = call_fail(call, ZKQ_EBUSY,
-			    "%s: the worker is running; stop it first: zkq worker drain --then=exit --wait %s", name,
-			    name);
-	}
-	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(names); i++)
-		error = remove_worker(call, json_string_value(json_array_get(names, i)));
-	json_decref(workers);
-	return error;
 }
 
 /* ---- dispatchers ---- */
@@ -551,13 +408,18 @@ describe_dispatchers(struct zkq_call *call, json_t **array)
 	*array = json_array();
 	if (error != ZKQ_OK)
 		return error;
+
 	const struct zk_reply **candidates = call_get_children(call, names, NODE_CANDIDATE, REC_CANDIDATE);
 	error = call_await(call);
+	if (error != ZKQ_OK)
+		return error;
+
+	/* The lowest sequence number leads. Names without one are sorted last, and are no candidates. */
 	qsort(candidates, (size_t)reply_count_children(names, NODE_CANDIDATE), sizeof *candidates, compare_candidates);
-	for (; error == ZKQ_OK && *candidates && sequence_of(candidates) != ULONG_MAX; candidates++)
+	for (; *candidates && sequence_of(candidates) != ULONG_MAX; candidates++)
 		if ((*candidates)->rc == RC_OK)
 			add_value(*array, describe_candidate(*candidates, json_array_size(*array) == 0));
-	return error;
+	return ZKQ_OK;
 }
 
 static int
@@ -576,41 +438,5 @@ const struct method method_dispatcher_list = {
 	.name = "dispatcher.list",
 	.run = list_dispatchers,
 	.reads = true,
-	.items = true,
-};
-
-const struct method method_worker_drain = {
-	.name = "worker.drain",
-	.params =
-	    (const struct param[]){
-		{ "workers", PARAM_STRINGS, .required = true, .max = NAMES_MAX, .check = check_worker_name },
-		{ "mode", PARAM_STRING, .words = "finish requeue kill" },
-		{ "deadline_seconds", PARAM_SECONDS, .min = 1, .max = DEADLINE_MAX_MS },
-		{ "then", PARAM_STRING, .words = DRAIN_THEN_WORDS },
-		{ "reason", PARAM_STRING, .check = check_remark },
-		{ .name = "absent", .type = PARAM_BOOLEAN },
-		{ .name = "wait", .type = PARAM_BOOLEAN },
-		{ 0 },
-	    },
-	.run = drain_workers,
-	.items = true,
-};
-
-static const struct param names_params[] = {
-	{ "workers", PARAM_STRINGS, .required = true, .max = NAMES_MAX, .check = check_worker_name },
-	{ 0 },
-};
-
-const struct method method_worker_remove = {
-	.name = "worker.remove",
-	.params = names_params,
-	.run = remove_workers,
-	.items = true,
-};
-
-const struct method method_worker_resume = {
-	.name = "worker.resume",
-	.params = names_params,
-	.run = resume_workers,
 	.items = true,
 };

@@ -10,9 +10,11 @@
 const struct worker **worker_sort(struct arena *arena, const struct tree *tree);
 /* Returns a new array of the workers that have a session or claims, sorted by name. */
 json_t *describe_workers(const struct tree_snapshot *snapshot);
+/* Like describe_workers() with a snapshot of its own. *array is always a new array, and is empty after an error. */
+int worker_read_active(struct zkq_call *call, json_t **array);
 /*
- * Like describe_workers() with a snapshot of its own, plus all drains: also those that a worker has not seen yet, and
- * those of absent workers. With down, it includes the workers that are only remembered. *array is always a new array.
+ * Like worker_read_active(), plus all drains: also those that a worker has not seen yet, and those of absent workers.
+ * With down, it includes the workers that are only remembered. *array is always a new array.
  */
 int worker_read_known(struct zkq_call *call, bool down, json_t **array);
 /* Returns ZKQ_OK if one of the workers has this name, and otherwise ZKQ_ENOENT with a hint. */
