@@ -68,6 +68,7 @@ emit_tree(struct zkq_call *call, const struct tree *tree)
 		emit_line(call, &dump);
 		end.count++;
 	}
+
 	emit_line(call, &end);
 	put_int(call->reply, "znodes", end.count);
 	put_int(call->reply, "omitted", omitted);

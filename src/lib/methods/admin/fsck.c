@@ -20,7 +20,7 @@
 
 struct fsck {
 	struct zkq_call *call;
-	bool frame;
+	bool frame; /* only the frame is read; see tree_read_frame() */
 	bool repair;
 	const char *delete_path; /* destructive repairs are made only at and below this path; NULL = nowhere */
 	int64_t repaired, deleted;
@@ -33,9 +33,13 @@ static int
 read_once(const struct fsck *fsck, struct tree *tree, struct violation_list *broken)
 {
 	struct zkq_call *call = fsck->call;
-	const int error =
-	    fsck->frame ? tree_read_frame(tree, call) : tree_read(tree, call, *call->handle->auth != '\0');
+	const bool has_key = *call->handle->auth != '\0';
+	int error;
 
+	if (fsck->frame)
+		error = tree_read_frame(tree, call);
+	else
+		error = tree_read(tree, call, has_key);
 	if (error == ZKQ_OK)
 		invariants_check(tree, broken);
 	return error;
@@ -44,12 +48,15 @@ read_once(const struct fsck *fsck, struct tree *tree, struct violation_list *bro
 static int
 compare_violations(const void *a, const void *b)
 {
-	const struct violation *one = a, *other = b;
+	const struct violation *one = a;
+	const struct violation *other = b;
 	int order = strcmp(one->path, other->path);
 
 	if (!order)
 		order = (int)one->code - (int)other->code;
-	return order ? order : strcmp(one->text, other->text);
+	if (order)
+		return order;
+	return strcmp(one->text, other->text);
 }
 
 /* Keeps only what is in both lists. */
@@ -58,11 +65,14 @@ intersect(struct violation_list *list, struct violation_list *other)
 {
 	int count = 0;
 
-	if (other->count)
-		qsort(other->list, (size_t)other->count, sizeof *other->list, compare_violations);
+	if (other->count == 0) {
+		list->count = 0;
+		return;
+	}
+
+	qsort(other->list, (size_t)other->count, sizeof *other->list, compare_violations);
 	for (int i = 0; i < list->count; i++)
-		if (other->count &&
-		    bsearch(&list->list[i], other->list, (size_t)other->count, sizeof *other->list, compare_violations))
+		if (bsearch(&list->list[i], other->list, (size_t)other->count, sizeof *other->list, compare_violations))
 			list->list[count++] = list->list[i];
 	list->count = count;
 }
@@ -104,7 +114,8 @@ static json_t *
 describe(struct fsck *fsck, const struct violation *one, bool repaired)
 {
 	const struct violation_type *type = &violation_types[one->code];
-	const char *path = printable_path(fsck, one), *level = type->note ? "note" : "error";
+	const char *path = printable_path(fsck, one);
+	const char *level = type->note ? "note" : "error";
 	char *quoted = shell_quote(path);
 	json_t *item = json_object();
 
@@ -143,12 +154,14 @@ fsck_frame(struct zkq_call *call, json_t *findings)
 static bool
 is_requested(const struct fsck *fsck, const struct violation *one)
 {
-	const size_t len = fsck->delete_path ? strlen(fsck->delete_path) : 0;
-	const char *path = printable_path(fsck, one);
-
 	if (!one->destructive)
-		return fsck->repair && one->op_count;
-	return fsck->delete_path && strncmp(path, fsck->delete_path, len) == 0 && (path[len] == '/' || !path[len]);
+		return fsck->repair && one->op_count > 0;
+	if (!fsck->delete_path)
+		return false;
+
+	const char *path = printable_path(fsck, one);
+	const size_t len = strlen(fsck->delete_path);
+	return has_prefix(path, fsck->delete_path) && (path[len] == '/' || !path[len]);
 }
 
 static int
@@ -177,6 +190,7 @@ repair_all(struct fsck *fsck)
 	for (int i = 0; i < fsck->broken.count && error == ZKQ_OK; i++)
 		if (!list[i].destructive && is_requested(fsck, &list[i]))
 			error = repair_one(fsck, &list[i]);
+
 	for (int i = fsck->broken.count; i-- > 0 && error == ZKQ_OK;)
 		if (list[i].destructive && is_requested(fsck, &list[i]))
 			error = repair_one(fsck, &list[i]);
@@ -188,17 +202,22 @@ report(struct fsck *fsck)
 {
 	const struct violation_list *broken = &fsck->broken;
 	json_t *reply = fsck->call->reply;
-	int64_t notes = 0, unrepaired = 0;
+	int64_t notes = 0;
+	int64_t unrepaired = 0;
 
 	for (int i = 0; i < broken->count; i++) {
 		notes += violation_types[broken->list[i].code].note;
 		unrepaired += is_requested(fsck, &broken->list[i]);
 		call_emit(fsck->call, describe(fsck, &broken->list[i], false));
 	}
-	if (!fsck->frame)
-		json_object_update_new(reply,
-		    json_pack("{si sI sI sI}", "znodes", fsck->tree.count, "tasks", (json_int_t)broken->tasks, "claims",
-			(json_int_t)broken->claims, "results", (json_int_t)broken->results));
+
+	if (!fsck->frame) {
+		put_int(reply, "znodes", fsck->tree.count);
+		put_int(reply, "tasks", broken->tasks);
+		put_int(reply, "claims", broken->claims);
+		put_int(reply, "results", broken->results);
+	}
+
 	put_int(reply, "errors", broken->count - notes);
 	put_int(reply, "notes", notes);
 	put_int(reply, "repaired", fsck->repaired);
@@ -217,9 +236,11 @@ check_tree(struct zkq_call *call, const json_t *request)
 	/* A repair relies on the absence of znodes, which a partial reading cannot establish. */
 	if (fsck.frame && (fsck.repair || fsck.delete_path))
 		return call_fail(call, ZKQ_EREQUEST, "'quick' cannot be combined with 'repair' or 'delete'");
+
 	int error = examine(&fsck);
 	if (error == ZKQ_OK && fsck.frame)
 		error = tree_require_admin_key(call);
+
 	for (int pass = 0; error == ZKQ_OK && pass < PASSES_MAX; pass++) {
 		const int64_t before = fsck.repaired;
 
@@ -228,6 +249,7 @@ check_tree(struct zkq_call *call, const json_t *request)
 			break;
 		error = examine(&fsck);
 	}
+
 	if (error == ZKQ_OK)
 		report(&fsck);
 	forget_reading(&fsck);

@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * inspect_queue.c: checks the invariants of a queue's segments.
+ *
+ * The tail record, in the znode "tasks", names the only open segment, which has the highest number. A segment is open
+ * while its data version is 0, so a repair closes it by writing its data again. Each segment has a znode in tasks/, one
+ * for retry records and one for results; the last gets a stamp for retention when the segment is deleted.
  */
 #include <string.h>
 
@@ -15,6 +19,7 @@ check_parts(const struct inspection *state, const struct tree_node *segment)
 	for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {
 		if (violation_find(state, node->queue, node->seg, "", kinds[i]))
 			continue;
+
 		struct node missing = node_of_segment(kinds[i], node->queue, node->seg);
 		const char *path = violation_path(state, missing);
 		struct violation *one = violation_add(state, VIOLATION_MISSING_ZNODE, path,
@@ -45,14 +50,16 @@ first_free(const struct inspection *state, const char *queue)
 	for (int i = 0; i < state->refs.count; i++) {
 		const struct ref *ref = &state->refs.list[i];
 
-		if (!*ref->token && !strcmp(ref->queue, queue) && ref->seg >= seg)
+		if (!*ref->token && strcmp(ref->queue, queue) == 0 && ref->seg >= seg)
 			seg = ref->seg + 1;
 	}
+
 	for (int i = 0; i < state->tree->count; i++) {
 		const struct tree_node *node = &state->tree->list[i];
 
-		if (node->known && node->node.kind == NODE_RETIRED && !strcmp(node->node.queue, queue) &&
-		    violation_decode(&arena, node, REC_TAIL, &record, &why) && record.tail.tail > seg)
+		if (!node->known || node->node.kind != NODE_RETIRED || strcmp(node->node.queue, queue) != 0)
+			continue;
+		if (violation_decode(&arena, node, REC_TAIL, &record, &why) && record.tail.tail > seg)
 			seg = record.tail.tail;
 	}
 	arena_free(&arena);
@@ -77,18 +84,28 @@ open_next(const struct inspection *state, struct violation *one, const struct tr
 	add_segment(state, one, queue, tail.tail.tail);
 }
 
+/* Returns the segment with the highest number, or NULL. */
+static const struct tree_node *
+find_last_segment(const struct inspection *state, const char *queue)
+{
+	for (int i = state->refs.count - 1; i >= 0; i--) {
+		const struct ref *ref = &state->refs.list[i];
+
+		if (ref->kind == NODE_SEGMENT && strcmp(ref->queue, queue) == 0)
+			return &state->tree->list[ref->index];
+	}
+	return NULL;
+}
+
 static void
 check_tail_segment(const struct inspection *state, const struct tree_node *tasks, uint32_t tail)
 {
 	const char *queue = tasks->node.queue;
-	const struct tree_node *segment = violation_find(state, queue, tail, "", NODE_SEGMENT), *last = NULL;
+	const struct tree_node *segment = violation_find(state, queue, tail, "", NODE_SEGMENT);
+	const struct tree_node *last = find_last_segment(state, queue);
 	struct violation *one;
 
-	for (int i = 0; i < state->refs.count; i++)
-		if (state->refs.list[i].kind == NODE_SEGMENT && state->refs.list[i].seg > tail &&
-		    !strcmp(state->refs.list[i].queue, queue))
-			last = &state->tree->list[state->refs.list[i].index];
-	if (last) {
+	if (last && last->node.seg > tail) {
 		one = violation_add(state, VIOLATION_SEGMENT_BEYOND_TAIL, last->path,
 		    "is numbered above the open segment: its tasks may not run, and the queue cannot open a new "
 		    "segment",
@@ -123,12 +140,16 @@ check_stamp(const struct inspection *state, const struct tree_node *done)
 {
 	struct record stamp = { .kind = REC_STAMP };
 
-	for (int i = 0; i < state->refs.count; i++)
-		if (state->refs.list[i].kind == NODE_RESULT && state->refs.list[i].seg == done->node.seg &&
-		    !strcmp(state->refs.list[i].queue, done->node.queue)) {
+	for (int i = 0; i < state->refs.count; i++) {
+		const struct ref *ref = &state->refs.list[i];
+
+		if (ref->kind == NODE_RESULT && ref->seg == done->node.seg &&
+		    strcmp(ref->queue, done->node.queue) == 0) {
 			stamp.stamp.count++;
-			stamp.stamp.bytes += state->tree->list[state->refs.list[i].index].stat.length;
+			stamp.stamp.bytes += state->tree->list[ref->index].stat.length;
 		}
+	}
+
 	struct violation *one = violation_add(state, VIOLATION_MISSING_STAMP, done->path,
 	    "has no retention stamp although its segment is deleted, so its results would never be removed",
 	    "stamp it");
@@ -144,12 +165,8 @@ check_stamp(const struct inspection *state, const struct tree_node *done)
 static void
 check_lost_tail(const struct inspection *state, const struct tree_node *tasks, const char *why)
 {
-	const struct tree_node *last = NULL;
-
-	for (int i = 0; i < state->refs.count; i++)
-		if (state->refs.list[i].kind == NODE_SEGMENT && !strcmp(state->refs.list[i].queue, tasks->node.queue))
-			last = &state->tree->list[state->refs.list[i].index];
-	bool open = last && last->stat.version == 0;
+	const struct tree_node *last = find_last_segment(state, tasks->node.queue);
+	const bool open = last && last->stat.version == 0;
 	struct violation *one = violation_add(state, VIOLATION_INVALID_TAIL, tasks->path,
 	    arena_printf(&state->broken->arena, "cannot be read: %s; no task can be submitted", why),
 	    open ? "restore the number of the open segment" : "open the next segment");
@@ -157,6 +174,7 @@ check_lost_tail(const struct inspection *state, const struct tree_node *tasks, c
 		open_next(state, one, tasks, NULL);
 		return;
 	}
+
 	struct record tail = { .kind = REC_TAIL, .tail.tail = last->node.seg };
 	const char *data = violation_encode(state, &tail);
 	violation_check(one, last);
@@ -182,13 +200,14 @@ inspect_queue(const struct inspection *state, const struct tree_node *tasks)
 	for (int i = 0; i < state->refs.count; i++) {
 		const struct ref *ref = &state->refs.list[i];
 
-		if (*ref->token || strcmp(ref->queue, queue))
+		if (*ref->token || strcmp(ref->queue, queue) != 0)
 			continue;
+
 		const struct tree_node *node = &state->tree->list[ref->index];
+		const bool lacks_stamp = ref->kind == NODE_DONE_SEG && node->stat.version == 0;
 		if (ref->kind == NODE_SEGMENT)
 			check_segment(state, node, tail);
-		else if (ref->kind == NODE_DONE_SEG && node->stat.version == 0 && ref->seg < tail &&
-		    !violation_find(state, queue, ref->seg, "", NODE_SEGMENT))
+		else if (lacks_stamp && ref->seg < tail && !violation_find(state, queue, ref->seg, "", NODE_SEGMENT))
 			check_stamp(state, node);
 	}
 }

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * inspect_znode.c: checks the invariants of individual znodes.
+ *
+ * inspect_znode() checks the permissions, the lifetime and the record of every znode, and then the other znodes that
+ * its kind requires. A check only adds a finding, with the operations that would repair it; fsck.c sends those.
  */
 #include <string.h>
 
@@ -27,14 +30,15 @@ static void
 check_owner(const struct inspection *state, const struct tree_node *node)
 {
 	enum node_kind kind = node->node.kind;
-	bool must = kind == NODE_CANDIDATE || kind == NODE_WORKER || kind == NODE_LIVE || kind == NODE_STORE_INSTANCE ||
-	    node_has_token(kind);
+	const bool must_be_ephemeral = kind == NODE_CANDIDATE || kind == NODE_WORKER || kind == NODE_LIVE ||
+	    kind == NODE_STORE_INSTANCE || node_has_token(kind);
+	const bool may_be_ephemeral = must_be_ephemeral || kind == NODE_INBOX_TASK || kind == NODE_JOB;
 
-	if (must && !node->stat.owner) {
+	if (must_be_ephemeral && !node->stat.owner) {
 		struct violation *one = violation_add(state, VIOLATION_NOT_EPHEMERAL, node->path,
 		    "is persistent but should be ephemeral, so it blocks other daemons forever", "delete it");
 		violation_delete(one, node);
-	} else if (!must && node->stat.owner && kind != NODE_INBOX_TASK && kind != NODE_JOB) {
+	} else if (!may_be_ephemeral && node->stat.owner) {
 		struct violation *one = violation_add(state, VIOLATION_EPHEMERAL, node->path,
 		    "is ephemeral, and will disappear with the session that created it", "make it persistent");
 		violation_delete(one, node);
@@ -68,6 +72,7 @@ has_locked_acl(const struct inspection *state, const struct tree_node *node)
 
 	if (!node->acl_count || !node->node.queue[0] || zk_trust(link_zk(handle->link)) != TREE_CLOSED)
 		return false;
+
 	for (int i = 0; i < node->acl_count; i++) {
 		const struct raw_acl *entry = &node->acl[i];
 		const bool is_ours = strcmp(entry->scheme, "digest") == 0 && acl_find_key(handle->auth, entry->id);
@@ -87,6 +92,7 @@ report_denied(const struct inspection *state, const struct tree_node *node)
 		    "to check it, run fsck again with --auth-file and the key of its creator");
 		return;
 	}
+
 	violation_add_destructive(state, VIOLATION_PERMISSION_DENIED, node,
 	    "permission denied: another client has given it an ACL that excludes the admin key",
 	    "delete it; if it has children, only its owner or ZooKeeper's superuser can");
@@ -136,6 +142,22 @@ record_kind_of(enum node_kind kind)
 	}
 }
 
+static bool
+is_task_of_class(const struct inspection *state, const struct ref *ref, const char *queue, uint64_t hash)
+{
+	return ref->kind == NODE_TASK && strcmp(ref->queue, queue) == 0 &&
+	    state->tree->list[ref->index].node.task.class_hash == hash;
+}
+
+static bool
+is_class_used(const struct inspection *state, const struct node *class)
+{
+	for (int i = 0; i < state->refs.count; i++)
+		if (is_task_of_class(state, &state->refs.list[i], class->queue, class->hash))
+			return true;
+	return false;
+}
+
 /*
  * Chooses the repair for a class whose text does not match the hash in its name. The text of the default class can be
  * restored; that of any other class is known only to the submitter of its tasks.
@@ -148,25 +170,24 @@ repair_class(const struct inspection *state, struct violation *one, const struct
 		violation_set(one, node, class_default_text, strlen(class_default_text));
 		return;
 	}
-	one->advice = "delete it; then run fsck again, and cancel the tasks that it lists for this class";
-	one->destructive = true;
-	for (int i = 0; i < state->refs.count && one->destructive; i++) {
-		const struct ref *ref = &state->refs.list[i];
 
-		if (ref->kind == NODE_TASK && !strcmp(ref->queue, node->node.queue) &&
-		    state->tree->list[ref->index].node.task.class_hash == node->node.hash)
-			return violation_delete(one, node);
+	if (is_class_used(state, &node->node)) {
+		one->advice = "delete it; then run fsck again, and cancel the tasks that it lists for this class";
+		one->destructive = true;
+	} else {
+		one->advice = "delete it: no task has this class";
 	}
-	one->destructive = false;
-	one->advice = "delete it: no task has this class";
+
 	violation_delete(one, node);
 }
 
-/* Chooses the advice, and if possible the repair, for a record that cannot be decoded. */
+/* Reports a record that cannot be used, with the advice, and if possible the repair, for its kind. */
 static void
-repair_record(const struct inspection *state, struct violation *one, const struct tree_node *node)
+report_record(const struct inspection *state, enum violation_code code, const struct tree_node *node, const char *text)
 {
-	static const char retry[] = "{\"v\":1,\"runs\":1}", queue[] = "{\"v\":1}";
+	static const char retry[] = "{\"v\":1,\"runs\":1}";
+	static const char queue[] = "{\"v\":1}";
+	struct violation *one = violation_add(state, code, node->path, text, "");
 
 	switch (node->node.kind) {
 	case NODE_ROOT:
@@ -237,6 +258,7 @@ check_label(const struct inspection *state, const struct tree_node *node, const 
 
 	if (label.state == LABEL_NONE || violation_find(state, label.queue, label.seg, label.task.token, NODE_LABEL))
 		return;
+
 	struct violation *one = violation_add(state, VIOLATION_MISSING_ZNODE, violation_path(state, label),
 	    "is missing, so lists of failures omit the task", "create it");
 
@@ -257,31 +279,23 @@ check_record(const struct inspection *state, const struct tree_node *node)
 	if (kind == REC_BYTES || kind == REC_TAIL || node->denied)
 		return; /* inspect_queue() checks tails */
 	if (!violation_decode(&arena, node, kind, &record, &why))
-		repair_record(state,
-		    violation_add(state, VIOLATION_INVALID_RECORD, node->path,
-			arena_printf(&state->broken->arena, "cannot be read: %s", why), ""),
-		    node);
+		report_record(state, VIOLATION_INVALID_RECORD, node,
+		    arena_printf(&state->broken->arena, "cannot be read: %s", why));
 	else if (is_being_imported(node, &record))
 		violation_add(state, VIOLATION_UNFINISHED_IMPORT, node->path,
 		    "an import has not finished, so the dispatchers are waiting",
 		    "run the same import again to continue it");
 	else if (kind == REC_RESULT && !wire_matches_path(&node->node, &record))
-		repair_record(state,
-		    violation_add(state, VIOLATION_WRONG_RESULT, node->path, "is the result of another task", ""),
-		    node);
+		report_record(state, VIOLATION_WRONG_RESULT, node, "is the result of another task");
 	else if (!wire_matches_path(&node->node, &record))
-		repair_record(state,
-		    violation_add(state, VIOLATION_INVALID_RECORD, node->path, "has the id of another task or job", ""),
-		    node);
+		report_record(state, VIOLATION_INVALID_RECORD, node, "has the id of another task or job");
 	else if (node->node.kind == NODE_RESULT)
 		check_label(state, node, &record.result);
 	else if (kind == REC_REQUEST && record.request.invalid)
 		add_unknown(state, node, record.request.invalid);
 	else if (kind == REC_CLASS && record.class.hash != node->node.hash)
-		repair_class(state,
-		    violation_add(state, VIOLATION_WRONG_CLASS_HASH, node->path,
-			"its name is not the hash of its text, so its tasks may run with the wrong requirements", ""),
-		    node);
+		report_record(state, VIOLATION_WRONG_CLASS_HASH, node,
+		    "its name is not the hash of its text, so its tasks may run with the wrong requirements");
 	arena_free(&arena);
 }
 
@@ -294,10 +308,13 @@ items_of(const struct inspection *state, const struct tree_node *batch)
 	struct record record;
 	const char *why;
 
-	if (!*items)
-		*items = violation_decode(&arena, batch, REC_BATCH, &record, &why) && record.batch.count
-		    ? record.batch.count
-		    : -1;
+	if (*items != 0)
+		return *items;
+
+	if (violation_decode(&arena, batch, REC_BATCH, &record, &why) && record.batch.count)
+		*items = record.batch.count;
+	else
+		*items = -1;
 	arena_free(&arena);
 	return *items;
 }
@@ -312,18 +329,21 @@ check_payload(const struct inspection *state, const struct tree_node *task)
 	uint32_t index;
 	const char *why = NULL;
 	const struct node *node = &task->node;
-	bool of_batch = task->len == 0 && token_is_batch(node->task.token, batch, &index);
-	const struct tree_node *from =
-	    of_batch ? violation_find(state, node->queue, node->seg, batch, NODE_BATCH) : NULL;
 
 	if (task->denied)
 		return;
-	if (of_batch && !from)
-		why = "its batch is missing";
-	else if (of_batch && items_of(state, from) >= 0 && index >= (uint32_t)items_of(state, from))
-		why = "its batch has too few items";
-	else if (!of_batch && violation_decode(&arena, task, REC_TASK, &record, &why))
+
+	if (task->len == 0 && token_is_batch(node->task.token, batch, &index)) {
+		const struct tree_node *from = violation_find(state, node->queue, node->seg, batch, NODE_BATCH);
+
+		if (!from)
+			why = "its batch is missing";
+		else if (items_of(state, from) >= 0 && index >= (uint32_t)items_of(state, from))
+			why = "its batch has too few items";
+	} else if (violation_decode(&arena, task, REC_TASK, &record, &why)) {
 		why = record.task.invalid;
+	}
+
 	if (why)
 		violation_add(state, VIOLATION_INVALID_TASK, task->path,
 		    arena_printf(&state->broken->arena, "cannot be run: %s", why),
@@ -346,8 +366,7 @@ cancel_command(const struct inspection *state, const struct tree_node *task)
 	for (int i = 0; i < state->refs.count && count < NAMED_MAX; i++) {
 		const struct ref *ref = &state->refs.list[i];
 
-		if (ref->kind != NODE_TASK || strcmp(ref->queue, task->node.queue) ||
-		    state->tree->list[ref->index].node.task.class_hash != task->node.task.class_hash)
+		if (!is_task_of_class(state, ref, task->node.queue, task->node.task.class_hash))
 			continue;
 		text = arena_printf(&state->broken->arena, "%s %s.%u.%s", text, ref->queue, ref->seg, ref->token);
 		count++;
@@ -363,15 +382,20 @@ check_class_of(const struct inspection *state, const struct tree_node *task)
 
 	if (refs_hashed(&state->refs, class.queue, class.hash, NODE_CLASS))
 		return;
+
 	const char *path = violation_path(state, class);
 	for (int i = 0; i < state->broken->count; i++)
-		if (!strcmp(state->broken->list[i].path, path))
+		if (strcmp(state->broken->list[i].path, path) == 0)
 			return; /* already reported for this class */
-	bool plain = class.hash == class_default_hash();
-	struct violation *one = violation_add(state, VIOLATION_MISSING_CLASS, path, text,
-	    plain ? "recreate the default class" : cancel_command(state, task));
-	if (plain)
+
+	if (class.hash == class_default_hash()) {
+		struct violation *one =
+		    violation_add(state, VIOLATION_MISSING_CLASS, path, text, "recreate the default class");
+
 		violation_create(state, one, class, class_default_text);
+	} else {
+		violation_add(state, VIOLATION_MISSING_CLASS, path, text, cancel_command(state, task));
+	}
 }
 
 static void
@@ -382,6 +406,7 @@ check_inbox(const struct inspection *state, const struct tree_node *node)
 
 	if (!moved || moved->stat.mzxid <= node->stat.czxid)
 		return; /* the entry belongs to an earlier task with the same name */
+
 	struct violation *one = violation_add(state, VIOLATION_STILL_IN_INBOX, node->path,
 	    "was already moved to its queue but is still in the inbox, so it would run twice",
 	    "delete it from the inbox");
@@ -389,26 +414,37 @@ check_inbox(const struct inspection *state, const struct tree_node *node)
 	violation_delete(one, node);
 }
 
+/* Returns whether the record of a job is valid, and names a segment that has no entry for the job. */
+static bool
+lacks_entry(const struct inspection *state, const struct tree_node *job)
+{
+	struct arena arena = { 0 };
+	struct record record;
+	const char *why;
+	bool lacks = false;
+
+	if (violation_decode(&arena, job, REC_JOB, &record, &why))
+		lacks = !violation_find(state, job->node.queue, record.job.id.seg, job->node.task.token, NODE_TASK);
+	arena_free(&arena);
+	return lacks;
+}
+
 /* A job is created and ended by one transaction each, so its entry and its two records exist together. */
 static void
 check_job_part(const struct inspection *state, const struct tree_node *node)
 {
-	const char *queue = node->node.queue, *token = node->node.task.token;
+	const char *queue = node->node.queue;
+	const char *token = node->node.task.token;
 	const struct tree_node *job = violation_find(state, queue, SEG_JOBS, token, NODE_JOB);
-	struct arena arena = { 0 };
-	struct record record;
-	const char *why;
+	const struct tree_node *data = violation_find(state, queue, SEG_JOBS, token, NODE_JOB_DATA);
 
-	if (node->node.kind == NODE_TASK && (!job || !violation_find(state, queue, SEG_JOBS, token, NODE_JOB_DATA)))
+	if (node->node.kind == NODE_TASK && (!job || !data))
 		violation_add(state, VIOLATION_INCOMPLETE_JOB, node->path,
 		    "is a job, but one of its records in jobs/ is missing", "cancel the job, and submit it again");
-	else if (!job ||
-	    (violation_decode(&arena, job, REC_JOB, &record, &why) &&
-		!violation_find(state, queue, record.job.id.seg, token, NODE_TASK)))
+	else if (!job || lacks_entry(state, job))
 		violation_add_destructive(state, VIOLATION_INCOMPLETE_JOB, node,
 		    "belongs to a job that has no entry in tasks/",
 		    "delete it and restart the leader, which then removes the members of the job");
-	arena_free(&arena);
 }
 
 /* Each block is reported, and not each of its members. */
@@ -431,7 +467,7 @@ inspect_claim_is_live(const struct inspection *state, const struct node *claim)
 		const struct tree_node *node = &state->tree->list[i];
 
 		if (node->known && node->node.kind == NODE_LIVE && node->stat.owner &&
-		    !strcmp(node->node.worker, claim->worker) && !strcmp(node->node.inc, claim->inc))
+		    strcmp(node->node.worker, claim->worker) == 0 && strcmp(node->node.inc, claim->inc) == 0)
 			return true;
 	}
 	return false;
@@ -458,6 +494,7 @@ check_claim_range(const struct inspection *state, const struct tree_node *node)
 		if (violation_find(state, claim.queue, claim.seg, claim.task.token, NODE_TASK))
 			return;
 	}
+
 	inspect_taskless(state, node, "claims tasks that do not exist");
 }
 
@@ -470,6 +507,7 @@ inspect_znode(const struct inspection *state, const struct tree_node *node)
 			    "delete it, unless another application needs it");
 		return;
 	}
+
 	if (node->denied || has_locked_acl(state, node))
 		report_denied(state, node);
 	else

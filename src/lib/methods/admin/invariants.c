@@ -22,10 +22,12 @@ is_of_deleted_queue(const struct inspection *state, const struct node *node)
 
 /* ---- tasks ---- */
 
-/* All znodes about one task. */
+/* All znodes about one task; NULL = it has none of that kind. */
 struct group {
-	const struct ref *of;
-	const struct tree_node *task, *result, *label, *retry, *about, *claim, *second;
+	const struct ref *of; /* has the id of the task */
+	const struct tree_node *task, *result, *label, *retry;
+	const struct tree_node *about;          /* a condition or a request */
+	const struct tree_node *claim, *second; /* second is another claim, which must not exist */
 };
 
 /* Returns whether the request lists its tasks. If it does, its name is not the token of a task. */
@@ -42,6 +44,13 @@ names_tasks(const struct tree_node *request)
 	return names;
 }
 
+static bool
+is_same_task(const struct ref *ref, const struct ref *other)
+{
+	return ref->seg == other->seg && strcmp(ref->token, other->token) == 0 && strcmp(ref->queue, other->queue) == 0;
+}
+
+/* Collects the sorted refs from first on that have the same id, and sets *next to the position after them. */
 static struct group
 group_of(const struct inspection *state, int first, int *next)
 {
@@ -49,9 +58,7 @@ group_of(const struct inspection *state, int first, int *next)
 	struct group group = { .of = &refs[first] };
 	int i = first;
 
-	for (; i < state->refs.count && refs[i].seg == refs[first].seg && !strcmp(refs[i].token, refs[first].token) &&
-	     !strcmp(refs[i].queue, refs[first].queue);
-	     i++) {
+	for (; i < state->refs.count && is_same_task(&refs[i], &refs[first]); i++) {
 		const struct tree_node *node = &state->tree->list[refs[i].index];
 
 		switch (refs[i].kind) {
@@ -85,6 +92,7 @@ group_of(const struct inspection *state, int first, int *next)
 			break;
 		}
 	}
+
 	*next = i;
 	return group;
 }
@@ -118,11 +126,14 @@ check_places(const struct inspection *state, const struct group *group)
 		    "labels the result of a task that is live, which may keep the task from ending", "delete it");
 	if (!group->task || !group->result)
 		return;
-	struct violation *one =
-	    violation_add(state, VIOLATION_LIVE_AND_ENDED, group->task->path, "is live, but also in done",
-		group->claim ? return_claims_advice(state, group->claim) : "delete it from tasks: it has ended");
-	if (group->claim)
+
+	struct violation *one = violation_add(state, VIOLATION_LIVE_AND_ENDED, group->task->path,
+	    "is live, but also in done", "delete it from tasks: it has ended");
+	if (group->claim) {
+		one->advice = return_claims_advice(state, group->claim);
 		return;
+	}
+
 	violation_check(one, group->result);
 	violation_delete(one, group->task);
 }
@@ -141,6 +152,7 @@ check_task(const struct inspection *state, const struct group *group)
 
 		violation_delete(one, group->retry);
 	}
+
 	if (group->about && !group->task)
 		violation_add(state, VIOLATION_ORPHANED_REQUEST, group->about->path,
 		    "refers to a task that is not live", "no action needed: the leader removes it");
@@ -154,7 +166,7 @@ znode_exists(const struct inspection *state, const struct node *wanted)
 	for (int i = 0; i < state->tree->count; i++) {
 		const struct tree_node *node = &state->tree->list[i];
 
-		if (node->known && node->node.kind == wanted->kind && !strcmp(node->node.queue, wanted->queue))
+		if (node->known && node->node.kind == wanted->kind && strcmp(node->node.queue, wanted->queue) == 0)
 			return true;
 	}
 	return false;
@@ -168,6 +180,7 @@ check_dir(const struct inspection *state, struct node node)
 
 	if (znode_exists(state, &node))
 		return;
+
 	struct violation *one = violation_add(state, VIOLATION_MISSING_ZNODE, path, "is missing",
 	    has_data ? "start a dispatcher, which recreates it within seconds" : "create it");
 	if (!has_data)
@@ -179,11 +192,13 @@ check_dirs(const struct inspection *state)
 {
 	for (int i = 1; i < TREE_PARTS; i++) /* the root exists */
 		check_dir(state, tree_part(i));
+
 	for (int i = 0; i < state->tree->count; i++) {
 		const struct tree_node *node = &state->tree->list[i];
 
 		if (!node->known || node->node.kind != NODE_QUEUE)
 			continue;
+
 		enum deletion_state ending = violation_ending(state, node->node.queue);
 		if (ending == DELETED)
 			continue;
@@ -211,12 +226,15 @@ find_deleted_queues(struct inspection *state)
 	for (int i = 0; i < tree->count; i++) {
 		const struct tree_node *node = &tree->list[i];
 
-		if (!node->known || node->node.kind != NODE_QUEUE ||
-		    !violation_decode(&arena, node, REC_QUEUE, &record, &why) ||
-		    (!record.queue.deleting && !record.queue.deleted))
+		if (!node->known || node->node.kind != NODE_QUEUE)
 			continue;
-		state->endings[state->ending_count++] =
-		    (struct deleted_queue){ node->node.queue, record.queue.deleted ? DELETED : DELETING };
+		if (!violation_decode(&arena, node, REC_QUEUE, &record, &why))
+			continue;
+
+		if (record.queue.deleted)
+			state->endings[state->ending_count++] = (struct deleted_queue){ node->node.queue, DELETED };
+		else if (record.queue.deleting)
+			state->endings[state->ending_count++] = (struct deleted_queue){ node->node.queue, DELETING };
 	}
 	arena_free(&arena);
 }
@@ -231,15 +249,18 @@ check_all(struct inspection *state)
 		if (tree->list[i].known && !is_of_deleted_queue(state, &tree->list[i].node))
 			refs_add(&state->refs, &tree->list[i].node, i);
 	refs_sort(&state->refs);
+
 	check_dirs(state);
 	for (int i = 0; i < tree->count; i++)
 		if (!tree->list[i].known || !is_of_deleted_queue(state, &tree->list[i].node))
 			inspect_znode(state, &tree->list[i]);
-	for (int i = 0; i < state->refs.count;) {
-		struct group group = group_of(state, i, &i);
+
+	for (int first = 0, next; first < state->refs.count; first = next) {
+		const struct group group = group_of(state, first, &next);
 
 		check_task(state, &group);
 	}
+
 	for (int i = 0; i < tree->count; i++)
 		if (tree->list[i].known && tree->list[i].node.kind == NODE_TASKS &&
 		    !is_of_deleted_queue(state, &tree->list[i].node))

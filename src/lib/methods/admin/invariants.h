@@ -6,5 +6,6 @@
 
 #include "lib/methods/admin/violation.h"
 
+/* Initializes *broken with the violations, which point into tree. Release it with invariants_free(). */
 void invariants_check(const struct tree *tree, struct violation_list *broken);
 void invariants_free(struct violation_list *broken);

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * refs.c: a sorted index of the znodes of a tree.
+ *
+ * The order is by queue, segment, token and kind, so all znodes about one task are adjacent.
  */
 #include "lib/methods/admin/refs.h"
 
@@ -15,7 +17,8 @@
 static int
 compare_refs(const void *a, const void *b)
 {
-	const struct ref *one = a, *other = b;
+	const struct ref *one = a;
+	const struct ref *other = b;
 	int order = strcmp(one->queue, other->queue);
 
 	if (!order && one->seg != other->seg)
@@ -28,7 +31,9 @@ compare_refs(const void *a, const void *b)
 static void
 refs_put(struct refs *refs, struct ref ref)
 {
-	*(struct ref *)array_add(&refs->list, &refs->count, &refs->room, sizeof ref) = ref;
+	struct ref *added = array_add(&refs->list, &refs->count, &refs->room, sizeof *added);
+
+	*added = ref;
 }
 
 static void
@@ -94,6 +99,7 @@ refs_add(struct refs *refs, const struct node *node, int index)
 	default:
 		return;
 	}
+
 	refs_put(refs, ref);
 }
 
@@ -109,7 +115,9 @@ refs_find(const struct refs *refs, const char *queue, uint32_t seg, const char *
 {
 	struct ref key = { queue, seg, token, kind, 0 };
 
-	return refs->count ? bsearch(&key, refs->list, (size_t)refs->count, sizeof key, compare_refs) : NULL;
+	if (refs->count)
+		return bsearch(&key, refs->list, (size_t)refs->count, sizeof key, compare_refs);
+	return NULL;
 }
 
 const struct ref *

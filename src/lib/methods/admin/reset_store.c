@@ -20,9 +20,11 @@ reset_store(struct zkq_call *call, const json_t *request)
 		struct zk_request *multi = plan_multi(&call->plan, "store-reset", 0, 0);
 		add_delete(&call->plan, multi, node_plain(NODE_STORE), ANY_VERSION);
 		add_create(&call->plan, multi, node_plain(NODE_STORE), 0, NULL);
-		if ((error = call_result(call, &rc)) != ZKQ_OK)
+		error = call_result(call, &rc);
+		if (error != ZKQ_OK)
 			return error;
 	}
+
 	if (rc == RC_NOTEMPTY)
 		return call_fail(call, ZKQ_EBUSY,
 		    "zkq-store is still running; stop the instances that 'zkq doctor --verbose' lists, and try again");

@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * restore.c: converts the znodes of an export to those that an import creates.
+ *
+ * restore.h has the rules. emit_one() decides about each znode by looking only at the export, never at what has been
+ * emitted. Znodes can therefore be emitted in any order and more than once; the list is sorted and made unique at the
+ * end. An argument "index" is a position in both restore->znodes and restore->nodes.
  */
 #include "lib/methods/admin/restore.h"
 
@@ -35,31 +39,44 @@ restore_parse(struct restore *restore)
 			restore->root.root.format = 0;
 		refs_add(&restore->refs, &restore->nodes[i], i);
 	}
+
 	refs_sort(&restore->refs);
 }
 
 /* ---- the list of znodes to create ---- */
 
-static void
-emit(struct restore *restore, const char *path, enum node_kind kind, const char *data, size_t len, int sets)
+static int
+choose_turn(const char *path, enum node_kind kind)
 {
-	int turn = kind == NODE_TASK || kind == NODE_INBOX_TASK ? TURN_TASKS : 1;
-	struct restored *restored = array_add(&restore->list, &restore->count, &restore->room, sizeof *restored);
+	int depth = 1;
 
-	for (const char *p = path; turn < TURN_TASKS && *p; p++)
-		turn += *p == '/';
+	if (kind == NODE_TASK || kind == NODE_INBOX_TASK)
+		return TURN_TASKS;
+
+	for (const char *at = path; *at && depth < TURN_TASKS; at++)
+		if (*at == '/')
+			depth++;
+
 	/*
 	 * Create the cursor of a schedule, which records the leader's progress, last. A cursor older than its schedule
 	 * or its pause would make the schedule restart from now.
 	 */
-	turn += kind == NODE_CURSOR;
+	return kind == NODE_CURSOR ? depth + 1 : depth;
+}
+
+static void
+emit(struct restore *restore, const char *path, enum node_kind kind, const char *data, size_t len, int sets)
+{
+	struct restored *restored = array_add(&restore->list, &restore->count, &restore->room, sizeof *restored);
+
 	/* Only another client writes so much. One such znode must not make the whole backup unusable. */
 	if (len * (size_t)(1 + sets) > DATA_MAX) {
 		data = OVERSIZED;
 		len = strlen(OVERSIZED);
 		restore->counts.oversized++;
 	}
-	*restored = (struct restored){ path, data, len, sets, turn, kind };
+
+	*restored = (struct restored){ path, data, len, sets, choose_turn(path, kind), kind };
 }
 
 static const char *
@@ -76,8 +93,10 @@ static void
 emit_node(struct restore *restore, struct node node, const struct record *record)
 {
 	size_t len = 0;
-	const char *data = record ? record_encode(&restore->arena, record, &len) : NULL;
+	const char *data = NULL;
 
+	if (record)
+		data = record_encode(&restore->arena, record, &len);
 	emit(restore, path_of(restore, &node), node.kind, data, len, 0);
 }
 
@@ -102,20 +121,27 @@ has_live_tasks(const struct restore *restore, const char *queue, uint32_t seg)
 {
 	const struct ref *segment = refs_find(&restore->refs, queue, seg, "", NODE_SEGMENT);
 	const struct ref *done = refs_find(&restore->refs, queue, seg, "", NODE_DONE_SEG);
-	const struct dump *stamp = done ? &restore->znodes[done->index] : NULL;
 	struct arena arena = { 0 };
 	struct record record;
 
-	if (!segment || !stamp || stamp->stat.version == 0 ||
-	    stamp->stat.mzxid <= restore->znodes[segment->index].stat.czxid)
-		return segment != NULL;
+	if (!segment)
+		return false;
+	if (!done)
+		return true;
+
+	const struct dump *stamp = &restore->znodes[done->index];
+	const bool is_stamped =
+	    stamp->stat.version != 0 && stamp->stat.mzxid > restore->znodes[segment->index].stat.czxid;
+	if (!is_stamped)
+		return true;
+
 	const bool results_intact = dump_record(&arena, stamp, REC_STAMP, &record) && record.stamp.results_intact;
 
 	arena_free(&arena);
 	return results_intact;
 }
 
-/* Returns the number of the new open segment, which is above all numbers ever used. */
+/* Returns a number for the new open segment, above all that were ever used. index is that of "tasks", or -1. */
 static uint32_t
 new_tail(const struct restore *restore, const char *queue, int index)
 {
@@ -129,6 +155,7 @@ new_tail(const struct restore *restore, const char *queue, int index)
 		if (!*ref->token && strcmp(ref->queue, queue) == 0 && ref->seg >= tail)
 			tail = ref->seg + 1;
 	}
+
 	if (index >= 0 && dump_record(&arena, &restore->znodes[index], REC_TAIL, &record) && record.tail.tail >= tail)
 		tail = record.tail.tail + 1;
 	arena_free(&arena);
@@ -148,14 +175,17 @@ emit_queue(struct restore *restore, const char *queue, int index)
 			tasks = i;
 	tail.tail.tail = new_tail(restore, queue, tasks);
 	emit_node(restore, node_of_queue(NODE_TASKS, queue), &tail);
+
+	/* If the export lacks the signing key, the leader generates one. */
 	for (int i = 0; i < QUEUE_PARTS; i++)
-		if (queue_part(queue, i).kind !=
-		    NODE_SIGNING_KEY) /* if the export lacks it, the leader generates one */
+		if (queue_part(queue, i).kind != NODE_SIGNING_KEY)
 			emit_node(restore, queue_part(queue, i), NULL);
+
 	for (size_t i = 0; i < sizeof firsts / sizeof *firsts; i++)
 		emit_node(restore, node_of_segment(firsts[i], queue, tail.tail.tail), NULL);
 }
 
+/* Restores a segment as a closed one, which has the data version 1. */
 static void
 emit_segment(struct restore *restore, const struct node *node)
 {
@@ -176,18 +206,29 @@ emit_done(struct restore *restore, int index)
 		emit_same(restore, index, version > 2 ? 2 : version);
 		return;
 	}
-	for (int i = 0; i < restore->refs.count; i++)
-		if (restore->refs.list[i].kind == NODE_RESULT && restore->refs.list[i].seg == node->seg &&
-		    !strcmp(restore->refs.list[i].queue, node->queue)) {
+
+	for (int i = 0; i < restore->refs.count; i++) {
+		const struct ref *ref = &restore->refs.list[i];
+
+		if (ref->kind == NODE_RESULT && ref->seg == node->seg && strcmp(ref->queue, node->queue) == 0) {
 			stamp.stamp.count++;
-			stamp.stamp.bytes += (int64_t)restore->znodes[restore->refs.list[i].index].len;
+			stamp.stamp.bytes += (int64_t)restore->znodes[ref->index].len;
 		}
+	}
+
 	size_t len;
 	const char *data = record_encode(&restore->arena, &stamp, &len);
 	emit(restore, restore->znodes[index].path, NODE_DONE_SEG, data, len, 1);
 }
 
 /* ---- jobs ---- */
+
+static bool
+has_task_or_result(const struct restore *restore, const char *queue, uint32_t seg, const char *token)
+{
+	return refs_find(&restore->refs, queue, seg, token, NODE_TASK) ||
+	    refs_find(&restore->refs, queue, seg, token, NODE_RESULT);
+}
 
 /* Whether the export has the task, and no result of it. */
 static bool
@@ -205,10 +246,12 @@ is_job_kept(const struct restore *restore, const char *queue, const char *token)
 
 	strncat(job, token, TOKEN_LEN);
 	const struct ref *ref = refs_find(&restore->refs, queue, SEG_JOBS, job, NODE_JOB);
+	if (!ref || !refs_find(&restore->refs, queue, SEG_JOBS, job, NODE_JOB_DATA))
+		return false;
+
 	struct arena arena = { 0 };
 	struct record record;
-	const bool kept = ref && refs_find(&restore->refs, queue, SEG_JOBS, job, NODE_JOB_DATA) &&
-	    dump_record(&arena, &restore->znodes[ref->index], REC_JOB, &record) &&
+	const bool kept = dump_record(&arena, &restore->znodes[ref->index], REC_JOB, &record) &&
 	    is_live(restore, queue, record.job.id.seg, job);
 
 	arena_free(&arena);
@@ -239,6 +282,7 @@ emit_mark_of_result(struct restore *restore, int index)
 
 	if (!token_is_member(mark.task.token, NULL, &mark.last) || !is_job_kept(restore, mark.queue, mark.task.token))
 		return;
+
 	const bool valid = dump_record(&arena, &restore->znodes[index], REC_RESULT, &record);
 
 	mark.state = MARK_ORPHANS;
@@ -254,18 +298,15 @@ emit_mark_of_result(struct restore *restore, int index)
 static void
 emit_old_marks(struct restore *restore, const struct node *old)
 {
-	static const enum node_kind places[] = { NODE_TASK, NODE_RESULT };
 	struct node mark = *old;
 
 	if (!token_is_member(old->task.token, NULL, &mark.last) || !is_job_kept(restore, old->queue, old->task.token))
 		return;
-	for (; mark.last <= old->last; mark.last++) {
-		bool found = false;
 
+	/* The old mark covers the members from that of its token to old->last. Each of them gets its own. */
+	for (; mark.last <= old->last; mark.last++) {
 		token_of_member(old->task.token, mark.last, mark.task.token);
-		for (size_t i = 0; i < sizeof places / sizeof *places; i++)
-			found |= refs_find(&restore->refs, mark.queue, mark.seg, mark.task.token, places[i]) != NULL;
-		if (!found)
+		if (!has_task_or_result(restore, mark.queue, mark.seg, mark.task.token))
 			emit_mark(restore, mark);
 	}
 }
@@ -313,6 +354,7 @@ emit_lost(struct restore *restore, int index, const struct node *claim)
 		result.submitted_wall_ms = task_submission_time(task.task.at_wall_ms, result.submitted_wall_ms);
 		result.task = restore->znodes[index].data;
 	}
+
 	/* The task was never created in this tree, so its end consists of creates only. */
 	add_task_end(&plan, creates, &end);
 	for (int i = 0; i < creates->op_count; i++)
@@ -348,10 +390,12 @@ is_waiting(const struct restore *restore, const struct node *node)
 
 	if (!is_live(restore, node->queue, node->seg, token))
 		return false;
-	const struct node *task =
-	    &restore->nodes[refs_find(&restore->refs, node->queue, node->seg, token, NODE_TASK)->index];
 
-	return (!task->task.job && !token_is_member(token, NULL, NULL)) || is_job_kept(restore, node->queue, token);
+	const struct ref *task = refs_find(&restore->refs, node->queue, node->seg, token, NODE_TASK);
+	assert(task); /* is_live() has found it */
+
+	const bool belongs_to_job = restore->nodes[task->index].task.job || token_is_member(token, NULL, NULL);
+	return !belongs_to_job || is_job_kept(restore, node->queue, token);
 }
 
 static void
@@ -364,11 +408,14 @@ emit_task(struct restore *restore, int index)
 		restore->counts.ended++;
 		return;
 	}
-	if (claim && restore->znodes[claim->index].len && at_most_once(restore, node)) {
+
+	const bool has_started = claim && restore->znodes[claim->index].len > 0;
+	if (has_started && at_most_once(restore, node)) {
 		emit_lost(restore, index, &restore->nodes[claim->index]);
 		restore->counts.lost++;
 		return;
 	}
+
 	emit_same(restore, index, 0);
 	restore->counts.tasks++;
 	if (!claim)
@@ -394,6 +441,7 @@ add_requests(struct restore *restore, int index)
 
 	if (!record_decode(&restore->arena, REC_REQUEST, znode->len ? znode->data : "", znode->len, &record, &why))
 		return;
+
 	const char *token;
 	for (int i = 0; (token = request_token(&record.request, node->task.token, i)); i++) {
 		struct restored_request *request =
@@ -410,20 +458,24 @@ compare_tasks(const struct restored_request *one, const struct restored_request 
 
 	if (!order && one->seg != other->seg)
 		order = one->seg < other->seg ? -1 : 1;
-	return order ? order : strcmp(one->token, other->token);
+	if (order)
+		return order;
+	return strcmp(one->token, other->token);
 }
 
 /* Orders requests by task, and then oldest first. */
 static int
 compare_requests(const void *a, const void *b)
 {
-	const struct restored_request *one = a, *other = b;
+	const struct restored_request *one = a;
+	const struct restored_request *other = b;
 	int order = compare_tasks(one, other);
 
 	if (order)
 		return order;
-	return one->znode->stat.czxid < other->znode->stat.czxid ? -1
-								 : one->znode->stat.czxid > other->znode->stat.czxid;
+	if (one->znode->stat.czxid == other->znode->stat.czxid)
+		return 0;
+	return one->znode->stat.czxid < other->znode->stat.czxid ? -1 : 1;
 }
 
 /* Merges the request 'next' into 'all'. Where they conflict, the later one wins. */
@@ -435,6 +487,7 @@ merge_request(struct rec_request *all, const struct rec_request *next)
 		all->reason = next->reason;
 		all->at_wall_ms = next->at_wall_ms;
 	}
+
 	all->cancel |= next->cancel;
 	all->no_deps |= next->no_deps;
 	if (next->hold >= 0)
@@ -451,28 +504,46 @@ merge_request(struct rec_request *all, const struct rec_request *next)
 		all->worker = next->worker;
 }
 
+/* Restores count requests about one task, oldest first, as a single one. */
+static void
+emit_merged_request(struct restore *restore, const struct restored_request *requests, int count)
+{
+	const struct node node = node_of_token(NODE_REQUEST, requests->queue, requests->seg, requests->token);
+	struct record record = { .kind = REC_REQUEST, .request = REQUEST_NOTHING };
+	const struct dump *invalid = NULL;
+
+	if (!is_waiting(restore, &node))
+		return;
+
+	for (int i = 0; i < count; i++) {
+		merge_request(&record.request, &requests[i].request);
+		if (requests[i].request.invalid)
+			invalid = requests[i].znode;
+	}
+
+	/* A cancel takes precedence over everything else. */
+	if (invalid && !record.request.cancel)
+		emit(restore, path_of(restore, &node), NODE_REQUEST, invalid->data, invalid->len, 0);
+	else
+		emit_node(restore, node, &record);
+}
+
 static void
 emit_requests(struct restore *restore)
 {
-	if (restore->request_count)
-		qsort(restore->requests, (size_t)restore->request_count, sizeof *restore->requests, compare_requests);
-	for (int i = 0; i < restore->request_count;) {
-		const struct restored_request *first = &restore->requests[i], *strange = NULL;
-		const struct node node = node_of_token(NODE_REQUEST, first->queue, first->seg, first->token);
-		struct record record = { .kind = REC_REQUEST, .request = REQUEST_NOTHING };
+	struct restored_request *requests = restore->requests;
+	int first = 0;
 
-		for (; i < restore->request_count && !compare_tasks(first, &restore->requests[i]); i++) {
-			merge_request(&record.request, &restore->requests[i].request);
-			if (restore->requests[i].request.invalid)
-				strange = &restore->requests[i];
-		}
-		if (!is_waiting(restore, &node))
-			continue;
-		if (strange && !record.request.cancel) /* a cancel takes precedence over everything else */
-			emit(restore, path_of(restore, &node), NODE_REQUEST, strange->znode->data, strange->znode->len,
-			    0);
-		else
-			emit_node(restore, node, &record);
+	if (restore->request_count)
+		qsort(requests, (size_t)restore->request_count, sizeof *requests, compare_requests);
+
+	while (first < restore->request_count) {
+		int end = first + 1;
+
+		while (end < restore->request_count && compare_tasks(&requests[first], &requests[end]) == 0)
+			end++;
+		emit_merged_request(restore, &requests[first], end - first);
+		first = end;
 	}
 }
 
@@ -482,16 +553,12 @@ emit_requests(struct restore *restore)
 static bool
 names_known(const struct restore *restore, int index)
 {
-	static const enum node_kind places[] = { NODE_TASK, NODE_RESULT };
 	struct arena arena = { 0 };
 	struct record record;
 	bool known = false;
 
 	if (dump_record(&arena, &restore->znodes[index], REC_MOVED, &record))
-		for (size_t i = 0; i < sizeof places / sizeof *places; i++)
-			known = known ||
-			    refs_find(&restore->refs, record.moved.queue, record.moved.seg, record.moved.token,
-				places[i]);
+		known = has_task_or_result(restore, record.moved.queue, record.moved.seg, record.moved.token);
 	arena_free(&arena);
 	return known;
 }
@@ -516,6 +583,7 @@ emit_inbox(struct restore *restore, int index)
 		restore->counts.ended++;
 		return;
 	}
+
 	restore->counts.inbox++;
 	emit_same(restore, index, 0);
 }
@@ -550,6 +618,7 @@ emit_foreign_znode(struct restore *restore, int index)
 			return;
 		}
 	}
+
 	restore->counts.foreign_znodes++;
 }
 
@@ -577,6 +646,7 @@ emit_one(struct restore *restore, int index)
 		restore->counts.ephemerals++;
 		return;
 	}
+
 	switch (node->kind) {
 	case NODE_FOREIGN:
 		emit_foreign_znode(restore, index);
@@ -602,7 +672,7 @@ emit_one(struct restore *restore, int index)
 	case NODE_JOB:
 	case NODE_JOB_DATA:
 		if (is_job_kept(restore, node->queue, node->task.token))
-			emit_same(restore, index, node->kind == NODE_JOB);
+			emit_same(restore, index, node->kind == NODE_JOB ? 1 : 0);
 		break;
 	case NODE_MARK:
 		emit_old_marks(restore, node);
@@ -668,9 +738,12 @@ emit_one(struct restore *restore, int index)
 static int
 compare_restored(const void *a, const void *b)
 {
-	const struct restored *one = a, *other = b;
+	const struct restored *one = a;
+	const struct restored *other = b;
 
-	return one->turn != other->turn ? one->turn - other->turn : strcmp(one->path, other->path);
+	if (one->turn != other->turn)
+		return one->turn - other->turn;
+	return strcmp(one->path, other->path);
 }
 
 /*
@@ -690,6 +763,7 @@ drop_duplicates(struct restore *restore)
 		else if (restore->list[i].len > last->len)
 			*last = restore->list[i];
 	}
+
 	restore->count = count;
 }
 
@@ -700,13 +774,16 @@ restore_make(struct restore *restore, const struct dump *znodes, int count, cons
 	restore_parse(restore);
 	if (restore->root.root.format <= 0)
 		return false;
+
 	for (int i = 1; i < TREE_PARTS; i++) /* the root is written last */
 		emit_node(restore, tree_part(i), NULL);
+
 	for (int i = 0; i < count; i++) {
 		emit_one(restore, i);
 		if (restore->nodes[i].kind == NODE_REQUEST)
 			add_requests(restore, i);
 	}
+
 	emit_requests(restore);
 	qsort(restore->list, (size_t)restore->count, sizeof *restore->list, compare_restored);
 	drop_duplicates(restore);

@@ -33,6 +33,7 @@ keep_reply(void *context, uint64_t arg, const struct raw_request *request, const
 	*single->reply = (struct raw_reply){ .rc = reply->rc, .failed_op = reply->failed_op };
 	if (reply->rc != RC_OK)
 		return;
+
 	const char **children = arena_alloc(single->arena, (size_t)(reply->child_count + 1) * sizeof *children);
 	for (int i = 0; i < reply->child_count; i++)
 		children[i] = arena_string(single->arena, reply->children[i]);

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tree.c: reads the whole tree, or only its frame, with pipelined requests.
+ *
+ * Each wave reads one part of the tree, breadth first: visit() appends a znode to "pending", its data is requested, and
+ * if it has children, their listing visits them. "pending" moves when it grows, so requests refer to positions in it.
  */
 #include "config.h"
 
@@ -77,13 +80,15 @@ visit_segment(struct tree *tree, const char *queue, uint32_t seg)
 static void
 visit_last_segment(struct tree *tree, const struct tree_node *tasks, const struct raw_reply *reply)
 {
-	struct node child, last = { .kind = NODE_FOREIGN };
+	struct node child;
+	struct node last = { .kind = NODE_FOREIGN };
 
-	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++) {
+	for (int i = 0; i < reply->child_count; i++) {
 		name_parse(&tasks->node, reply->children[i], &child);
 		if (child.kind == NODE_SEGMENT && (last.kind != NODE_SEGMENT || child.seg > last.seg))
 			last = child;
 	}
+
 	if (last.kind == NODE_SEGMENT)
 		visit_segment(tree, last.queue, last.seg);
 }
@@ -94,12 +99,16 @@ take_children(struct tree *tree, const struct tree_node *parent_znode, const str
 	char worker_queue[QUEUE_NAME_MAX + 1];
 	struct node child;
 
+	if (reply->rc != RC_OK)
+		return;
+
 	trust_worker_queue(parent_znode->acl, parent_znode->acl_count, worker_queue);
 	if (tree->frame && parent_znode->node.kind == NODE_TASKS) {
 		visit_last_segment(tree, parent_znode, reply);
 		return;
 	}
-	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++) {
+
+	for (int i = 0; i < reply->child_count; i++) {
 		child = (struct node){ .kind = NODE_FOREIGN };
 		if (parent_znode->known)
 			name_parse(&parent_znode->node, reply->children[i], &child);
@@ -149,18 +158,39 @@ take_data(struct tree *tree, int at, const char *path, const struct raw_reply *r
 
 		put_bool(ensure_object(tree->vanished, segment), node->node.task.token, true);
 	}
+
+	const bool is_claim_range = node->node.range_size > 1;
 	node->denied = reply->rc == RC_NOAUTH;
-	if (reply->rc != RC_OK && reply->rc != RC_NOAUTH && node->node.range_size <= 1) {
+	if (reply->rc != RC_OK && !node->denied && !is_claim_range) {
 		node->path = NULL;
 		return;
 	}
+
 	node->stat = reply->stat;
-	node->len = reply->rc == RC_OK ? reply->len : 0;
+	if (reply->rc != RC_OK) {
+		node->data = "";
+		node->len = 0;
+		return;
+	}
+
+	node->len = reply->len;
 	node->data = arena_copy(&tree->arena, node->len ? reply->data : "", node->len);
-	if (reply->rc == RC_OK && tree->frame)
+	if (tree->frame)
 		follow_frame(tree, node, path, (uint64_t)at);
-	else if (reply->rc == RC_OK && reply->stat.children)
+	else if (reply->stat.children)
 		send_read(tree, REQ_LIST, path, (uint64_t)at);
+}
+
+static void
+take_acl(struct tree *tree, struct tree_node *node, const struct raw_reply *reply)
+{
+	if (reply->rc != RC_OK)
+		return;
+
+	node->acl = copy_acl(&tree->arena, reply);
+	node->acl_count = reply->acl_count;
+	if (node->known)
+		node->trust = zk_trust_znode(link_zk(tree->handle->link), &node->node, reply);
 }
 
 static void
@@ -174,13 +204,7 @@ on_reply(void *context, uint64_t arg, const struct raw_request *request, const s
 		take_data(tree, at, request->path, reply);
 		break;
 	case REQ_ACL:
-		if (reply->rc == RC_OK) {
-			tree->pending[at].acl = copy_acl(&tree->arena, reply);
-			tree->pending[at].acl_count = reply->acl_count;
-			if (tree->pending[at].known)
-				tree->pending[at].trust =
-				    zk_trust_znode(link_zk(tree->handle->link), &tree->pending[at].node, reply);
-		}
+		take_acl(tree, &tree->pending[at], reply);
 		break;
 	case REQ_LIST: {
 		struct tree_node parent_znode = tree->pending[at]; /* the list moves when it grows */
@@ -221,12 +245,26 @@ emit_progress(struct tree *tree, int count)
 		call_emit(tree->call, json_pack("{s{si}}", "progress", "znodes", count));
 }
 
+/* Adds the znodes of a finished wave to the tree, except for those that take_data() has omitted. */
+static void
+keep_pending(struct tree *tree)
+{
+	for (int i = 0; i < tree->pending_count; i++) {
+		if (!tree->pending[i].path)
+			continue;
+
+		struct tree_node *node = array_add(&tree->list, &tree->count, &tree->room, sizeof *node);
+		*node = tree->pending[i];
+	}
+}
+
 /* Reads the znodes that were visited, and everything below them. */
 static int
 run_wave(struct tree *tree)
 {
 	struct zkq_call *call = tree->call;
-	int error = ZKQ_OK, next = 0;
+	int error = ZKQ_OK;
+	int next = 0;
 
 	call_progress(call); /* the time spent on an earlier reading does not count */
 	while (error == ZKQ_OK && (next < tree->pending_count || call->outstanding)) {
@@ -237,10 +275,9 @@ run_wave(struct tree *tree)
 			error = call_drain(call, call->outstanding / 2);
 		}
 	}
-	for (int i = 0; error == ZKQ_OK && i < tree->pending_count; i++)
-		if (tree->pending[i].path)
-			*(struct tree_node *)array_add(&tree->list, &tree->count, &tree->room, sizeof *tree->list) =
-			    tree->pending[i];
+
+	if (error == ZKQ_OK)
+		keep_pending(tree);
 	tree->pending_count = 0;
 	return error;
 }
@@ -288,8 +325,10 @@ read_renamed_tasks(struct tree *tree)
 static int
 end_reading(const struct tree *tree, int error)
 {
-	if (error != ZKQ_OK || tree->handle->broken)
-		return error != ZKQ_OK ? error : tree->handle->broken;
+	if (error != ZKQ_OK)
+		return error;
+	if (tree->handle->broken)
+		return tree->handle->broken;
 	return tree->root_rc == RC_NONODE ? ZKQ_ENOTREE : error_of_rc(tree->root_rc);
 }
 
@@ -297,12 +336,14 @@ int
 tree_require_admin_key(struct zkq_call *call)
 {
 	const struct keys *keys = zk_keys(link_zk(call->handle->link));
-	bool allowed = keys->count == 0;
+
+	if (keys->count == 0)
+		return ZKQ_OK;
 
 	for (int i = 0; i < keys->count; i++)
-		allowed |= keys->list[i].ours && keys->list[i].role == ROLE_ADMIN;
-	if (allowed)
-		return ZKQ_OK;
+		if (keys->list[i].ours && keys->list[i].role == ROLE_ADMIN)
+			return ZKQ_OK;
+
 	error_put_missing_key(call->handle, call->error, "admin");
 	return ZKQ_ENOAUTH;
 }

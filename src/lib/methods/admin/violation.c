@@ -77,11 +77,18 @@ violation_add(const struct inspection *state, enum violation_code code, const ch
 	return one;
 }
 
+static struct raw_op *
+add_operation(struct violation *broken)
+{
+	assert(broken->op_count < REPAIR_OPS_MAX);
+	return &broken->ops[broken->op_count++];
+}
+
 void
 violation_delete(struct violation *broken, const struct tree_node *node)
 {
 	/* ZooKeeper does not reveal the version of a znode that may not be read. */
-	broken->ops[broken->op_count++] = (struct raw_op){
+	*add_operation(broken) = (struct raw_op){
 		.kind = OP_DELETE, .path = node->path, .version = node->denied ? ANY_VERSION : node->stat.version
 	};
 }
@@ -89,14 +96,13 @@ violation_delete(struct violation *broken, const struct tree_node *node)
 void
 violation_check(struct violation *broken, const struct tree_node *node)
 {
-	broken->ops[broken->op_count++] =
-	    (struct raw_op){ .kind = OP_CHECK, .path = node->path, .version = node->stat.version };
+	*add_operation(broken) = (struct raw_op){ .kind = OP_CHECK, .path = node->path, .version = node->stat.version };
 }
 
 void
 violation_set(struct violation *broken, const struct tree_node *node, const char *data, size_t len)
 {
-	broken->ops[broken->op_count++] = (struct raw_op){
+	*add_operation(broken) = (struct raw_op){
 		.kind = OP_SET, .path = node->path, .version = node->stat.version, .data = data, .len = len
 	};
 }
@@ -124,7 +130,7 @@ violation_path(const struct inspection *state, struct node node)
 void
 violation_create(const struct inspection *state, struct violation *broken, struct node node, const char *data)
 {
-	broken->ops[broken->op_count++] = (struct raw_op){ .kind = OP_CREATE,
+	*add_operation(broken) = (struct raw_op){ .kind = OP_CREATE,
 		.path = violation_path(state, node),
 		.data = data,
 		.len = data ? strlen(data) : 0,
