@@ -1213,7 +1213,7 @@ def schedules():
     expect("cron apply: no worker", run(["cron", "apply", "-"], stdin="schedules: {a: {at: daily, tz: UTC, shell: a, where: role==b}}"), 0,
            err_has="warning: no worker can run the tasks of a now: a worker must have the label role")
     expect("cron set: paused", cron(["cron", "set", "hourly", "--at=@daily"], leaders=1), 0,
-           err_has="the schedule is paused; to resume it: zkq cron resume hourly")
+           err_has="the schedule is paused; to resume it: zkq cron resume hourly -Q default")
     table(cron, [
         (["cron", "set", "nightly", "--replace", "--at=0 0 30 2 *", "true"], 64,
          "option '--at': day of month: there is no such day"),

@@ -123,7 +123,7 @@ static void
 print_warnings(const struct change *change, const json_t *reply)
 {
 	const char *name = change->name;
-	const char *queue = get_string(change->request, "queue");
+	const char *queue = get_string(reply, "queue");
 	const char *script = change->definition.script;
 
 	if (change->has_command && json_object_get(reply, "kept_fields"))
