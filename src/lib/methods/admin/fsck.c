@@ -256,12 +256,19 @@ check_tree(struct zkq_call *call, const json_t *request)
 	return error;
 }
 
+/* Every path begins with the empty one, which is probably an unset variable of a script. */
+static const char *
+check_path(const char *text)
+{
+	return *text ? NULL : "the path of a znode, as in a finding of fsck";
+}
+
 const struct method method_admin_fsck = {
 	.name = "admin.fsck",
 	.params =
 	    (const struct param[]){
 		{ .name = "repair", .type = PARAM_BOOLEAN },
-		{ .name = "delete", .type = PARAM_STRING },
+		{ .name = "delete", .type = PARAM_STRING, .check = check_path },
 		{ .name = "quick", .type = PARAM_BOOLEAN },
 		{ .name = "progress", .type = PARAM_BOOLEAN },
 		{ 0 },
