@@ -14,6 +14,7 @@
 
 #include "base/conf.h"
 #include "base/words.h"
+#include "core/time/date.h"
 #include "core/util/alloc.h"
 #include "core/util/json_scan.h"
 
@@ -137,17 +138,10 @@ int64_t
 get_time(const json_t *object, const char *key)
 {
 	const char *text = get_string(object, key);
-	struct tm date = { 0 }, zone = { 0 };
-	int ms = 0;
+	int64_t wall_ms;
 
-	text = text ? strptime(text, "%Y-%m-%dT%H:%M:%S", &date) : NULL;
-	if (text && *text == '.')
-		for (int unit = 100; *++text >= '0' && *text <= '9'; unit /= 10)
-			ms += unit * (*text - '0');
-	text = text ? strptime(text, "%z", &zone) : NULL;
-	if (!text || *text)
+	if (!text || !date_parse_time(text, &wall_ms))
 		return 0;
-	const int64_t wall_ms = (int64_t)(timegm(&date) - zone.tm_gmtoff) * 1000 + ms;
 	/* Map the epoch and earlier times, which clients use for "long ago", to 1, because 0 means "no time". */
 	return wall_ms > 0 ? wall_ms : 1;
 }

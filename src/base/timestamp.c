@@ -13,6 +13,7 @@
 #include <time.h>
 
 #include "base/duration.h"
+#include "core/time/date.h"
 
 static int64_t
 to_wall_ms(struct tm *tm, bool utc)
@@ -77,6 +78,8 @@ parse_date(const char *text, bool utc)
 		"%Y-%m-%dT%H:%M", "%Y-%m-%d" };
 	int64_t wall_ms;
 
+	if (date_parse_time(text, &wall_ms))
+		return wall_ms;
 	for (size_t i = 0; i < sizeof forms / sizeof forms[0]; i++) {
 		struct tm tm = { 0 };
 		const char *end = strptime(text, forms[i], &tm);

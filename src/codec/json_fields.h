@@ -108,7 +108,7 @@ bool read_bool(struct reader *reader, const char *key, bool absent);
 int64_t read_ms(struct reader *reader, const char *key, int64_t absent);
 /* Like read_ms(), for a duration written by a user: it must be at least 0.001 s, or at least 0 if write_zero is set. */
 int64_t read_duration(struct reader *reader, const char *key, bool write_zero, int64_t absent);
-/* Reads an RFC 3339 time in UTC, and returns milliseconds since 1970, or 0 if the field is absent. */
+/* Reads an RFC 3339 time, and returns milliseconds since 1970, or 0 if the field is absent. */
 int64_t read_time(struct reader *reader, const char *key);
 /* Reads a required task id. Returns false and records an error if it is missing or invalid. */
 bool read_id(struct reader *reader, const char *key, struct task_id *id);

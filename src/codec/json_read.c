@@ -14,7 +14,7 @@
 #include "codec/json.h"
 #include "codec/json_fields.h"
 #include "codec/path.h"
-#include "codec/time.h"
+#include "core/time/date.h"
 #include "core/util/alloc.h"
 #include "core/util/json_scan.h"
 
@@ -314,7 +314,7 @@ read_time(struct reader *reader, const char *key)
 	const char *text = read_string(reader, key);
 	int64_t wall_ms = 0;
 
-	if (text && !time_parse_any(text, &wall_ms))
+	if (text && !date_parse_time(text, &wall_ms))
 		reader_fail(reader, key, "must be a time such as 2026-11-20T08:31:02.114Z");
 	return wall_ms;
 }

@@ -19,6 +19,7 @@
 #include "codec/signature.h"
 #include "codec/template.h"
 #include "codec/time.h"
+#include "core/time/date.h"
 #include "core/util/alloc.h"
 #include "core/util/json_scan.h"
 #include "core/util/utf8.h"
@@ -131,7 +132,9 @@ scheduled_time_ok(const char *text)
 {
 	int64_t wall_ms;
 
-	return time_parse_any(text, &wall_ms);
+	/* Tasks and results get this text unchanged, so it must be short and in UTC. */
+	return date_parse_time(text, &wall_ms) && strchr(text, 'Z') &&
+	    strlen(text) <= strlen("2026-12-24T01:30:00.000Z");
 }
 
 static bool

@@ -399,7 +399,7 @@
 
 /* The fields that determine when a task may start. A schedule's task has none of them, and a retry replaces them. */
 #define TASK_START_FIELDS(CUSTOM, INTERNAL) \
-	/* time: The earliest start, in UTC. */ \
+	/* time: The earliest start. */ \
 	CUSTOM(start_at, (.group = GROUP_START, .job = true, .neutral = true, .fixed = true), \
 	    TEXT, add_time, (MEMBER(FIELD_TIME, when.at_ms)), \
 	    .name = "start-at", .directive = DIRECTIVE_ALLOWED, .argument = "WHEN", \
@@ -407,7 +407,7 @@
 	/* duration: The earliest start, from the submission or the creation of a znode in an inbox. */ \
 	INTERNAL(start_in, (.group = GROUP_START, .type = TYPE_DURATION, .job = true, .neutral = true, .fixed = true), \
 	    (AS_DURATION(when.in_ms, 1, TASK_DURATION_MAX))) \
-	/* time: The task expires unless it has started by this time, in UTC. */ \
+	/* time: The task expires unless it has started by this time. */ \
 	CUSTOM(start_by, (.also_job = true, .neutral = true, .fixed = true), \
 	    TEXT, add_time, (MEMBER(FIELD_TIME, when.by_ms)), \
 	    .name = "start-by", .directive = DIRECTIVE_ALLOWED, .argument = "WHEN", \

@@ -4,7 +4,6 @@
  */
 #include "codec/time.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "core/time/date.h"
@@ -52,44 +51,17 @@ time_write(int64_t wall_ms, char buffer[25])
 	*end = '\0';
 }
 
-/* Parses exactly count digits followed by the character stop, and advances *text. Returns false on a mismatch. */
-static bool
-parse_digits(const char **text, int count, char stop, int *number)
-{
-	*number = 0;
-	for (; count > 0; count--, (*text)++) {
-		if (**text < '0' || **text > '9')
-			return false;
-		*number = *number * 10 + (**text - '0');
-	}
-	return *(*text)++ == stop;
-}
-
 bool
 time_parse(const char *text, int64_t *wall_ms)
 {
-	int year, month, day, hour, minute, second, ms;
+	char canonical[25];
+	int64_t parsed_ms;
 
-	if (!parse_digits(&text, 4, '-', &year) || !parse_digits(&text, 2, '-', &month) ||
-	    !parse_digits(&text, 2, 'T', &day) || !parse_digits(&text, 2, ':', &hour) ||
-	    !parse_digits(&text, 2, ':', &minute) || !parse_digits(&text, 2, '.', &second) ||
-	    !parse_digits(&text, 3, 'Z', &ms) || *text)
+	if (!date_parse_time(text, &parsed_ms))
 		return false;
-	if (month < 1 || month > 12 || day < 1 || day > date_month_days(year, month) || hour > 23 || minute > 59 ||
-	    second > 59)
+	time_write(parsed_ms, canonical);
+	if (strcmp(text, canonical) != 0)
 		return false;
-	*wall_ms = date_days(year, month, day) * DAY_MS + hour * 3600000LL + minute * 60000LL + second * 1000LL + ms;
+	*wall_ms = parsed_ms;
 	return true;
-}
-
-bool
-time_parse_any(const char *text, int64_t *wall_ms)
-{
-	char whole[25];
-
-	if (strlen(text) == 20 && text[19] == 'Z') {
-		snprintf(whole, sizeof whole, "%.19s.000Z", text);
-		text = whole;
-	}
-	return time_parse(text, wall_ms);
 }

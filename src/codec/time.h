@@ -10,5 +10,3 @@
 /* Convert between milliseconds since 1970 and "2026-11-20T08:31:02.114Z". time_parse() returns false for other text. */
 void time_write(int64_t wall_ms, char buffer[25]);
 bool time_parse(const char *text, int64_t *wall_ms);
-/* Like time_parse(), but the milliseconds may be left out. */
-bool time_parse_any(const char *text, int64_t *wall_ms);

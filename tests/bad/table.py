@@ -213,8 +213,9 @@ Command("after an unknown task", ["$ZKQ", "submit", "--after=" + ID, "true"], 1,
 NotApplicable("dependencies on itself, in a circle", "an id is assigned at submission, so a task can name only earlier tasks")
 Task("a start time in the past", '{"argv":["true"],"start_at":"2001-01-01T00:00:00Z"}', None, DONE)
 Task("a start deadline in the past", '{"argv":["true"],"start_by":"2001-01-01T00:00:00Z"}', None, {"state": "expired"})
-for title, text in (("a leap second", "2016-12-31T23:59:60Z"), ("30 February", "2001-02-30T00:00:00Z"),
-                    ("an offset", "2001-01-01T00:00:00+05:30"), ("no zone", "2001-01-01T00:00:00")):
+for title, text in ("a leap second", "2016-12-31T23:59:60Z"), ("an offset", "2001-01-01T00:00:00+05:30"):
+    Task("a start time with " + title, '{"argv":["true"],"start_at":"%s"}' % text, None, DONE)
+for title, text in ("30 February", "2001-02-30T00:00:00Z"), ("no zone", "2001-01-01T00:00:00"):
     Task("a start time with " + title, '{"argv":["true"],"start_at":"%s"}' % text, "start_at: must be a time such as")
 Command("a start time that daylight saving time skips", ["$ZKQ", "submit", "--dry-run", "--start-at=2037-03-29 02:30", "true"],
         out='"start_at":"2037-03-29T01:30:00', env={"TZ": "CET-1CEST,M3.5.0,M10.5.0/3"})

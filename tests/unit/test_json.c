@@ -15,6 +15,7 @@
 #include "codec/time.h"
 #include "core/model/notification.h"
 #include "core/model/retry.h"
+#include "core/time/date.h"
 #include "core/util/json_scan.h"
 #include "core/util/rng.h"
 
@@ -914,6 +915,28 @@ START_TEST(times)
 		"x026-11-20T08:31:02.114Z", "2026-11-20 08:31:02.114Z" };
 	for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++)
 		ck_assert_msg(!time_parse(bad[i], &wall_ms), "%s", bad[i]);
+
+	/* The first four are the examples of RFC 3339. */
+	static const char *const spellings[][2] = {
+		{ "1985-04-12T23:20:50.52Z", "1985-04-12T23:20:50.520Z" },
+		{ "1996-12-19T16:39:57-08:00", "1996-12-20T00:39:57.000Z" },
+		{ "1990-12-31T15:59:60-08:00", "1991-01-01T00:00:00.000Z" },
+		{ "1937-01-01T12:00:27.87+00:20", "1937-01-01T11:40:27.870Z" },
+		{ "2030-01-01t10:00:00.123456789012345z", "2030-01-01T10:00:00.123Z" },
+		{ "2030-01-01 10:00:00-00:30", "2030-01-01T10:30:00.000Z" },
+		{ "2030-01-01T10:00:00+0530", "2030-01-01T04:30:00.000Z" },
+		{ "9999-12-31T23:59:59-01:00", "9999-12-31T23:59:59.999Z" },
+	};
+	for (size_t i = 0; i < sizeof spellings / sizeof spellings[0]; i++) {
+		ck_assert_msg(date_parse_time(spellings[i][0], &wall_ms), "%s", spellings[i][0]);
+		time_write(wall_ms, text);
+		EQ(text, spellings[i][1]);
+	}
+	static const char *const invalid[] = { "2030-01-01T10:00:00", "2030-02-30T10:00:00Z", "2030-01-01T10:00:61Z",
+		"2030-01-01T10:00:00.Z", "2030-01-01T10:00:00+24:00",
+		"2030-01-01T10:00:00+01:", "2030-01-01T10:00:00Z " };
+	for (size_t i = 0; i < sizeof invalid / sizeof invalid[0]; i++)
+		ck_assert_msg(!date_parse_time(invalid[i], &wall_ms), "%s", invalid[i]);
 }
 END_TEST
 

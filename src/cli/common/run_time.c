@@ -70,7 +70,7 @@ parse_local(const char *text, struct run_time *time)
 	if (!clock && wall_ms == start_of_day(wall_ms)) {
 		time->is_day = true;
 		time->end_ms = start_of_day(wall_ms + DAY_MS * 3 / 2); /* not every day has 24 hours */
-	} else if (clock && !strpbrk(clock, "Z+-")) {
+	} else if (clock && !strpbrk(clock, "Zz+-")) {
 		/* Without an offset, the time may occur twice, and mktime() returns either occurrence. */
 		time->start_ms = choose_occurrence(wall_ms, false);
 		time->end_ms = choose_occurrence(wall_ms, true) + 1000;

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * date.h: conversion between day numbers and dates of the proleptic Gregorian calendar. C has no portable inverse of
- * gmtime().
+ * gmtime(). All functions are thread-safe.
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /*
@@ -18,3 +19,9 @@ void date_split(int64_t days, int64_t *year, int *month, int *day);
 int date_weekday(int64_t days);
 /* Returns the number of days in a month, 28 to 31. */
 int date_month_days(int64_t year, int month);
+/*
+ * Parses any time of RFC 3339 into milliseconds since 1970. Also accepts a space for the T, and the offsets +01 and
+ * +0100 of ISO 8601. Digits beyond the milliseconds are ignored, and a leap second counts as the following second. The
+ * result is clamped to the years 0 to 9999 in UTC. Returns false, and leaves *wall_ms unchanged, for other text.
+ */
+bool date_parse_time(const char *text, int64_t *wall_ms);

@@ -12,7 +12,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "codec/time.h"
+#include "core/time/date.h"
 #include "core/util/alloc.h"
 #include "lib/methods/schedule/table.h"
 #include "lib/reader/members.h"
@@ -186,7 +186,7 @@ derive_turn(const struct retry_task *task)
 	const char *time = task->result.scheduled_time;
 	int64_t at_ms;
 
-	if (time && time_parse_any(time, &at_ms) && at_ms % 1000 == 0)
+	if (time && date_parse_time(time, &at_ms) && at_ms % 1000 == 0)
 		return (struct turn){ .at_ms = at_ms, .origin = task->dated ? RUN_DATED : RUN_REGULAR };
 	return (struct turn){ .at_ms = link_wall_ms() | 1, .origin = RUN_MANUAL };
 }
