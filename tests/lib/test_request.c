@@ -284,11 +284,10 @@ START_TEST(update)
 	ck_assert_ptr_nonnull(strstr(asked_of(id), "\"priority\":8"));
 	ck_assert_ptr_null(strstr(asked_of(id), "time_limit"));
 	/* The next change is a request of its own. */
-	change("update", "changed", id, "'priority':8,'time_limit_seconds':90");
+	change("update", "changed", id, "'priority':8,'time_limit':90");
 	ck_assert_ptr_nonnull(strstr(asked_of(id), "\"time_limit\":90"));
 	world = drop_when_asked;
-	ck_assert_str_eq(change("update", "changed", id, "'priority':8,'time_limit_seconds':90"),
-	    "true:false:NotWaiting");
+	ck_assert_str_eq(change("update", "changed", id, "'priority':8,'time_limit':'1m30s'"), "true:false:NotWaiting");
 	world = raise_priority;
 	ck_assert_str_eq(change("update", "changed", id, "'priority':8"), "true:true:-");
 	ck_assert_str_eq(change("update", "changed", NO_TASK, "'priority':8"), "false:false:NotFound");
@@ -305,7 +304,7 @@ START_TEST(update_that_leaves_the_task_blocked)
 	const struct node task = find_task(id);
 	path_write("/zkq", &task, false, path, sizeof path);
 	ck_assert_int_eq(do_op(OP_SET, path, "no task", 0), RC_OK);
-	ck_assert_str_eq(change("update", "changed", id, "'time_limit_seconds':1"), "true:false:Invalid");
+	ck_assert_str_eq(change("update", "changed", id, "'time_limit':1"), "true:false:Invalid");
 	ck_assert_ptr_nonnull(strstr(items_as("error.message"), "not changed: the task's data is invalid; "));
 }
 END_TEST
@@ -778,10 +777,10 @@ START_TEST(task_data_shows_the_time_limit)
 	static const struct {
 		const char *data, *wanted, *item;
 	} rows[] = {
-		{ "{\"noop\":true,\"time_limit\":5}", "'time_limit_seconds':5", "true:true:-" },
-		{ "{\"noop\":true}", "'time_limit_seconds':5", "true:false:NotWaiting" },
-		{ "{\"noop\":true}", "'time_limit_seconds':0", "true:true:-" },
-		{ "", "'time_limit_seconds':0", "true:false:NotWaiting" }, /* the data is still in the batch */
+		{ "{\"noop\":true,\"time_limit\":5}", "'time_limit':5", "true:true:-" },
+		{ "{\"noop\":true}", "'time_limit':5", "true:false:NotWaiting" },
+		{ "{\"noop\":true}", "'time_limit':0", "true:true:-" },
+		{ "", "'time_limit':0", "true:false:NotWaiting" }, /* the data is still in the batch */
 	};
 	char path[PATH_BUFFER];
 

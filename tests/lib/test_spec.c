@@ -49,7 +49,7 @@ has_restrictions(const json_t *schema, const struct param *param)
 	if (param->type == PARAM_INTEGER)
 		return get_int(schema, "minimum", -1) == param->min &&
 		    get_int(schema, "maximum", INT64_MAX) == param->max;
-	if (param->type == PARAM_SECONDS)
+	if (param->type == PARAM_SECONDS || param->type == PARAM_DURATION)
 		return get_ms(schema, "maximum", 0) == param->max;
 	if (param->type == PARAM_STRINGS)
 		schema = json_object_get(schema, "items");
@@ -72,8 +72,8 @@ find_method(json_t *document, const char *name)
 	return library_only ? library_only : descend(document, path, " ");
 }
 
-static void
-compare_method(const struct method *method)
+static bool
+has_type(const json_t *schema, enum param_type type)
 {
 	static const char *const types[] = { [PARAM_ARRAY] = "array",
 		[PARAM_BOOLEAN] = "boolean",
@@ -84,6 +84,16 @@ compare_method(const struct method *method)
 		[PARAM_STRING] = "string",
 		[PARAM_STRINGS] = "array",
 		[PARAM_TIME] = "string" };
+	json_auto_t *duration = json_pack("[ss]", "number", "string");
+
+	if (type == PARAM_DURATION)
+		return json_equal(json_object_get(schema, "type"), duration);
+	return has_string(schema, "type", types[type]);
+}
+
+static void
+compare_method(const struct method *method)
+{
 	json_t *operation = find_method(spec, method->name);
 	json_t *request = descend(operation, "requestBody content application/json schema", " ");
 	json_t *members = json_object_get(request, "properties");
@@ -95,8 +105,7 @@ compare_method(const struct method *method)
 		count += get_bool(member, "x-web");
 	ck_assert_msg(has_string(operation, "operationId", method->name), "openapi.json lacks %s", method->name);
 	for (const struct param *param = method->params; param && param->name; param++, count++) {
-		ck_assert_msg(has_string(dereference(json_object_get(members, param->name)), "type",
-				  types[param->type]),
+		ck_assert_msg(has_type(dereference(json_object_get(members, param->name)), param->type),
 		    "%s: openapi.json lacks %s, or has another type", method->name, param->name);
 		ck_assert_msg(has_restrictions(dereference(json_object_get(members, param->name)), param),
 		    "%s: openapi.json allows other values for %s", method->name, param->name);

@@ -74,7 +74,7 @@ cmd_update(int argc, char **argv)
 	if (priority >= 0)
 		put_int(request, "priority", priority);
 	if (time_limit_ms >= 0)
-		put_ms(request, "time_limit_seconds", time_limit_ms);
+		put_ms(request, "time_limit", time_limit_ms);
 	if (start_ms > 0)
 		put_time(request, "start_at", start_ms);
 	else if (start_at)

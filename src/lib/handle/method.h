@@ -11,8 +11,9 @@
 enum param_type {
 	PARAM_ARRAY,
 	PARAM_BOOLEAN,
-	PARAM_BYTES,   /* a string with any bytes */
-	PARAM_INTEGER, /* from min to max */
+	PARAM_BYTES,    /* a string with any bytes */
+	PARAM_DURATION, /* like PARAM_SECONDS, to which a text such as "1h30m" is converted */
+	PARAM_INTEGER,  /* from min to max */
 	PARAM_OBJECT,
 	PARAM_SECONDS, /* a duration; from min to max milliseconds if max is not 0, else not negative */
 	PARAM_STRING,

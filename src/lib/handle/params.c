@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/conf.h"
+#include "base/duration.h"
 #include "base/words.h"
 #include "lib/handle/method.h"
 
@@ -55,6 +56,35 @@ validate_string(struct zkq_call *call, const struct param *param, const json_t *
 }
 
 static int
+validate_seconds(struct zkq_call *call, const struct param *param)
+{
+	const char *name = param->name;
+	const int64_t ms = get_ms(call->request, name, INT64_MIN);
+
+	if (ms >= param->min && (!param->max || ms <= param->max))
+		return ZKQ_OK;
+	if (!param->max)
+		return call_fail(call, ZKQ_EREQUEST, "%s: expected a number of seconds, at least %g", name,
+		    (double)param->min / 1000);
+	return call_fail(call, ZKQ_EREQUEST, "%s: expected a number of seconds from %g to %.0f", name,
+	    (double)param->min / 1000, (double)param->max / 1000);
+}
+
+static int
+validate_duration(struct zkq_call *call, const struct param *param, const json_t *value)
+{
+	if (json_is_string(value)) {
+		int64_t ms;
+		const char *problem = duration_parse(json_string_value(value), &ms);
+
+		if (problem)
+			return call_fail(call, ZKQ_EREQUEST, "%s: %s", param->name, problem);
+		put_ms(call->request, param->name, ms);
+	}
+	return validate_seconds(call, param);
+}
+
+static int
 validate_value(struct zkq_call *call, const struct param *param, const json_t *value)
 {
 	const char *name = param->name;
@@ -90,17 +120,10 @@ validate_value(struct zkq_call *call, const struct param *param, const json_t *v
 	}
 	case PARAM_OBJECT:
 		return json_is_object(value) ? ZKQ_OK : call_fail(call, ZKQ_EREQUEST, "%s: expected an object", name);
-	case PARAM_SECONDS: {
-		const int64_t ms = get_ms(call->request, name, INT64_MIN);
-
-		if (ms >= param->min && (!param->max || ms <= param->max))
-			return ZKQ_OK;
-		if (!param->max)
-			return call_fail(call, ZKQ_EREQUEST, "%s: expected a number of seconds, at least %g", name,
-			    (double)param->min / 1000);
-		return call_fail(call, ZKQ_EREQUEST, "%s: expected a number of seconds from %g to %.0f", name,
-		    (double)param->min / 1000, (double)param->max / 1000);
-	}
+	case PARAM_DURATION:
+		return validate_duration(call, param, value);
+	case PARAM_SECONDS:
+		return validate_seconds(call, param);
 	case PARAM_STRING:
 		return validate_string(call, param, value);
 	case PARAM_TIME:

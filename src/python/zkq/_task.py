@@ -264,7 +264,7 @@ class Task:
     @operation
     async def update(self, /, **changes: Any) -> None:
         """Change priority, time_limit, start_at, no_deps or max_running; see zkq-update(1)."""
-        changes["time_limit_seconds"] = to_seconds("time_limit", changes.pop("time_limit", None))
+        changes["time_limit"] = to_seconds("time_limit", changes.get("time_limit"))
         await self._call("task.update", **changes)
 
     @operation

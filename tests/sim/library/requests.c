@@ -146,7 +146,7 @@ act_request(struct library *library, struct program *program, struct rng *rng)
 		{ "task.update", "{'priority':2}", is_live },
 		{ "task.update", "{'priority':8}", is_live },
 		{ "task.update", "{'start_at':'now','no_deps':true}", is_live },
-		{ "task.update", "{'time_limit_seconds':30}", is_live },
+		{ "task.update", "{'time_limit':30}", is_live },
 		{ "task.migrate", "{'to':'w1','wait':true}", is_live },
 		{ "task.signal", "{'signal':'USR1'}", is_live },
 		{ "task.dismiss", "{}", is_open_failure },

@@ -506,7 +506,7 @@ parse_update(const json_t *request, struct rec_request *wanted)
 	const int max_running = (int)get_int(request, "max_running", -1);
 
 	wanted->priority = (int)get_int(request, "priority", -1);
-	wanted->time_limit_ms = get_ms(request, "time_limit_seconds", -1);
+	wanted->time_limit_ms = get_ms(request, "time_limit", -1);
 	wanted->no_deps = get_bool(request, "no_deps");
 
 	wanted->start_at_ms = -1;
@@ -542,7 +542,7 @@ update_tasks(struct zkq_call *call, const json_t *request)
 
 	if (!of_members && !of_start)
 		return call_fail(call, ZKQ_EREQUEST,
-		    "task.update requires priority, time_limit_seconds, start_at, no_deps or max_running");
+		    "task.update requires priority, time_limit, start_at, no_deps or max_running");
 	if (wanted->priority < 0 && !of_start)
 		change.poll = check_time_limit;
 	change.members = !of_start;
@@ -640,7 +640,7 @@ const struct method method_task_update = {
 	    (const struct param[]){
 		SELECTOR_PARAMS,
 		{ "priority", PARAM_INTEGER, .max = PRIORITY_MAX },
-		{ "time_limit_seconds", PARAM_SECONDS, .max = TIME_LIMIT_MAX_MS },
+		{ "time_limit", PARAM_DURATION, .max = TIME_LIMIT_MAX_MS },
 		{ "start_at", .type = PARAM_STRING },
 		{ "no_deps", .type = PARAM_BOOLEAN },
 		{ "max_running", PARAM_INTEGER, .max = JOB_SIZE_MAX },
