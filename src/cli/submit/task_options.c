@@ -751,6 +751,9 @@ const struct option_hint task_hints[] = {
 const struct option_row *
 task_options_find_field(const char *key)
 {
+	/* Its two options have opposite effects, so neither stands for the field. */
+	if (strcmp(key, "mode") == 0)
+		return NULL;
 	EACH_FIELD_OPTION (field)
 		if (strcmp(field->rules.name, key) == 0)
 			return options_find(&own_options, field->option.name);

@@ -60,6 +60,7 @@ static const struct option_hint hints[] = {
 	{ "environment variables", "did you mean 'env'?" },
 	{ "files", "did you mean 'send'?" },
 	{ "pipeline", "did you mean 'file' or 'stages'?" },
+	{ "mode", "write 'at-most-once: true' or 'non-exclusive: true', or neither for an exclusive task" },
 	{ "defaults", "write the defaults at the top level" },
 	{ "queue", "a file has one queue, which is named at its top level" },
 	{ "here", "write 'chdir: .', or give --here on the command line" },
