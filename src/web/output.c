@@ -374,7 +374,7 @@ on_task_end(struct exchange *exchange, json_t *reply)
 	else
 		send_line(exchange, "cannot follow the task (%s), exit code %d",
 		    get_string(json_object_get(reply, "error"), "message"), code);
-	exchange_end(exchange, code == EXIT_OK);
+	exchange_end(exchange, task != NULL);
 }
 
 /* An attempt that ends within moments may not be shown at all, so the line also says where the others are. */

@@ -341,7 +341,7 @@ class Clients(unittest.TestCase):
         site.run_text(client)
 
         desk.environment.update(CI_JOB_ID="2", CI_COMMIT_SHA="bad")
-        site.run_text(step.partition("\nzkq: task")[0] + "\n...\nzkq: task ...: failed, exit code 2\ncurl: (18) ...\n",
+        site.run_text(step.partition("\nzkq: task")[0] + "\n...\nzkq: task ...: failed, exit code 2\n",
                       failing=("curl", 1))
         site.run_text(client.replace("all 40 tests passed", "2 of 40 tests failed"), failing=("zkq run", 2))
 

@@ -111,7 +111,7 @@ class Tasks(unittest.TestCase):
             failing = "#!/bin/sh\nseq 100000\nprintf end\nexit 3\n"
             first, second = (run(failing, "", "-H", "Idempotency-Key: build-7") for _ in range(2))
             for done in first, second:
-                self.assertEqual(done.returncode, 18)
+                self.assertEqual(done.returncode, 0)
                 self.assertEqual(done.stdout.split("\n")[1:-3], [str(n) for n in range(1, 100001)])
                 self.assertRegex(done.stdout[-100:], r"\nend\nzkq: task \S+: failed, exit code 3\n$")
             self.assertEqual(first.stdout.split()[2], second.stdout.split()[2])
