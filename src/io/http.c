@@ -7,6 +7,7 @@
 #include "io/http.h"
 
 #include <assert.h>
+#include <ctype.h>
 #include <event2/buffer.h>
 #include <event2/bufferevent.h>
 #include <event2/event.h>
@@ -469,6 +470,21 @@ const char *
 http_path(const struct http_request *request)
 {
 	return request->path;
+}
+
+size_t
+http_segment_length(const struct http_request *request, const char *segment)
+{
+	const char *raw = evhttp_uri_get_path(evhttp_request_get_evhttp_uri(request->request));
+	const char *decoded = request->path;
+
+	for (; *decoded && (decoded < segment || *raw != '/'); decoded++) {
+		const bool is_escape =
+		    raw[0] == '%' && isxdigit((unsigned char)raw[1]) && isxdigit((unsigned char)raw[2]);
+
+		raw += is_escape ? strlen("%2F") : 1;
+	}
+	return (size_t)(decoded - segment);
 }
 
 const char *

@@ -68,6 +68,8 @@ bool http_is_head(const struct http_request *request);
 bool http_has_chunks(const struct http_request *request);
 /* Returns the decoded path, which contains no NUL. */
 const char *http_path(const struct http_request *request);
+/* Returns the length of the segment that begins at this pointer into http_path(). An encoded slash does not end it. */
+size_t http_segment_length(const struct http_request *request, const char *segment);
 /* Returns the decoded value of a query parameter, or NULL. */
 const char *http_query(const struct http_request *request, const char *name);
 /* Returns the name of the query parameter with that index and sets *value, or returns NULL after the last one. */

@@ -80,11 +80,17 @@ static const struct route routes[] = {
 
 /* Returns whether the path matches. If parameters is not NULL, the variable segments are added to it. */
 static bool
-match_path(const char *pattern, const char *path, json_t *parameters)
+match_path(const char *pattern, const struct http_request *http, json_t *parameters)
 {
-	while (*pattern == '/' && *path == '/') {
-		const size_t pattern_len = strcspn(++pattern, "/"), len = strcspn(++path, "/");
+	const char *path = http_path(http);
 
+	while (*pattern == '/' && *path == '/') {
+		const size_t pattern_len = strcspn(++pattern, "/");
+		size_t len = strcspn(++path, "/");
+
+		/* JOB/STAGE is an id. No other parameter may contain a slash, because some of them name files. */
+		if (has_prefix(pattern, "{id}"))
+			len = http_segment_length(http, path);
 		if (*pattern == '{' ? len == 0 : len != pattern_len || strncmp(pattern, path, len) != 0)
 			return false;
 		if (*pattern == '{' && parameters &&
@@ -104,9 +110,9 @@ find_route(struct exchange *exchange)
 	const struct route *first = routes;
 	char allowed[sizeof "GET, POST, PUT, DELETE"] = "";
 
-	while (first < ROUTES_END && !match_path(first->path, path, NULL))
+	while (first < ROUTES_END && !match_path(first->path, exchange->http, NULL))
 		first++;
-	if (first == ROUTES_END || !match_path(first->path, path, exchange->parameters) ||
+	if (first == ROUTES_END || !match_path(first->path, exchange->http, exchange->parameters) ||
 	    (first->serve == serve_method && !spec_serves_method(get_string(exchange->parameters, "method"))))
 		return exchange_fail(exchange, "NotFound",
 		    "%.200s: no such page or route; the console is at /, and zkq-http(7) lists the routes", path);
