@@ -20,9 +20,10 @@
 
 #define FILE_MAX (256 * 1024) /* about a hundred times the size of a complete configuration */
 #define READ_SIZE 8192
-#define VALUES_MAX 1000 /* ten times the number of settings; bounds the quadratic duplicate check */
-#define KEY_MAX 49      /* inih truncates longer keys on continuation lines */
-#define PREFIX_MIN 3    /* shortest prefix for which the full name is suggested */
+#define VALUES_MAX 1000   /* ten times the number of settings; bounds the quadratic duplicate check */
+#define SECTIONS_MAX 2000 /* likewise, for all files together */
+#define KEY_MAX 49        /* inih truncates longer keys on continuation lines */
+#define PREFIX_MIN 3      /* shortest prefix for which the full name is suggested */
 #define DISTANCE_MAX 63
 #define WORLD_WRITABLE "is world-writable; run: chmod o-w %s"
 
@@ -108,6 +109,9 @@ conf_free(struct conf *conf)
 		free(conf->values[i].file);
 	}
 	free(conf->values);
+	for (int i = 0; i < conf->section_count; i++)
+		free(conf->sections[i]);
+	free(conf->sections);
 	memset(conf, 0, sizeof *conf);
 }
 
@@ -189,6 +193,38 @@ on_value(void *context, const char *section, const char *key, const char *text)
 
 /* ---- lines ---- */
 
+static int
+on_section(void *context, const char *section, const char *key, const char *text)
+{
+	struct conf_parser *parser = context;
+	struct conf *conf = parser->conf;
+
+	(void)key;
+	(void)text;
+	if (*section == '\0')
+		return 1;
+	for (int i = 0; i < conf->section_count; i++)
+		if (strcmp(conf->sections[i], section) == 0)
+			return 1;
+	if (conf->section_count == SECTIONS_MAX) {
+		conf_fail(parser, parser->line, "more than %d sections", SECTIONS_MAX);
+		return 1;
+	}
+	conf->sections = xreallocarray(conf->sections, (size_t)conf->section_count + 1, sizeof *conf->sections);
+	conf->sections[conf->section_count++] = xstrdup(section);
+	return 1;
+}
+
+/* Records the section that the line begins, if any. inih reports only settings, so the line is parsed with a dummy. */
+static void
+record_section(struct conf_parser *parser, const char *line)
+{
+	char *text = xasprintf("%s\nkey = value", line);
+
+	ini_parse_string(text, on_section, parser);
+	free(text);
+}
+
 /* Line reader for inih. Like fgets(), but fails instead of returning part of a long line. */
 static char *
 next_line(char *buffer, int size, void *context)
@@ -216,6 +252,7 @@ next_line(char *buffer, int size, void *context)
 	buffer[len] = '\0';
 	parser->indented = buffer[0] == ' ' || buffer[0] == '\t';
 	parser->text += len + (end ? 1 : 0);
+	record_section(parser, buffer);
 	return buffer;
 }
 

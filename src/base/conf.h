@@ -17,6 +17,8 @@ struct conf_value {
 struct conf {
 	struct conf_value *values; /* in the order in which they were read */
 	int count;
+	char **sections; /* the distinct sections in that order, including those without settings */
+	int section_count;
 };
 
 #define CONF_NO_FILE "/dev/null" /* a configuration file name that means "read no file" */

@@ -549,6 +549,19 @@ options_each_named(const char *kind, const char *key, void (*visit)(void *contex
 	}
 }
 
+void
+options_each_section(const char *kind, void (*visit)(const char *name))
+{
+	const struct conf *conf = last.reloaded ? &last.again : &last.conf;
+
+	for (int i = 0; i < conf->section_count; i++) {
+		const char *name = conf_name(conf->sections[i], kind);
+
+		if (name)
+			visit(name);
+	}
+}
+
 static void
 visit_setting(const struct option_row *row, const struct origin *origin, option_value_fn *visit, void *context)
 {
@@ -604,6 +617,23 @@ print_value(void *context, const struct option_row *row, const char *text, const
 	fprintf(out, " ; %s\n", from);
 }
 
+static void
+print_named_section(const char *section, FILE *out)
+{
+	fprintf(out, "\n[");
+	terminal_write(out, section, strlen(section), false);
+	fprintf(out, "]\n");
+	for (int i = 0; i < last.conf.count; i++) {
+		const struct conf_value *value = &last.conf.values[i];
+
+		if (value != conf_find(&last.conf, section, value->key))
+			continue;
+		fprintf(out, "%s = ", value->key);
+		terminal_write(out, value->text, strlen(value->text), false);
+		fprintf(out, " ; %s:%d\n", value->file, value->line);
+	}
+}
+
 void
 options_print_effective(const struct options *options, FILE *out)
 {
@@ -611,17 +641,12 @@ options_print_effective(const struct options *options, FILE *out)
 	int count = collect_rows(options, rows);
 
 	options_each(options, print_value, &(struct effective_value){ .out = out, .section = "" });
-	for (int i = 0; i < last.conf.count; i++) {
-		const struct conf_value *value = &last.conf.values[i];
-		int at = find_row(rows, count, value->section, value->key);
+	for (int i = 0; i < last.conf.section_count; i++) {
+		const char *section = last.conf.sections[i];
+		const int at = find_row(rows, count, section, NULL);
 
-		if (at < 0 || strcmp(rows[at]->section, value->section) == 0)
-			continue;
-		fprintf(out, "\n[");
-		terminal_write(out, value->section, strlen(value->section), false);
-		fprintf(out, "]\n%s = ", value->key);
-		terminal_write(out, value->text, strlen(value->text), false);
-		fprintf(out, " ; %s:%d\n", value->file, value->line);
+		if (at >= 0 && strcmp(rows[at]->section, section) != 0)
+			print_named_section(section, out);
 	}
 }
 

@@ -190,6 +190,8 @@ const char *options_file(void);
  */
 void options_each_named(const char *kind, const char *key,
     void (*visit)(void *context, const char *name, const char *text), void *context);
+/* Calls visit once for each section [KIND NAME], even an empty one. name is valid until the next options_reload(). */
+void options_each_section(const char *kind, void (*visit)(const char *name));
 /* Prints the effective settings in the format of a configuration file, each with its origin. */
 void options_print_effective(const struct options *options, FILE *out);
 /*

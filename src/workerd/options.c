@@ -341,29 +341,43 @@ options_invalid(const char *option, const char *value, const char *why)
 	return EXIT_USAGE;
 }
 
-/*
- * Applies one setting of a section [queue NAME]. Such a queue is served even if the option "queues" does not list it.
- * context points to the offset of the setting in struct served.
- */
-static void
-on_queue_setting(void *context, const char *name, const char *text)
+static struct served *
+find_served(const char *queue)
 {
-	int i = 0;
+	for (int i = 0; i < options->served_count; i++)
+		if (strcmp(options->served[i].queue, queue) == 0)
+			return &options->served[i];
+	return NULL;
+}
 
-	while (i < options->served_count && strcmp(options->served[i].queue, name) != 0)
-		i++;
-	if (i == QUEUES_MAX || !queue_name_ok(name)) {
+/* A queue with a section [queue NAME] is served even if the option "queues" does not list it. */
+static void
+on_queue_section(const char *name)
+{
+	const bool is_full = options->served_count == QUEUES_MAX;
+
+	if (find_served(name))
+		return;
+	if (is_full || !queue_name_ok(name)) {
 		log_error("worker %s: [queue %s]: %s; it is not served", options->name, name,
-		    i == QUEUES_MAX ? "too many queues" : "invalid queue name");
+		    is_full ? "too many queues" : "invalid queue name");
 		return;
 	}
 	/*
 	 * The secrets of [worker] apply only to the queues in "queues", so that adding a section does not expose them.
 	 */
-	if (i == options->served_count)
-		options->served[options->served_count++] =
-		    (struct served){ .queue = name, .user = raw.user, .image_command = raw.image_command };
-	*(const char **)((char *)&options->served[i] + *(size_t *)context) = text;
+	options->served[options->served_count++] =
+	    (struct served){ .queue = name, .user = raw.user, .image_command = raw.image_command };
+}
+
+/* Applies one setting of a section [queue NAME]. context points to the offset of the setting in struct served. */
+static void
+on_queue_setting(void *context, const char *name, const char *text)
+{
+	struct served *served = find_served(name);
+
+	if (served)
+		*(const char **)((char *)served + *(size_t *)context) = text;
 }
 
 /* Builds the list of served queues: first those of the option "queues", then those that have their own section. */
@@ -379,6 +393,7 @@ read_queues(void)
 		options->served[options->served_count++] = (struct served){
 			.queue = name, .user = raw.user, .secrets = raw.secrets, .image_command = raw.image_command
 		};
+	options_each_section("queue", on_queue_section);
 	options_each_named("queue", "user", on_queue_setting, &(size_t){ offsetof(struct served, user) });
 	options_each_named("queue", "secrets", on_queue_setting, &(size_t){ offsetof(struct served, secrets) });
 	options_each_named("queue", "image-command", on_queue_setting,

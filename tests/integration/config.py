@@ -26,6 +26,22 @@ def configure(cluster, text):
 
 
 class Reload(unittest.TestCase):
+    def test_empty_queue_section(self):
+        """Follows the advice of zkq queue create, in the sample configuration."""
+        with open(stories.schema.SOURCE + "/etc/zkq.conf", encoding="utf-8") as file:
+            sample = file.read()
+        with Cluster() as cluster:
+            configure(cluster, sample)
+            cluster.dispatcher("d1")
+            worker = cluster.worker("w1", 1)
+            cluster.ready(1)
+            created = cluster.zkq("queue", "create", "data")
+            self.assertIn("add [queue data] to zkq.conf", created.stdout + created.stderr)
+            configure(cluster, sample + "[queue data]\n")
+            worker.signal(signal.SIGHUP)
+            self.assertEqual(cluster.zkq("run", "--queue=data", "echo", "served").stdout, "served\n")
+            self.assertEqual(cluster.zkq("worker", "list", "--no-header", "-oqueues").stdout, "default,data\n")
+
     @stories.sanitized
     def test_sighup_reloads_configuration(self):
         with Cluster() as cluster:

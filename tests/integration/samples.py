@@ -514,7 +514,7 @@ class Samples(unittest.TestCase):
     def test_configuration_file(self):
         """etc/zkq.conf is valid with every setting uncommented."""
         with open(TOP + "/etc/zkq.conf", encoding="utf-8") as file:
-            text = re.sub(r"(?m)^;([a-z-]+ = *\S)", r"\1", file.read())
+            text = re.sub(r"(?m)^;(\[|[a-z-]+ = *\S)", r"\1", file.read())
         self.assertGreater(len(re.findall(r"(?m)^[a-z-]+ =", text)), 10)
         with tempfile.TemporaryDirectory() as folder:
             check_config(folder, text, os.environ)
