@@ -216,6 +216,9 @@ START_TEST(test_labels)
 	full = (struct rec_worker){ .slots = 1 };
 	labels_of("w1", &full, &labels);
 	ck_assert_int_eq(labels.count, 2);
+	full.process.host = "m1:4026532245";
+	labels_of("w1", &full, &labels);
+	ck_assert_str_eq(label_value(&labels, "host"), "m1");
 }
 END_TEST
 

@@ -501,6 +501,18 @@ add_label(struct labels *labels, const char *name, const char *value)
 	labels->count++;
 }
 
+/* In a container, the host ends with a colon and the number of the PID namespace, which changes at each start. */
+static void
+add_host_label(struct labels *labels, const char *host)
+{
+	char name[sizeof labels->list->value];
+
+	if (!host)
+		return;
+	snprintf(name, sizeof name, "%.*s", (int)strcspn(host, ":"), host);
+	add_label(labels, "host", name);
+}
+
 void
 labels_of(const char *name, const struct rec_worker *worker, struct labels *labels)
 {
@@ -511,7 +523,7 @@ labels_of(const char *name, const struct rec_worker *worker, struct labels *labe
 	snprintf(cores, sizeof cores, "%d", worker->slots);
 	snprintf(memory, sizeof memory, "%" PRId64, bytes);
 	add_label(labels, "worker", name);
-	add_label(labels, "host", worker->process.host);
+	add_host_label(labels, worker->process.host);
 	add_label(labels, "cores", cores);
 	add_label(labels, MEMORY, bytes > 0 ? memory : NULL);
 	add_label(labels, "version", worker->version);
