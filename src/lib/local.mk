@@ -105,7 +105,6 @@ libclient_a_SOURCES = \
 	%D%/methods/store/http.c %D%/methods/store/http.h \
 	%D%/methods/store/prune.c \
 	%D%/methods/store/records.c %D%/methods/store/records.h \
-	%D%/methods/store/release.c \
 	%D%/methods/task/change.c %D%/methods/task/change.h \
 	%D%/methods/task/dependencies.c %D%/methods/task/dependencies.h \
 	%D%/methods/task/dismiss.c %D%/methods/task/dismiss.h \

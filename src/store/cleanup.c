@@ -403,7 +403,24 @@ cleanup_check(const char *space)
 	set_timer();
 }
 
-/* ---- PUT /prune/ and /release/ ---- */
+/* ---- PUT /prune/ ---- */
+
+/* Records the tasks of a deferred prune, whose returned files a later scan deletes. */
+static void
+release_tasks(struct exchange *exchange, struct space *space, const json_t *tokens)
+{
+	/* The times of objects are rounded to seconds. */
+	const int64_t due_ms = link_now_ms() + (PRUNE_SPARED_S + backend.touch_slack_s + 2) * 1000;
+
+	if (!space->released)
+		space->released = json_object();
+	EACH_ITEM (token, tokens)
+		if (json_is_string(token) && json_string_length(token) <= TOKEN_MAX &&
+		    json_object_size(space->released) < RELEASED_MAX)
+			put_int(space->released, json_string_value(token), due_ms);
+	set_timer();
+	exchange_reply(exchange, 202, "accepted");
+}
 
 /* A prune may outlast any timeout, so the client repeats its request until the answer has the outcome. */
 static void
@@ -417,7 +434,9 @@ on_prune_received(void *context, enum http_body_status status)
 	json_auto_t *request = parse_json_bytes(exchange->data, exchange->len, 0, NULL);
 	const bool is_repeated = json_equal(request, space->prune);
 
-	if (!json_is_integer(json_object_get(request, "unused"))) {
+	if (get_bool(request, "deferred")) {
+		release_tasks(exchange, space, json_object_get(request, "tasks"));
+	} else if (!json_is_integer(json_object_get(request, "unused"))) {
 		exchange_reply(exchange, 400, "invalid request; see zkq-store(8)");
 	} else if (!is_repeated && space->prune && !space->pruned) {
 		exchange_reply(exchange, 429, "another prune of this queue is in progress; try again");
@@ -438,49 +457,11 @@ on_prune_received(void *context, enum http_body_status status)
 	}
 }
 
-static void
-on_release_received(void *context, enum http_body_status status)
-{
-	struct exchange *exchange = context;
-	struct space *space = space_of(&cleanup.spaces, exchange->grant.space);
-	/* The times of objects are rounded to seconds. */
-	const int64_t due_ms = link_now_ms() + (PRUNE_SPARED_S + backend.touch_slack_s + 2) * 1000;
-
-	if (status == HTTP_BODY_COMPLETE)
-		exchange->data = http_take_body(exchange->request, &exchange->len);
-	json_auto_t *tokens = parse_json_bytes(exchange->data, exchange->len, 0, NULL);
-
-	if (!json_is_array(tokens)) {
-		exchange_reply(exchange, 400, "invalid request; see zkq-store(8)");
-		return;
-	}
-	if (!space->released)
-		space->released = json_object();
-	EACH_ITEM (token, tokens)
-		if (json_is_string(token) && json_string_length(token) <= TOKEN_MAX &&
-		    json_object_size(space->released) < RELEASED_MAX)
-			put_int(space->released, json_string_value(token), due_ms);
-	set_timer();
-	exchange_reply(exchange, 202, "accepted");
-}
-
-static void
-receive_deletion(struct exchange *exchange, const char *queue, void (*on_received)(void *, enum http_body_status))
+void
+cleanup_prune(struct exchange *exchange, const char *queue)
 {
 	if (exchange->grant.right != STORE_INPUT || strcmp(queue, exchange->grant.queue) != 0)
 		exchange_reply(exchange, 403, "this token cannot delete these files; use the access key of the queue");
 	else
-		http_receive(exchange->request, PRUNE_REQUEST_MAX, on_received);
-}
-
-void
-cleanup_prune(struct exchange *exchange, const char *queue)
-{
-	receive_deletion(exchange, queue, on_prune_received);
-}
-
-void
-cleanup_release(struct exchange *exchange, const char *queue)
-{
-	receive_deletion(exchange, queue, on_release_received);
+		http_receive(exchange->request, PRUNE_REQUEST_MAX, on_prune_received);
 }

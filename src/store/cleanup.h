@@ -13,6 +13,5 @@ bool cleanup_init(struct event_base *base, struct session *session, struct zkq *
 void cleanup_request(void);
 /* Looks for missing input in a space soon, because a piece was not found. */
 void cleanup_check(const char *space);
-/* The handlers for PUT /prune/ and PUT /release/. */
+/* The handler for PUT /prune/. */
 void cleanup_prune(struct exchange *exchange, const char *queue);
-void cleanup_release(struct exchange *exchange, const char *queue);

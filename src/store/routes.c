@@ -21,7 +21,6 @@ static const struct route {
 	{ "GET", "/log/", output_get },
 	{ "PUT", "/out/", output_put },
 	{ "PUT", "/prune/", cleanup_prune },
-	{ "PUT", "/release/", cleanup_release },
 };
 
 static const struct route *

@@ -21,7 +21,7 @@
 #include "web/spec.h"
 
 /* The methods that commands need besides those of POST /v1/METHOD. */
-#define MORE_METHODS "admin.keys cluster.watch store.prune task.files"
+#define MORE_METHODS "admin.keys cluster.watch task.files"
 
 static bool
 build_request(struct draft *draft)

@@ -117,7 +117,7 @@ class Api(unittest.TestCase):
                 cluster.store()
                 self.use_store(call)
                 call("store.prune")
-                call("store.release", ids=["default.0.aaaaaaaaaaaa"])
+                call("store.prune", deferred=True, ids=["default.0.aaaaaaaaaaaa"])
             with Client(self, cluster, "/copy") as call:
                 call("task.list", error="NoTree")
                 call("admin.import", lines=lines)

@@ -108,7 +108,7 @@ class Prune(unittest.TestCase):
         self.assertEqual(self.stored(), "abcd")
         seen = len(self.store.log())
         web = Web(self.cluster, "--allow-actions")
-        web("POST", "/v1/store.release", {"ids": [task]})
+        web("POST", "/v1/store.prune", {"ids": [task], "deferred": True})
         self.cluster.wait(lambda: "deleted" in self.store.log()[seen:], 60, "the deletion")
         self.assertEqual(self.stored(), "bcd")
         self.assertTrue([name for name in self.cluster.objects.names() if "/out/" in name])

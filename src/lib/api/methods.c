@@ -47,7 +47,6 @@
 	X(schedule_set) \
 	X(task_attach) \
 	X(store_prune) \
-	X(store_release) \
 	X(task_cancel) \
 	X(task_dismiss) \
 	X(task_explain) \

@@ -149,7 +149,7 @@ def test_delivered_values_are_released(client, monkeypatch):
 
     async def record(method, request):
         reply = await call(method, request)
-        released.extend(request["ids"] if method == "store.release" else ())
+        released.extend(request["ids"] if method == "store.prune" else ())
         return reply
 
     monkeypatch.setattr(client, "_call", record)

@@ -200,7 +200,7 @@ class Tracker:
             elif self._to_release:
                 ids, self._to_release = self._to_release[:REQUEST_TASKS_MAX], self._to_release[REQUEST_TASKS_MAX:]
                 with contextlib.suppress(Error):  # the values then expire with the results
-                    await self.client._call("store.release", {"ids": ids})
+                    await self.client._call("store.prune", {"ids": ids, "deferred": True})
             elif self._closing and not self._open and all(batch.state is State.NEW for batch in self._unsent):
                 return
             else:

@@ -55,6 +55,20 @@ add_queues(struct prune *prune, const char *only)
 	return error || json_object_size(prune->queues) ? error : call_fail_no_visible_queue(prune->call);
 }
 
+/* The path and the body are in the arena of the call. */
+static struct store_request
+make_request(struct zkq_call *call, const char *queue, const json_t *params)
+{
+	char *body = xcheck(json_dumps(params, JSON_COMPACT));
+	const struct store_request request = { .method = "PUT",
+		.path = arena_printf(&call->arena, "/prune/%s", queue),
+		.body = arena_string(&call->arena, body),
+		.body_size = strlen(body) };
+
+	free(body);
+	return request;
+}
+
 static int
 prune_queue(struct zkq_call *call, const char *queue, json_t *tokens, int64_t unused_ms)
 {
@@ -62,22 +76,17 @@ prune_queue(struct zkq_call *call, const char *queue, json_t *tokens, int64_t un
 	/* The time distinguishes this request from an earlier one with the same parameters. */
 	json_auto_t *params = json_pack("{sI sI sO}", "at", (json_int_t)link_wall_ms(), "unused",
 	    (json_int_t)unused_ms / 1000, "tasks", tokens);
-	char *body = xcheck(json_dumps(params, JSON_COMPACT));
-	struct store_request request = { .method = "PUT",
-		.path = arena_printf(&call->arena, "/prune/%s", queue),
-		.body = body,
-		.body_size = strlen(body),
-		.buffer = text,
-		.capacity = sizeof text };
+	struct store_request request = make_request(call, queue, params);
 	struct store_client client;
 	json_t *item = NULL;
 	int error;
 
+	request.buffer = text;
+	request.capacity = sizeof text;
 	store_client_init(&client, call, queue, STORE_INPUT);
 	while ((error = store_send(&client, &request)) == ZKQ_OK &&
 	    !(item = parse_json_bytes(text, request.received, 0, NULL)) && call_sleep(call, POLL_MS) == ZKQ_OK)
 		;
-	free(body);
 	if (error == ZKQ_ENOQUEUE || (error && call->handle->broken))
 		return error; /* the standard message has more details */
 	if (!item)
@@ -89,7 +98,7 @@ prune_queue(struct zkq_call *call, const char *queue, json_t *tokens, int64_t un
 }
 
 static int
-run_prune(struct zkq_call *call, const json_t *request)
+prune_now(struct zkq_call *call, const json_t *request)
 {
 	const struct filter filter = filter_parse(request, SELECT_ALL);
 	const bool has_ids = json_object_get(request, "ids") != NULL;
@@ -112,10 +121,59 @@ run_prune(struct zkq_call *call, const json_t *request)
 	return error;
 }
 
+static int
+defer_in_queue(struct zkq_call *call, const char *queue, json_t *tokens)
+{
+	json_auto_t *params = json_pack("{sb sO}", "deferred", true, "tasks", tokens);
+	struct store_request request = make_request(call, queue, params);
+	struct store_client client;
+
+	store_client_init(&client, call, queue, STORE_INPUT);
+	const int error = store_send(&client, &request);
+
+	return error ? store_fail(&client, error, arena_printf(&call->arena, "queue %s", queue)) : ZKQ_OK;
+}
+
+/* Reads no tasks and waits for no scan, because an executor calls this after each batch. */
+static int
+prune_later(struct zkq_call *call, const json_t *request)
+{
+	json_auto_t *queues = json_object();
+	const char *queue;
+	struct task_id id;
+	json_t *tokens;
+
+	if (!json_object_get(request, "ids") || get_string(request, "queue") || get_bool(request, "dry_run"))
+		return call_fail(call, ZKQ_EREQUEST,
+		    "deferred requires ids, and cannot be combined with queue or dry_run");
+	if (!json_is_number(json_object_get(request, "timeout_seconds")))
+		call_set_timeout(call, call->handle->timeout_ms);
+	EACH_ITEM (text, json_object_get(request, "ids")) {
+		if (!id_parse(json_string_value(text), &id))
+			return call_fail(call, ZKQ_EINVAL, "%s: not the complete id of a task",
+			    json_string_value(text));
+		add_string(ensure_array(queues, id.queue), id.token);
+	}
+	json_object_foreach (queues, queue, tokens) {
+		const int error = defer_in_queue(call, queue, tokens);
+
+		if (error != ZKQ_OK)
+			return error;
+	}
+	return ZKQ_OK;
+}
+
+static int
+run_prune(struct zkq_call *call, const json_t *request)
+{
+	return get_bool(request, "deferred") ? prune_later(call, request) : prune_now(call, request);
+}
+
 const struct method method_store_prune = {
 	.name = "store.prune",
 	.params =
 	    (const struct param[]){
+		{ "deferred", .type = PARAM_BOOLEAN },
 		{ "ids", PARAM_STRINGS, .selects = true },
 		{ "queue", PARAM_STRING, .selects = true, .check = check_queue_name },
 		{ "unused_seconds", .type = PARAM_SECONDS },
