@@ -191,8 +191,10 @@ clean_space(struct zkq_call *call, struct space *space, enum sweep_mode mode, co
 	references_free(&work.references);
 	json_decref(work.task.missing);
 	work.space = space->name;
-	work.task =
-	    (struct sweep_task){ .mode = mode, .unused_s = get_count(prune, "unused"), .missing = json_object() };
+	work.task = (struct sweep_task){ .mode = mode,
+		.unused_s = get_count(prune, "unused"),
+		.dry_run = get_bool(prune, "dry_run"),
+		.missing = json_object() };
 	work.references.only_returned = mode == SWEEP_RELEASE;
 	work.references.reads_results = prune || (mode == SWEEP_EXPIRE && space->has_inputs);
 	work.references.given = json_array_size(given) && !only_removed ? given : NULL;
@@ -209,6 +211,8 @@ clean_space(struct zkq_call *call, struct space *space, enum sweep_mode mode, co
 	space->check_ms = link_now_ms() + MAX(CHECK_PAUSE_MS, (link_now_ms() - began_ms) * CHECK_PAUSE_FACTOR);
 	if (work.run)
 		return error; /* the call has been cancelled */
+	if (work.task.dry_run)
+		return error;
 	usage_add(space->name, -work.task.deleted_bytes);
 	if (mode != SWEEP_CHECK)
 		log_info("cleanup: %s: deleted %" PRId64 " bytes", space->name, work.task.deleted_bytes);
@@ -266,7 +270,8 @@ prune_space(struct zkq_call *call, struct space *space)
 			    clean_space(call, other, SWEEP_PRUNE, space->prune, true) == ZKQ_OK)
 				deleted_bytes += work.task.deleted_bytes;
 		put_int(outcome, "deleted_bytes", deleted_bytes);
-		usage_publish(space->name, "refused", json_integer(0));
+		if (!get_bool(space->prune, "dry_run"))
+			usage_publish(space->name, "refused", json_integer(0));
 	}
 	json_object_clear(call->error);
 	space->pruned = outcome;

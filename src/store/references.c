@@ -333,8 +333,8 @@ references_scan(struct zkq_call *call, const char *space, struct references *ref
 		    rc_word(scan.failure));
 	if (error == ZKQ_OK && scan.in_use[0])
 		return call_fail(call, ZKQ_EINVAL,
-		    "%s is in use, so nothing was deleted; wait for its job and for the tasks that name it, and "
-		    "give the retries of a job too",
+		    "%s is in use, so nothing was deleted; wait for its job and for the tasks that name it; if "
+		    "its job was retried, prune the whole job",
 		    scan.in_use);
 	json_object_foreach (jobs, token, inputs)
 		if (get_string(job_ids, token))

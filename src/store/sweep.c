@@ -213,10 +213,12 @@ prune_piece(void *context, const char *name, const struct object_info *info)
 	if (!is_given && sweep->task->mode == SWEEP_RELEASE)
 		return;
 	const int64_t cutoff_s = find_cutoff(sweep, is_given);
-	if (info->modified_s <= cutoff_s)
-		delete_piece(sweep, digest, cutoff_s);
-	else
+	if (info->modified_s > cutoff_s)
 		sweep->task->recent_bytes += sweep_cost(info->size);
+	else if (sweep->task->dry_run)
+		sweep->task->deleted_bytes += sweep_cost(info->size);
+	else
+		delete_piece(sweep, digest, cutoff_s);
 }
 
 static void
@@ -328,7 +330,7 @@ delete_if_expired(void *context, const char *name, const struct object_info *inf
 	if (info->modified_s >
 	    (prunes ? find_cutoff(sweep, is_given) : time(NULL) - references->keep_ms / 1000 - GRACE_S))
 		sweep->task->recent_bytes += sweep_cost(info->size);
-	else if (succeeded(sweep, backend.remove(name)))
+	else if (sweep->task->dry_run || succeeded(sweep, backend.remove(name)))
 		sweep->task->deleted_bytes += sweep_cost(info->size);
 }
 

@@ -17,6 +17,7 @@ struct sweep_task {
 	} mode;
 	int64_t began_s;  /* for a prune: sweep_read_clock() before the scan */
 	int64_t unused_s; /* for a prune: the age from which objects without a reference are deleted */
+	bool dry_run;     /* for a prune: only count the bytes */
 
 	/* The sweep adds to these: */
 	int64_t deleted_bytes;

@@ -76,7 +76,10 @@ class Prune(unittest.TestCase):
         self.age(3700)
         self.client.submit("--wait", "--send=d", "true")
         self.cluster.wait(lambda: self.reply("queue", "list")[0]["stored_bytes"] > 6 * MIB, 60, "the usage")
+        planned, = self.reply("prune", "--dry-run")
+        self.assertEqual(self.stored(), "abcde")
         pruned, = self.reply("prune")
+        self.assertEqual(planned, pruned)
         self.assertEqual((self.stored(), pruned["deleted_bytes"] // MIB, pruned["recent_bytes"] // MIB), ("acd", 3, 1))
         self.assertEqual(self.reply("queue", "list")[0]["stored_bytes"] // MIB, 4)
         self.age(70)
@@ -97,6 +100,24 @@ class Prune(unittest.TestCase):
         self.assertEqual(self.stored(), "b")
         self.assertEqual([name for name in self.cluster.objects.names() if "/out/" in name], [])
         self.client.zkq("get", "--directory=../got", other)
+
+    def test_all_tries_of_a_job(self):
+        """One job is named by its first try, and the other by its last."""
+        def run_twice(kept, repeated):
+            self.client.write("items", "%s\n%s\n" % (kept, repeated))
+            os.rename(self.client.path(repeated), self.client.path("hidden"))
+            first = self.client.submit("--each=items", *self.returning("{}"))
+            self.cluster.result(first)
+            os.rename(self.client.path("hidden"), self.client.path(repeated))
+            last = self.reply("retry", first)[0]["retried_as"]
+            self.cluster.result(last)
+            return first, last
+
+        first, _ = run_twice("a", "b")
+        _, last = run_twice("c", "d")
+        self.assertEqual(self.stored(), "abcd")
+        self.client.zkq("prune", first, last)
+        self.assertEqual(self.stored(), "")
 
     def test_released_tasks(self):
         """Only the returned files go, and only if no other task has them."""

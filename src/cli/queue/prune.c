@@ -6,6 +6,7 @@
 #include "cli/common/selector.h"
 
 static int64_t unused_ms;
+static bool dry_run;
 
 static const struct option_row options[] = {
 	SELECTOR_ROW('Q', "queue", "QUEUE", queue, "only this queue"),
@@ -16,6 +17,7 @@ static const struct option_row options[] = {
 	    .preset = "1h",
 	    .last_wins = true,
 	    .help = "keep what was written or asked for within this time" },
+	{ .name = "dry-run", .kind = OPTION_FLAG, .into = &dry_run, .help = "only show how much would be deleted" },
 	{ 0 },
 };
 
@@ -26,7 +28,8 @@ print_queue(const json_t *item)
 
 	if (settings.quiet)
 		return;
-	printf("%s: deleted %s", get_string(item, "queue"), size_short(get_count(item, "deleted_bytes"), size));
+	printf("%s: %s %s", get_string(item, "queue"), dry_run ? "would delete" : "deleted",
+	    size_short(get_count(item, "deleted_bytes"), size));
 	if (get_count(item, "recent_bytes"))
 		printf("; kept %s that no task refers to, but that is recent (see --unused-for)",
 		    size_short(get_count(item, "recent_bytes"), size));
@@ -40,6 +43,7 @@ cmd_prune(int argc, char **argv)
 	const int code = selector_request(argv, request);
 
 	put_ms(request, "unused_seconds", unused_ms);
+	put_bool(request, "dry_run", dry_run);
 	return code ? code : cli_show("store.prune", json_incref(request), print_queue);
 }
 
@@ -47,7 +51,7 @@ const struct command command_prune = {
 	.name = "prune",
 	.about = "free space in the file store",
 	.usage = "zkq prune [OPTIONS] [ID...]",
-	.everyday = "Options: queue unused-for",
+	.everyday = "Options: queue unused-for dry-run",
 	.examples = "zkq prune\n"
 		    "zkq prune --queue=render --unused-for=0\n"
 		    "zkq prune last",

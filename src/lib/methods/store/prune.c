@@ -11,6 +11,7 @@
 #include "lib/handle/connect.h"
 #include "lib/handle/method.h"
 #include "lib/methods/store/client.h"
+#include "lib/methods/view/tries.h"
 #include "lib/reader/describe.h"
 #include "lib/reader/select.h"
 
@@ -21,8 +22,20 @@
 struct prune {
 	struct zkq_call *call;
 	json_t *queues; /* for each queue, an array with the tokens of the given tasks */
+	json_t *jobs;   /* the ids of the given jobs, whose tries have yet to be added */
 	int error;
 };
+
+static int
+add_token(struct prune *prune, const struct task_id *id)
+{
+	json_t *tokens = ensure_array(prune->queues, id->queue);
+
+	add_string(tokens, id->token);
+	if (json_array_size(tokens) > TASKS_MAX)
+		return call_fail(prune->call, ZKQ_EINVAL, "more than %d tasks; prune them in parts", TASKS_MAX);
+	return ZKQ_OK;
+}
 
 static void
 add_task(void *context, json_t *task)
@@ -36,9 +49,31 @@ add_task(void *context, json_t *task)
 		    get_string_or(error, "message", "it has not ended; wait for it, or cancel it"));
 		return;
 	}
-	add_string(ensure_array(prune->queues, id.queue), id.token);
-	if (json_array_size(json_object_get(prune->queues, id.queue)) > TASKS_MAX)
-		prune->error = call_fail(prune->call, ZKQ_EINVAL, "more than %d tasks; prune them in parts", TASKS_MAX);
+	if (json_object_get(task, "job"))
+		add_string(prune->jobs, get_string(task, "id"));
+	else if (prune->error == ZKQ_OK)
+		prune->error = add_token(prune, &id);
+}
+
+/* Users see a job and its retries as one job, whose files are spread over all tries. */
+static int
+add_tries(struct prune *prune, const char *name)
+{
+	struct job_tries tries = { 0 };
+	struct task_id id;
+	int error = id_parse(name, &id) ? job_tries_read(prune->call, &id, false, &tries) : ZKQ_ENOENT;
+
+	for (int i = 0; i < tries.count && error == ZKQ_OK; i++) {
+		const struct job_info *job = &tries.jobs[i];
+
+		if (job->summary)
+			error = add_token(prune, &job->id);
+		else
+			error = call_fail(prune->call, ZKQ_EINVAL,
+			    "%s: its retry %s has not ended; wait for it, or cancel it", name, job->name);
+	}
+	job_tries_free(&tries);
+	return error;
 }
 
 static int
@@ -74,8 +109,8 @@ prune_queue(struct zkq_call *call, const char *queue, json_t *tokens, int64_t un
 {
 	char text[128];
 	/* The time distinguishes this request from an earlier one with the same parameters. */
-	json_auto_t *params = json_pack("{sI sI sO}", "at", (json_int_t)link_wall_ms(), "unused",
-	    (json_int_t)unused_ms / 1000, "tasks", tokens);
+	json_auto_t *params = json_pack("{sI sI sO sb}", "at", (json_int_t)link_wall_ms(), "unused",
+	    (json_int_t)unused_ms / 1000, "tasks", tokens, "dry_run", get_bool(call->request, "dry_run"));
 	struct store_request request = make_request(call, queue, params);
 	struct store_client client;
 	json_t *item = NULL;
@@ -103,14 +138,17 @@ prune_now(struct zkq_call *call, const json_t *request)
 	const struct filter filter = filter_parse(request, SELECT_ALL);
 	const bool has_ids = json_object_get(request, "ids") != NULL;
 	const int64_t unused_ms = get_ms(request, "unused_seconds", UNUSED_MS);
-	json_auto_t *queues = json_object();
-	struct prune prune = { call, queues, ZKQ_OK };
+	json_auto_t *queues = json_object(), *jobs = json_array();
+	struct prune prune = { .call = call, .queues = queues, .jobs = jobs };
 	const char *queue;
 	json_t *tokens;
 	int error = has_ids ? select_objects(call, &filter, false, add_task, &prune)
 			    : add_queues(&prune, get_string(request, "queue"));
 
 	error = error ? error : prune.error;
+	EACH_ITEM (job, jobs)
+		if (error == ZKQ_OK)
+			error = add_tries(&prune, json_string_value(job));
 	if (error == ZKQ_OK && json_object_size(queues) == 0)
 		return call_fail(call, ZKQ_EINVAL, "none of the given tasks is in the selected queue; omit the queue");
 	/* The store spares the newest files, so wait until all that exist now are old enough. */
@@ -174,6 +212,7 @@ const struct method method_store_prune = {
 	.params =
 	    (const struct param[]){
 		{ "deferred", .type = PARAM_BOOLEAN },
+		{ "dry_run", .type = PARAM_BOOLEAN },
 		{ "ids", PARAM_STRINGS, .selects = true },
 		{ "queue", PARAM_STRING, .selects = true, .check = check_queue_name },
 		{ "unused_seconds", .type = PARAM_SECONDS },
