@@ -179,6 +179,8 @@ void zkq_call_cancel(struct zkq_call *call);
  */
 void zkq_call_pause(struct zkq_call *call, int paused);
 /*
+ * Internal: only zkq-web uses this function, which can change in any version.
+ *
  * For a server that shares a handle among users: replaces zkq_options.by for one call. Returns ZKQ_OK, or
  * ZKQ_EREQUEST if by is too long or the call has been dispatched. It has no effect with a URL.
  */
@@ -202,6 +204,8 @@ int zkq_call_json(struct zkq *handle, const char *method, struct json_t *request
 #define ZKQ_MERGE_PARTIAL 2
 
 /*
+ * Internal: only zkq's own programs use this function and its flags, which can change in any version.
+ *
  * Merges an array of layers, the weakest first, as the methods that submit tasks do; see LAYERS in zkq-task(5). A layer
  * is a part of a task, and elements that are not objects are skipped. Returns a new object in the normal form, which
  * shares values with the layers. Invalid values are kept, so that a submission refuses them. Any thread may call this.
