@@ -116,6 +116,7 @@ class Prune(unittest.TestCase):
         first, _ = run_twice("a", "b")
         _, last = run_twice("c", "d")
         self.assertEqual(self.stored(), "abcd")
+        self.assertEqual(self.client.zkq("status", "--all", "--no-header", "-ostored").stdout, "3.0 MiB\n" * 2)
         self.client.zkq("prune", first, last)
         self.assertEqual(self.stored(), "")
 

@@ -55,6 +55,7 @@ const struct table_column task_columns[TASK_COLUMNS] = {
 	{ .title = "WAIT", .field = "wait", .right = true, .extra = true },
 	{ .title = "DATE", .field = "date", .extra = true },
 	{ .title = "TASK ID", .field = "task_id", .extra = true },
+	{ .title = "STORED", .field = "stored", .right = true, .extra = true },
 };
 
 static bool
@@ -489,6 +490,15 @@ format_day(const json_t *task, char buffer[32])
 	return buffer;
 }
 
+static const char *
+format_stored(const json_t *task, char buffer[SIZE_TEXT])
+{
+	const json_t *job = json_object_get(task, "job");
+	const int64_t bytes = get_count(job ? json_object_get(job, "totals") : task, "files_bytes");
+
+	return bytes > 0 ? size_short((uint64_t)bytes, buffer) : NULL;
+}
+
 void
 task_format_cells(const json_t *task, task_cells_fn *use, void *context)
 {
@@ -496,6 +506,7 @@ task_format_cells(const json_t *task, task_cells_fn *use, void *context)
 	const int64_t submitted_ms = get_time(task, "submitted");
 	const int64_t ended_ms = get_time(task, "ended");
 	const int64_t started_ms = get_time(task, get_string(task, "started") ? "started" : "claimed");
+	char stored[SIZE_TEXT];
 	char outcome[TASK_TEXT_SIZE];
 	char state[32], scheduled[32], try[32], age[32], run_time[32], cpu[32], memory[32], priority[32];
 	char submitted[32], started[32], ended[32], exit_code[32], signal[32], wait[32], day[32];
@@ -545,6 +556,7 @@ task_format_cells(const json_t *task, task_cells_fn *use, void *context)
 		wait_ms >= 0 ? duration_clock(wait_ms, wait) : NULL,
 		format_day(task, day),
 		get_string(task, "id"),
+		format_stored(task, stored),
 	};
 	static_assert(sizeof cells / sizeof *cells == TASK_COLUMNS, "one cell for each column");
 	use(context, cells);

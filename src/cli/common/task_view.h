@@ -9,7 +9,7 @@
 /* The buffer size for texts about a task. It is large because the reason of a task can contain paths. */
 #define TASK_TEXT_SIZE 768
 #define TASK_ID_SIZE (ZKQ_ID_SIZE + 144) /* has room for the longest name of a stage, and an index */
-#define TASK_COLUMNS 31
+#define TASK_COLUMNS 32
 #define SCHEDULED_COLUMN 4
 /* The totals of a larger job take more than a few seconds. */
 #define TOTALS_MAX 50000

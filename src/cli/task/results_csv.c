@@ -26,6 +26,7 @@ enum format {
 	FORMAT_RUN_TIME,
 	FORMAT_CPU,
 	FORMAT_MEMORY,
+	FORMAT_STORED,
 	FORMAT_WAIT,
 	FORMAT_AGE,
 	FORMAT_TAIL,
@@ -61,6 +62,7 @@ static const struct column own_columns[] = {
 	{ "time", .format = FORMAT_RUN_TIME },
 	{ "cpu", .format = FORMAT_CPU },
 	{ "mem", .format = FORMAT_MEMORY },
+	{ "stored", .format = FORMAT_STORED },
 	{ "wait", .format = FORMAT_WAIT },
 	{ "age", .format = FORMAT_AGE },
 	{ "tail", .format = FORMAT_TAIL },
@@ -228,6 +230,10 @@ write_value(FILE *out, const struct column *column, const json_t *task, const ch
 	case FORMAT_MEMORY:
 		if (has_run(task))
 			fprintf(out, "%lld", get_count(task, "max_rss_bytes"));
+		break;
+	case FORMAT_STORED:
+		if (has_run(task))
+			fprintf(out, "%lld", get_count(task, "files_bytes"));
 		break;
 	case FORMAT_WAIT:
 		if (task_wait_ms(task) >= 0)

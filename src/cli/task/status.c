@@ -560,7 +560,8 @@ complete_request(const struct view *view, json_t *request)
 	put_bool(request, "problems", wants_problems(view->named));
 
 	if (settings.fields) {
-		if (table_has_column(view->table, "cpu") || table_has_column(view->table, "mem"))
+		if (table_has_column(view->table, "cpu") || table_has_column(view->table, "mem") ||
+		    table_has_column(view->table, "stored"))
 			put_int(request, "totals_up_to", INT32_MAX);
 	} else if (!settings.json && !watch_ms && isatty(STDOUT_FILENO)) {
 		put_int(request, "totals_up_to", view->named ? TOTALS_MAX : TOTALS_LISTED_MAX);

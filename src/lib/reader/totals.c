@@ -31,6 +31,7 @@ on_result(void *context, const struct zk_reply *reply)
 	totals->members++;
 	totals->sum.run_seconds += outcome->run_seconds;
 	totals->sum.cpu_seconds += outcome->cpu_seconds;
+	totals->sum.files_bytes += outcome->files_bytes;
 	totals->sum.max_rss_bytes = MAX(totals->sum.max_rss_bytes, outcome->max_rss_bytes);
 }
 
@@ -54,25 +55,57 @@ add_member(void *context, const struct task_id *id)
 	return ZKQ_OK;
 }
 
+static int
+add_members(struct totals *totals, const struct job_info *job)
+{
+	const struct filter all = filter_parse(NULL, SELECT_ALL);
+	struct member_search search = { .job = job, .filter = &all, .each = add_member, .context = totals };
+	const int error = job_members(totals->call, &search);
+
+	return error == ZKQ_OK ? read_page(totals) : error;
+}
+
+/* Adds the members of the earlier tries that are still stored. Replaces *job. */
+static int
+add_earlier_tries(struct totals *totals, struct job_info *job)
+{
+	struct task_id id;
+	int error = ZKQ_OK;
+
+	for (int i = 0; i < RETRY_CHAIN_MAX && error == ZKQ_OK; i++) {
+		if (!job->data.retry_of || !id_parse(job->data.retry_of, &id))
+			break;
+		error = job_read(totals->call, &id, job);
+		if (error == ZKQ_OK)
+			error = add_members(totals, job);
+	}
+	return error == ZKQ_ENOENT ? ZKQ_OK : error;
+}
+
 void
 add_job_totals(struct zkq_call *call, json_t *task)
 {
+	const int64_t members_max = get_int(call->request, "totals_up_to", -1);
 	json_t *object = json_object_get(task, "job");
 	struct job_info job = { 0 };
 	struct task_id id;
 
-	if (!object || get_count(object, "size") > get_int(call->request, "totals_up_to", -1))
+	if (!object || get_count(object, "size") > members_max)
 		return;
 	if (!id_parse(get_string(task, "id"), &id) || job_read(call, &id, &job) != ZKQ_OK)
 		return;
-	const struct filter all = filter_parse(NULL, SELECT_ALL);
 	struct totals totals = { .call = call, .page = xcalloc(REQUESTS_MAX, sizeof *totals.page) };
-	struct member_search search = { .job = &job, .filter = &all, .each = add_member, .context = &totals };
 
-	if (job_members(call, &search) == ZKQ_OK && read_page(&totals) == ZKQ_OK)
-		put_value(object, "totals",
+	if (add_members(&totals, &job) == ZKQ_OK) {
+		json_t *sums = put_value(object, "totals",
 		    json_pack("{si sf sf sI}", "members", totals.members, "run_seconds", totals.sum.run_seconds,
 			"cpu_seconds", totals.sum.cpu_seconds, "max_rss_bytes", (json_int_t)totals.sum.max_rss_bytes));
+
+		/* Lists hide the earlier tries, whose files still take space. */
+		if (get_count(object, "size") + get_count(object, "kept") <= members_max &&
+		    add_earlier_tries(&totals, &job) == ZKQ_OK)
+			put_int(sums, "files_bytes", (int64_t)totals.sum.files_bytes);
+	}
 	free(totals.page);
 	job_info_free(&job);
 }
