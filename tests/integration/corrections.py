@@ -260,6 +260,16 @@ class Corrections(unittest.TestCase):
             self.assertIn("as they were submitted", anywhere.zkq("retry", "--dry-run", job).stderr)
         self.assertEqual(zkq("retry", "-f", "--reread", "--trust-file", job).stdout, "new\n")
 
+    def test_reread_after_a_plain_retry(self):
+        zkq = self.client.zkq
+        for name, *options in ("task",), ("job", "--array=1-1"):
+            zkq("cron", "set", name, "--at=@yearly", *options, "false")
+            first = zkq("cron", "run", "--wait", name, code=1).stdout.strip()
+            zkq("cron", "set", name, "--shell", "echo new")
+            self.assertIn("--reread uses the new ones", zkq("retry", "--wait", first, code=1).stderr)
+            self.assertEqual(zkq("retry", "-f", "--reread", first).stdout, "new\n")
+            self.assertIn("already retried", zkq("retry", "--reread", first, code=1).stderr)
+
     def test_name_means_the_latest_run(self):
         client, zkq = self.client, self.client.zkq
         client.write("p.yaml", "stages: [{label: load, shell: echo load}, {label: report, shell: 'false'}]")

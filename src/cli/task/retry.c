@@ -27,7 +27,8 @@
 #include "cli/task/wait.h"
 #include "core/util/alloc.h"
 
-#define STAGES_TEXT_SIZE 200 /* the list of the stages that run is cut after a few lines */
+#define FOLLOWED_RETRIES_MAX 1000 /* ends a forged cycle */
+#define STAGES_TEXT_SIZE 200      /* the list of the stages that run is cut after a few lines */
 #define UNSUCCESSFUL_STATES "failed timeout lost expired cancelled"
 
 static bool again, reread, keep_results, rerun_changed, dry_run, no_deps, allow_unsigned, wait_for, follow;
@@ -267,10 +268,39 @@ ask_about_changes(json_t *request, const json_t *item)
 	return EXIT_OK;
 }
 
+/*
+ * A user who has forgotten --reread repeats the command with the same id. If the retry has failed too, this replaces
+ * the id by that of the last retry. One that is live or has succeeded is never repeated.
+ */
+static void
+advance_to_failed_retry(json_t *id)
+{
+	json_auto_t *next = json_copy(id);
+	json_t *reply;
+
+	if (strpbrk(json_string_value(id), "/["))
+		return;
+	for (int retries = 0; retries <= FOLLOWED_RETRIES_MAX; retries++) {
+		if (cli_try("task.get", json_pack("{s[O]}", "ids", next), NULL, NULL, &reply) != ZKQ_OK)
+			return;
+		const json_t *task = get_element(reply, "items", 0);
+
+		if (!get_string(task, "retried_as")) {
+			if (retries > 0 && (task_has_failed(task) || has_string(task, "state", "cancelled")))
+				json_string_set(id, json_string_value(next));
+			return;
+		}
+		json_string_set(next, get_string(task, "retried_as"));
+	}
+}
+
 /* Asking and following require the new definitions, which only a dry run of the complete request returns. */
 static int
 complete_request(json_t *request)
 {
+	if (reread && !again)
+		EACH_ITEM (id, json_object_get(request, "ids"))
+			advance_to_failed_retry(id);
 	int code = add_corrections(request);
 	const bool is_corrected =
 	    state.definitions || json_object_get(request, "changes") || get_bool(request, "reread");
