@@ -243,6 +243,7 @@ class Rolling(unittest.TestCase):
             self.assertEqual(cluster.zkq("worker", "drain", "--wait", "drained").returncode, 0)
             kill_leader(cluster)
             self.assertEqual(states(cluster), {"up": "up", "drained": "draining", "elsewhere": "up", "stopped": "down", "web": "down"})
+            self.assertIn("and 1 more are down", cluster.zkq("worker", "list").stderr)
 
             command = ["run", "--all-workers", "--where=role==db", "--", "echo", "hello"]
             done = cluster.zkq(*command)

@@ -182,6 +182,26 @@ format_worker(const json_t *worker, json_t *cells)
 		put_string(cells, "disk", size_short((uint64_t)disk, text));
 }
 
+/* These get no rows, because scripts take the list for the workers that are present. */
+static void
+mention_down_workers(void)
+{
+	const char *first = NULL;
+	json_t *reply;
+	int count = 0;
+
+	if (cli_try("worker.list", json_pack("{sb}", "all", true), NULL, NULL, &reply) != ZKQ_OK)
+		return;
+	EACH_ITEM (worker, json_object_get(reply, "items"))
+		if (has_string(worker, "state", "down") && count++ == 0)
+			first = get_string(worker, "name");
+	fflush(stdout);
+	if (count == 1)
+		cli_message("%s is down; see 'zkq worker list --all'", first);
+	else if (count > 1)
+		cli_message("%s and %d more are down; see 'zkq worker list --all'", first, count - 1);
+}
+
 static int
 cmd_worker_list(int argc, char **argv)
 {
@@ -189,7 +209,11 @@ cmd_worker_list(int argc, char **argv)
 	const struct item_table layout = { columns, sizeof columns / sizeof *columns, format_worker, empty };
 
 	snprintf(empty, sizeof empty, "no workers yet; on a worker's host: zkq-worker %s", cli_daemon_options(daemon));
-	return cli_list("worker.list", json_pack("{sb}", "all", with_down), &layout);
+	const int code = cli_list("worker.list", json_pack("{sb}", "all", with_down), &layout);
+
+	if (code == EXIT_OK && !with_down && !settings.json && !settings.quiet && !settings.no_header)
+		mention_down_workers();
+	return code;
 }
 
 static void
