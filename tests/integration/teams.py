@@ -1335,12 +1335,34 @@ class Teams(TeamCase):
             self.zkq(None, "admin", "key", "sales", "--new", "--root=/copy")
             self.submit("sales", "sales", "--root=/copy", "--", "true")
 
+    def test_import_without_a_key_file(self):
+        with self.begin() as cluster:
+            export = self.zkq(None, "admin", "export")
+            os.rename(self.keys + "sales", cluster.folder + "/sales")
+            for command in "import", "secure":
+                self.assertIn("locked out: sales", self.zkq(None, "admin", command, "--root=/copy", text=export, code=78))
+            os.rename(cluster.folder + "/sales", self.keys + "sales")
+            self.zkq(None, "admin", "secure", "--root=/copy")
+            self.zkq("sales", "list", "--root=/copy")
+
+    def test_second_admin_key_does_not_lock_out_the_first(self):
+        with self.begin():
+            os.rename(self.keys + "admin", self.keys + "first")
+            self.assertIn("the new key was removed", self.zkq(None, "admin", "init", code=1))
+            self.zkq(None, "admin", "init", "--keep-tree")
+            for words in ("secure",), ("key", "--new"), ("key", "--revoke-old"):
+                self.assertIn("locked out: admin", self.zkq(None, "admin", *words, code=78))
+            for key in "first", "sales":
+                self.zkq(key, "list")
+
     def test_import_with_new_key_directory(self):
         with self.begin():
             export = self.zkq(None, "admin", "export")
             shutil.rmtree(self.keys)
             self.zkq(None, "admin", "init", "--keep-tree")
-            self.zkq(None, "admin", "import", "--root=/copy", text=export)
+            refusal = self.zkq(None, "admin", "import", "--root=/copy", text=export, code=78)
+            self.assertIn("locked out: admin", refusal)
+            self.zkq(None, "admin", "secure", "--force", "--root=/copy")
             items = json.loads(self.zkq(None, "admin", "key", "--json", "--root=/copy"))["items"]
             self.assertEqual([(item["name"], item["presented"]) for item in items[:1]], [("admin", True)])
             self.assertEqual(sorted(item["name"] for item in items[1:]), ["read", "store", "worker"])

@@ -104,7 +104,7 @@ cmd_admin_import(int argc, char **argv)
 		cli_print_json(reply);
 	else if (!settings.quiet)
 		print_summary(reply);
-	return key_restore_limited();
+	return key_secure_import();
 }
 
 const struct command command_admin_import = {

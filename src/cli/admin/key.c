@@ -61,7 +61,7 @@ static const struct option_row secure_rows[] = {
 	{ .name = "force",
 	    .kind = OPTION_FLAG,
 	    .into = &force,
-	    .help = "proceed even if daemons without the key are locked out" },
+	    .help = "proceed even if daemons or existing keys are locked out" },
 	{ 0 },
 };
 
@@ -167,13 +167,14 @@ any_key_is(const json_t *keys, const char *member)
 static int
 read_existing_key(struct key_file *file)
 {
-	const int code = key_file_read(file);
+	const int code = key_file_read_any(file);
 
 	if (code || file->credential.count)
 		return code;
 	return cli_fail(EXIT_NO_INPUT, "NoInput", NULL, true,
-	    "there is no access key%s%s yet; create one with 'zkq admin init --keep-tree'", file->path ? " in " : "",
-	    file->path ? file->path : "");
+	    "there is no access key%s%s; copy the cluster's key there, or if it has none, "
+	    "create one with 'zkq admin init --keep-tree'",
+	    file->path ? " in " : "", file->path ? file->path : "");
 }
 
 /* Returns the admin key and the limited keys that are stored next to it, one per line. The caller frees the text. */
@@ -219,6 +220,18 @@ make_daemon_key(struct key_file *file)
 	return made && !settings.auth_file ? make_key(file) : 0;
 }
 
+/* Removes the keys that this run has created, which would hide the right ones. Returns whether it did. */
+static bool
+remove_new_keys(const struct key_file *file, const struct key_file daemons[DAEMON_KEYS])
+{
+	if (!made || unlink(file->path) != 0)
+		return false;
+	for (int i = 0; i < DAEMON_KEYS; i++)
+		if (daemons[i].readers[0])
+			unlink(daemons[i].path);
+	return true;
+}
+
 /* An existing tree is not changed. The advice depends on which keys open it. */
 static int
 print_existing_tree(const struct key_file *file, const struct key_file daemons[DAEMON_KEYS])
@@ -227,18 +240,17 @@ print_existing_tree(const struct key_file *file, const struct key_file daemons[D
 	const int error = fetch_keys(file, "admin", false, &reply);
 	const json_t *keys = json_object_get(reply, "items");
 
-	if (any_key_is(keys, "presented") && !any_key_is(keys, "known"))
-		return cli_fail(EXIT_NO, "Exists", NULL, true,
-		    "a tree already exists at %s, protected by another of your keys. To make %s its only key, copy "
-		    "that file to the machines of all daemons, reload them, then run: zkq admin secure",
-		    settings.root, file_name(file));
-	if (error == ZKQ_ENOAUTH || (json_array_size(keys) && !any_key_is(keys, "presented"))) {
-		/* Remove the useless new key, which would occupy the path where the right key belongs. */
-		bool removed = made && unlink(file->path) == 0;
+	if (any_key_is(keys, "presented") && !any_key_is(keys, "known")) {
+		const bool removed = remove_new_keys(file, daemons);
 
-		for (int i = 0; removed && i < DAEMON_KEYS; i++)
-			if (daemons[i].readers[0])
-				unlink(daemons[i].path);
+		return cli_fail(EXIT_NO, "Exists", NULL, true,
+		    "a tree already exists at %s, and another of your keys grants access to it%s; to change that key, "
+		    "see Replacing an access key in zkq-admin(1)",
+		    settings.root, removed ? ", so the new key was removed" : "");
+	}
+	if (error == ZKQ_ENOAUTH || (json_array_size(keys) && !any_key_is(keys, "presented"))) {
+		const bool removed = remove_new_keys(file, daemons);
+
 		return cli_fail(EXIT_NOT_ALLOWED, "NotAllowed", NULL, true,
 		    "a tree already exists at %s, protected by another key: copy that key file from a dispatcher's "
 		    "machine to %s%s",
@@ -385,34 +397,43 @@ secure_and_report(json_t *request)
 	    "use --force");
 }
 
-/* Closes the tree to all but the keys in the key directory. With if_several, does so only if it has several keys. */
+/* Closes the tree to all but the admin key and the keys that are stored next to it. */
 static int
-secure_with_files(bool if_several)
+secure_with_files(const struct key_file *admin)
 {
-	struct key_file file = { .name = "admin" };
-	int code = if_several ? key_file_read(&file) : read_existing_key(&file);
-	char *keys = read_all_keys(&file);
-	const bool several =
-	    file.credential.count > 1 || (file.credential.count && strlen(keys) > strlen(file.credential.keys));
+	char *keys = read_all_keys(admin);
+	const int code = secure_and_report(secure_request("close", NULL, keys));
 
-	if (!code && (!if_several || several))
-		code = secure_and_report(secure_request("close", NULL, keys));
 	free(keys);
-	key_file_free(&file);
 	return code;
 }
 
 int
-key_restore_limited(void)
+key_secure_import(void)
 {
-	silent = force = true; /* the daemons cannot be connected yet */
-	return secure_with_files(true);
+	struct key_file file = { .name = "admin" };
+	int code = key_file_read_any(&file);
+
+	silent = true;
+	if (!code && file.credential.count)
+		code = secure_with_files(&file);
+	if (code)
+		cli_message("the data was imported, but not the access keys; fix the problem above, then run "
+			    "'zkq admin secure'");
+	key_file_free(&file);
+	return code;
 }
 
 static int
 cmd_admin_secure(int argc, char **argv)
 {
-	return secure_with_files(false);
+	struct key_file file = { .name = "admin" };
+	int code = read_existing_key(&file);
+
+	if (!code)
+		code = secure_with_files(&file);
+	key_file_free(&file);
+	return code;
 }
 
 const struct command command_admin_secure = {

@@ -22,5 +22,5 @@ int key_remove_of_queue(const char *queue);
  * still listed one of its keys. Does nothing without the admin key.
  */
 int key_resume_removal(const char *queue, bool *found);
-/* Adds the limited keys in the key directory to a tree that was imported. Does nothing if there are none. */
-int key_restore_limited(void);
+/* Secures an imported tree with the keys in the key directory. Does nothing without an admin key. */
+int key_secure_import(void);

@@ -94,6 +94,26 @@ key_file_read(struct key_file *file)
 	return code ? cli_fail(code, "Config", NULL, true, "%s", why) : 0;
 }
 
+int
+key_file_read_any(struct key_file *file)
+{
+	const int code = key_file_read(file);
+
+	if (code || file->credential.count || settings.auth_file)
+		return code;
+	for (const char *const *directory = options_directories(); *directory; directory++) {
+		char *path = xasprintf("%s/keys/%s", *directory, file->name);
+
+		if (access(path, R_OK) == 0) {
+			free(file->path);
+			file->path = path;
+			return key_file_read(file);
+		}
+		free(path);
+	}
+	return 0;
+}
+
 char *
 key_file_read_limited(const struct key_file *admin)
 {

@@ -27,6 +27,8 @@ struct key_file {
  * printing an error. Call key_file_free() in either case.
  */
 int key_file_read(struct key_file *file);
+/* Like key_file_read(), but if the file does not exist, uses a readable one in the other key directory. */
+int key_file_read_any(struct key_file *file);
 /*
  * Prevents other commands from changing a file that has been read, until key_file_free(), and reads it again. With
  * create, a missing directory is created. Returns 0, or the exit code after printing an error. Does not wait.

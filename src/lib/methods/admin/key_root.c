@@ -10,6 +10,7 @@
 #include <string.h>
 #include <sys/random.h>
 
+#include "base/conf.h"
 #include "base/credential.h"
 #include "core/util/rng.h"
 #include "lib/handle/method.h"
@@ -188,6 +189,70 @@ drop_revoked_keys(struct sweep *sweep, const struct rec_root *root)
 	}
 }
 
+static bool
+has_limited_key(const struct keys *keys, const char *name)
+{
+	for (int i = 0; i < keys->count; i++)
+		if (keys->list[i].role != ROLE_ADMIN && acl_same_name(keys->list[i].id, name))
+			return true;
+	return false;
+}
+
+/* An import moves the admin keys of the export to the list of limited keys, where only they have no seal. */
+static bool
+is_imported_admin_key(const char *entry)
+{
+	return !strchr(entry, ' ');
+}
+
+/* Returns whether a record lists admin keys, none of which is among the given keys. */
+static bool
+loses_admin_keys(const struct rec_root *root, const struct keys *keys)
+{
+	bool has_admin = root->key_count > 0;
+
+	for (int i = 0; i < root->key_count; i++)
+		if (has_key(keys, root->keys[i]))
+			return false;
+	for (int i = 0; i < root->limited_count; i++) {
+		if (!is_imported_admin_key(root->limited[i]))
+			continue;
+		if (has_key(keys, root->limited[i]))
+			return false;
+		has_admin = true;
+	}
+	return has_admin;
+}
+
+/*
+ * Fails if the sweep would lock out the holders of a key that the old record lists. The check of the daemons cannot
+ * replace this, because it sees neither users nor stopped daemons.
+ */
+static int
+refuse_lockout(struct sweep *sweep, const struct rec_root *old)
+{
+	struct arena *arena = &sweep->call->arena;
+	const char *names = loses_admin_keys(old, &sweep->keys) ? "admin" : "";
+
+	for (int i = 0; i < old->limited_count; i++) {
+		const char *entry = old->limited[i];
+		const char *id = arena_copy(arena, entry, strcspn(entry, " "));
+		const char *name = arena_copy(arena, entry, strcspn(entry, ":"));
+
+		if (is_imported_admin_key(entry) || acl_is_placeholder(id))
+			continue;
+		if (!has_limited_key(&sweep->keys, name) && !has_word(names, name))
+			names = arena_printf(arena, "%s%s%s", names, *names ? " " : "", name);
+	}
+	if (!*names)
+		return ZKQ_OK;
+	put_string(sweep->call->error, "hint",
+	    "their current files must be in your key directory; for those in " CONF_SYSTEM_DIRECTORY "/keys, use sudo. "
+	    "If they are lost, see Lost keys in zkq-admin(1)");
+	return call_fail(sweep->call, ZKQ_ECONFIG,
+	    "the access keys were not changed, because these would be locked out: %s", names);
+}
+
 int
 key_root_examine(struct sweep *sweep)
 {
@@ -216,7 +281,12 @@ key_root_examine(struct sweep *sweep)
 	/* Limited keys are trusted only if they were added by an admin key that remains. */
 	sweep->change.replace_limited =
 	    sweep->adopt || (sweep->mode < SWEEP_ROTATE && !key_root_count_common(&sweep->keys, &sweep->before));
-	return apply_change(sweep, &record.root, &sweep->reply.stat);
+	const struct rec_root old = record.root;
+
+	error = apply_change(sweep, &record.root, &sweep->reply.stat);
+	if (error == ZKQ_OK && !sweep->force && !sweep->change.name)
+		error = refuse_lockout(sweep, &old);
+	return error;
 }
 
 int
