@@ -16,6 +16,7 @@ import tempfile
 import time
 
 BUILD = sys.argv[1]
+WAIT_S = 300    # enough for any step on a busy machine
 ZK = os.environ["ZKQ_ZK"]
 ROOT = os.environ.get("ZKQ_ROOT", "/zkq")
 LINK = os.environ.get("ZKQ_WEB_LINK", "not available: zkq-web has failed to start")
@@ -43,12 +44,12 @@ def run_visibly(line, **variables):
         fail("the command above exited with code %d" % code)
 
 
-def wait_for(condition, seconds, what):
+def wait_for(condition, what):
     """Polls condition until it returns a true value, and returns that value."""
-    deadline = time.monotonic() + seconds
+    deadline = time.monotonic() + WAIT_S
     while not (value := condition()):
         if time.monotonic() > deadline:
-            fail("timed out after %d s waiting until %s" % (seconds, what))
+            fail("timed out after %d s waiting until %s" % (WAIT_S, what))
         time.sleep(0.05)
     return value
 
@@ -101,7 +102,7 @@ def build_file(name):
 
 
 def print_cluster():
-    leader = wait_for(leader_name, 30, "a dispatcher leads")
+    leader = wait_for(leader_name, "a dispatcher leads")
     print("[3/4] cluster    ZooKeeper at %s, dispatchers d1 and d2 (%s leads)," % (ZK, leader))
     print("                 workers w1 and w2 with 2 slots each, and a file store, all on this machine\n")
 
@@ -134,7 +135,7 @@ def kill_worker(name):
             os.kill(pid, signal.SIGCONT)
         return len(tasks)
 
-    count = wait_for(stop_if_busy, 30, name + " runs a task")
+    count = wait_for(stop_if_busy, name + " runs a task")
     for process in [child for child in child_pids(pid) if program_name(child).startswith("zkq")] + [pid]:
         with contextlib.suppress(ProcessLookupError):   # the death of one process can end the others
             os.kill(process, signal.SIGKILL)
@@ -145,9 +146,9 @@ def kill_worker(name):
 def kill_and_recover():
     worker_killed = kill_worker("w2")
     old, leader_killed = kill_leader()
-    new = wait_for(lambda: (name := leader_name()) != old and name, 60, "another dispatcher leads")
+    new = wait_for(lambda: (name := leader_name()) != old and name, "another dispatcher leads")
     print("  > %s takes over after %.1f s" % (new, time.monotonic() - leader_killed))
-    wait_for(lambda: count_claims("w2") == 0, 60, "the tasks of w2 are requeued")
+    wait_for(lambda: count_claims("w2") == 0, "the tasks of w2 are requeued")
     print("  > the tasks of w2 are back in the queue after %.1f s" % (time.monotonic() - worker_killed))
 
 
@@ -165,7 +166,7 @@ def run_job(ledger):
                 LEDGER=ledger)
     print("$ zkq wait last")
     waiter = subprocess.Popen(["zkq", "wait", "--quiet", "last"])
-    wait_for(lambda: len(read_words(ledger + "/starts")) >= len(directories) // 4, 120,
+    wait_for(lambda: len(read_words(ledger + "/starts")) >= len(directories) // 4,
              "a quarter of the tasks have started")
     kill_and_recover()
     if waiter.wait() != 0:
@@ -202,7 +203,7 @@ def submit_with_zkcli():
         fail("zkCli did not create the znode: " + done.stdout + done.stderr)
     print(created[0])
     name = created[1].rpartition("/")[2]
-    wait_for(lambda: "DONE" in zkq("show", name, check=False).stdout, 20, "the task from the inbox is done")
+    wait_for(lambda: "DONE" in zkq("show", name, check=False).stdout, "the task from the inbox is done")
     run_visibly("zkq show " + name)
     print()
 

@@ -36,9 +36,16 @@
 #define LOCK_GRACE_S 10
 #define DEBIAN_JAR "/usr/share/java/zookeeper.jar"
 #define DEBIAN_CLASSES DEBIAN_JAR ":/usr/share/java/slf4j-log4j12.jar:/usr/share/java/log4j-1.2.jar"
-#define READY_MS 40000 /* startup timeout; a JVM starts slowly on a busy machine */
-#define PORT_TRIES 3   /* another process may take the free port before ZooKeeper binds it */
-#define SESSION "2s"   /* short, so that the user soon sees the effect of killing a daemon */
+/*
+ * The timeout for the start of ZooKeeper, and again for that of the daemons. A process that fails exits, so this only
+ * ends a hang. The JVM needs about two seconds of CPU time, which a busy machine spreads over a minute.
+ */
+#define READY_MS (5 * 60 * 1000)
+#define NOTICE_MS 15000  /* after which a terminal shows what is being waited for */
+#define QUERY_MAX_S 16   /* the longest timeout of a query, during which signals wait */
+#define CREATE_TREE_S 60 /* likewise for creating the tree */
+#define PORT_TRIES 3     /* another process may take the free port before ZooKeeper binds it */
+#define SESSION "2s"     /* short, so that the user soon sees the effect of killing a daemon */
 #define LOST_AFTER "2s"
 #define TICK_MS 200 /* a session lasts 2 to 20 ticks */
 
@@ -364,8 +371,12 @@ launch_zookeeper(void)
 		return NULL;
 	snprintf(classes, sizeof classes, "%s:%s", dev.directory, dev.classes);
 	snprintf(config, sizeof config, "%s/zoo.cfg", dev.directory);
-	/* Files on tmpfs do not survive a reboot, so fsync would gain nothing. */
-	char *argv[] = { dev.java, "-Xms64m", "-Xmx512m", "-XX:+UseSerialGC", "-Dzookeeper.preAllocSize=4096",
+	/*
+	 * The optimizing compiler and monitoring would only slow down the start. Files on tmpfs do not survive a
+	 * reboot, so fsync would gain nothing.
+	 */
+	char *argv[] = { dev.java, "-Xms64m", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
+		"-XX:-UsePerfData", "-Dzookeeper.jmx.log4j.disable=true", "-Dzookeeper.preAllocSize=4096",
 		dev.in_memory ? "-Dzookeeper.forceSync=no" : "-Dzookeeper.forceSync=yes", "-cp", classes,
 		"org.apache.zookeeper.server.quorum.QuorumPeerMain", config, NULL };
 	return children_start("zookeeper", dev.directory, argv);
@@ -379,9 +390,30 @@ stop_requested(int wait_ms)
 	return dev.signal != 0;
 }
 
-static int
-start_zookeeper(int64_t deadline)
+/* A step of the startup. */
+struct step {
+	const char *awaited;
+	int64_t began_ms;
+	bool announced;
+};
+
+/* Returns false once the step has timed out. Explains a long wait on a terminal. */
+static bool
+keep_waiting(struct step *step)
 {
+	const int64_t waited_ms = cli_now() - step->began_ms;
+
+	if (waited_ms >= NOTICE_MS && !step->announced && !settings.quiet && isatty(STDERR_FILENO)) {
+		cli_message("still waiting for %s to start; the logs are in %s", step->awaited, dev.directory);
+		step->announced = true;
+	}
+	return waited_ms < READY_MS;
+}
+
+static int
+start_zookeeper(void)
+{
+	struct step step = { .awaited = "ZooKeeper", .began_ms = cli_now() };
 	struct child_process *child = NULL;
 
 	for (int try = 0; try < PORT_TRIES; try++) {
@@ -391,7 +423,7 @@ start_zookeeper(int64_t deadline)
 		child = dev.port ? launch_zookeeper() : NULL;
 		if (!child)
 			return cli_fail(EXIT_SYSTEM, "System", NULL, true, "cannot start ZooKeeper");
-		while (child->pid > 0 && cli_now() < deadline) {
+		while (child->pid > 0 && keep_waiting(&step)) {
 			if (stop_requested(50))
 				return 0;
 			if (child->pid > 0 && server_is_serving())
@@ -412,15 +444,13 @@ start_zookeeper(int64_t deadline)
 
 /* Creates the zkq tree in ZooKeeper, because dispatchers do not create it when there is an access key. */
 static int
-make_tree(int64_t deadline)
+make_tree(void)
 {
 	if (open_to_all || dispatcher_count == 0)
 		return 0;
-	json_t *request = json_pack("{ss}", "mode", "create");
-	const int64_t left_ms = deadline - cli_now();
-
-	put_ms(request, "timeout_seconds", left_ms > 0 ? left_ms : 1);
+	json_t *request = json_pack("{ss si}", "mode", "create", "timeout_seconds", CREATE_TREE_S);
 	const int code = cli_call("admin.secure", request, NULL);
+
 	cli_close(); /* the daemons must not inherit the connection */
 	return code;
 }
@@ -539,11 +569,20 @@ find_ended(void)
 	return NULL;
 }
 
-/* Calls a method with a short timeout, so that the caller soon notices signals and daemons that have exited. */
+/*
+ * Calls a method with a short timeout, so that the caller soon notices signals and daemons that have exited. The
+ * timeout grows whenever it expires, or else no query would ever finish on a slow machine.
+ */
 static bool
 query(const char *method, json_t **reply)
 {
-	return cli_try(method, json_pack("{si}", "timeout_seconds", 1), NULL, NULL, reply) == ZKQ_OK;
+	static int timeout_s = 1;
+	const int64_t began_ms = cli_now();
+	const int error = cli_try(method, json_pack("{si}", "timeout_seconds", timeout_s), NULL, NULL, reply);
+
+	if (cli_now() - began_ms >= timeout_s * 1000 && timeout_s < QUERY_MAX_S)
+		timeout_s *= 2;
+	return error == ZKQ_OK;
 }
 
 static bool
@@ -566,13 +605,14 @@ is_ready(void)
 }
 
 static int
-wait_until_ready(int64_t deadline)
+wait_until_ready(void)
 {
+	struct step step = { .awaited = "the daemons", .began_ms = cli_now() };
 	struct child_process *ended;
 	bool ready = false;
 
-	while (!(ended = find_ended()) && !dev.signal && cli_now() < deadline &&
-	    !(ready = is_ready() && is_store_ready() && export_console_link()))
+	while (!(ended = find_ended()) && !dev.signal && keep_waiting(&step) &&
+	    !(ready = is_store_ready() && export_console_link() && is_ready()))
 		stop_requested(50);
 	cli_close();
 	if (dev.signal || ready)
@@ -709,20 +749,19 @@ set_environment(void)
 static int
 start_and_run(char **command)
 {
-	int64_t deadline = cli_now() + READY_MS;
-	int code = start_zookeeper(deadline);
+	int code = start_zookeeper();
 
 	if (code || dev.signal)
 		return code ? code : EXIT_SIGNAL + dev.signal;
 	set_environment();
-	code = make_tree(deadline);
+	code = make_tree();
 	if (code)
 		return code;
 	start_console();
 	start_store();
 	if (!start_daemons())
 		return EXIT_SYSTEM;
-	code = wait_until_ready(deadline);
+	code = wait_until_ready();
 	if (code || dev.signal)
 		return code ? code : EXIT_SIGNAL + dev.signal;
 	if (pids_file && !children_write(pids_file))
