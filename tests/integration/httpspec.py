@@ -43,6 +43,46 @@ const queues = await client.POST("/queue.list", { body: {} });
 const invalid = await client.POST("/limit.set", { body: { name: "db", max: "three" } });
 console.log(submitted.response.status, task.data?.exit, JSON.stringify(output.data), page.data?.items.length,
     cancel.error?.error.code, queues.data?.items?.[0].name, invalid.response.status);
+
+function ok<T>(reply: { data?: T; error?: unknown }): T {
+    if (reply.data === undefined) throw new Error(JSON.stringify(reply.error));
+    return reply.data;
+}
+
+async function print(id: string, member = "") {
+    ok(await client.POST("/task.wait", { body: { ids: [id] } }));
+    const params = { path: { id: id + member } };
+    console.log(ok(await client.GET("/tasks/{id}/output", { params, parseAs: "text" })).trim());
+}
+
+const job = ok(await client.POST("/job.submit", { body: { job: {
+    start_at: "2020-01-01T10:00:00.123456+01:00",
+    defaults: { env: { FAIL: "1" }, time_limit: "10m" },
+    tasks: [{ label: "first", items: ["x"], argv: ["echo", "{}"], time_limit: null },
+        { label: "output", after: ["first"], array: "1-2", shell: 'echo "member$FAIL" {}; test -z "$FAIL"' }],
+} } }));
+await print(job.id!, "/output[2]");
+const changes = { env: { FAIL: null } };
+const retry = ok(await client.POST("/task.retry", { body: { ids: [job.id!], changes, keep_results: true } }));
+await print(retry.items![0].retried_as!, "/output[2]");
+
+ok(await client.POST("/schedule.set", { body: { name: "job", times: "@yearly", job: { tasks: [{ argv: ["true"] }] } } }));
+ok(await client.PUT("/queues/{queue}/schedules/{name}", {
+    params: { path: { queue: "default", name: "task" } },
+    body: { times: "@yearly", task: { script: "#!/bin/sh\\necho $WORD\\n" }, options: { retries: 1 } },
+}));
+await print(ok(await client.POST("/schedule.run", { body: { name: "task", env: { WORD: "scheduled" } } })).id!);
+// @ts-expect-error: a task of a job has typed fields
+await client.POST("/job.submit", { body: { job: { tasks: [{ argv: "true" }] } } });
+
+const params = { path: { queue: "default" } };
+const later = ok(await client.POST("/queues/{queue}/tasks", {
+    params, body: { argv: ["echo", "updated"], start_at: "2099-01-01t10:00:00.123456789z" },
+}));
+ok(await client.POST("/task.update", { body: { ids: [later.id!], time_limit: "1h", start_at: "now" } }));
+await print(later.id!);
+const log = ok(await client.POST("/queues/{queue}/run", { params, body: { shell: "exit 4" }, parseAs: "text" }));
+console.log(log.trim().split(": ").pop());
 """
 
 
@@ -69,13 +109,20 @@ def invalid_bodies(one, task_id):
     one = resolve(resolve(one).get("anyOf", [one])[0])
     values = dict(VALID, id=task_id, ids=[task_id], path="/plain")
     valid = {name: values[name] for name in {*one.get("required", ()), "ids", "argv"} if name in one["properties"]}
+    if "times" in one["properties"]:
+        valid.update(times=VALID["times"], task={"argv": ["true"]})
     yield from ((value, "") for value in ("[]", "7", "{"))
     if one.get("additionalProperties") is False:
         yield dict(valid, unknown_member=1), "unknown_member"
     for name in one.get("required", ()):
         yield {key: value for key, value in valid.items() if key != name}, name
     for name, member in one["properties"].items():
-        yield from ((dict(valid, **{name: value}), name) for value in invalid_values(json.dumps(member)))
+        has_fields = resolve(member).get("additionalProperties") is False
+        for value in invalid_values(json.dumps(member)):
+            if has_fields and isinstance(value, dict):      # the mistake is its unknown field
+                yield dict(valid, **{name: valid.get(name, {}) | value}), "member"
+            else:
+                yield dict(valid, **{name: value}), name
 
 
 def invalid_queries(operation):
@@ -151,6 +198,20 @@ class Spec(unittest.TestCase):
             for one in published_objects(operation["requestBody"], set()):
                 self.assertNotIn("x-extensible-enum", one, name)
 
+    def test_objects_have_members(self):
+        """Generators turn an object without any of these keywords into a type that must be empty."""
+        for one in published_objects(schema.PUBLISHED["paths"], set()):
+            if "object" in one.get("type", ()):
+                self.assertTrue({"properties", "additionalProperties", "$ref"} & set(one), one)
+
+    def test_member_in_a_path(self):
+        with serve() as (cluster, web):
+            job = web.submit({"tasks": [{"label": "output", "array": "1-2", "argv": ["echo", "{}"]}]})["id"]
+            cluster.result(job)
+            path = "/v1/tasks/" + urllib.parse.quote(job + "/output[2]", safe="")
+            self.assertEqual(web("GET", path)["state"], "done")
+            self.assertEqual(web("GET", path + "/output").body, b"2\n")
+
     def test_exactly_the_paths_are_served(self):
         """The server looks for the route before it checks the key. test_document compares the table of routes."""
         with serve(workers=0) as (_, web):
@@ -175,6 +236,7 @@ class Spec(unittest.TestCase):
     def test_invalid_requests(self):
         with serve(workers=0) as (cluster, web):
             task_id, problems, count = web.submit(TASK)["id"], [], 0
+            web("POST", "/v1/schedule.set", {"name": "nightly", "times": "@yearly", "task": {"noop": True}, "paused": True})
             for verb, template, operation in served_operations():
                 if "security" in operation:     # these need no key, and httpaccess.py tests them
                     continue
@@ -217,4 +279,6 @@ class Spec(unittest.TestCase):
             run("npm", "install", "--no-audit", "--ignore-scripts", "openapi-typescript@7", "openapi-fetch@0.14", "typescript@5")
             run("node_modules/.bin/openapi-typescript", "openapi.json", "--output", "zkq.ts")
             run("node_modules/.bin/tsc", "--strict", "--target", "es2022", "--module", "nodenext", "client.ts")
-            self.assertEqual(run("node", "client.js", web.url + "/v1", web.token), '201 3 "hello\\n12\\n" 1 Ended default 400\n')
+            self.assertEqual(run("node", "client.js", web.url + "/v1", web.token).splitlines(),
+                             ['201 3 "hello\\n12\\n" 1 Ended default 400', "member1 2", "member 2", "scheduled", "updated",
+                              "failed, exit code 4"])
