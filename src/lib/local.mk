@@ -125,7 +125,6 @@ libclient_a_SOURCES = \
 	%D%/methods/view/runs.c \
 	%D%/methods/view/schedule_list.c \
 	%D%/methods/view/schedules.c %D%/methods/view/schedules.h \
-	%D%/methods/view/tries.c %D%/methods/view/tries.h \
 	%D%/methods/view/workers.c %D%/methods/view/workers.h \
 	%D%/reader/budget.c %D%/reader/budget.h \
 	%D%/reader/describe.c %D%/reader/describe.h \
@@ -145,7 +144,8 @@ libclient_a_SOURCES = \
 	%D%/reader/select.c %D%/reader/select.h \
 	%D%/reader/sources.c %D%/reader/sources.h \
 	%D%/reader/stuck.c %D%/reader/stuck.h \
-	%D%/reader/totals.c %D%/reader/totals.h
+	%D%/reader/totals.c %D%/reader/totals.h \
+	%D%/reader/tries.c %D%/reader/tries.h
 
 dist_doc_DATA += %D%/api/openapi.json
 EXTRA_DIST += %D%/api/console.json

@@ -11,9 +11,9 @@
 #include "lib/handle/connect.h"
 #include "lib/handle/method.h"
 #include "lib/methods/store/client.h"
-#include "lib/methods/view/tries.h"
 #include "lib/reader/describe.h"
 #include "lib/reader/select.h"
+#include "lib/reader/tries.h"
 
 #define UNUSED_MS (3600 * 1000)
 #define POLL_MS 100

@@ -19,11 +19,11 @@
 #include "core/util/array.h"
 #include "lib/methods/view/progress.h"
 #include "lib/methods/view/row.h"
-#include "lib/methods/view/tries.h"
 #include "lib/reader/describe.h"
 #include "lib/reader/get.h"
 #include "lib/reader/member_names.h"
 #include "lib/reader/resolve.h"
+#include "lib/reader/tries.h"
 
 /* The number of members whose times are read. At the rate limit of cluster.watch, that takes two seconds. */
 #define SAMPLE_SIZE 1000

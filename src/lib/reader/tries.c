@@ -4,7 +4,7 @@
  */
 #include "config.h"
 
-#include "lib/methods/view/tries.h"
+#include "lib/reader/tries.h"
 
 #include <assert.h>
 #include <stdlib.h>
