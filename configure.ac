@@ -16,7 +16,7 @@ PKG_PROG_PKG_CONFIG
 
 dnl ZKQ_MISSING(REQUIREMENT, DEBIAN-PACKAGE)
 AC_DEFUN([ZKQ_MISSING], [AC_MSG_ERROR([cannot find $1; on Debian 12 or later, install the package $2.
-If your system has no such version, use the binary archive; see man/zkq-install.7.])])
+If your system has no such version, use the binary archive; see man/zkq-install.7.md.])])
 dnl ZKQ_REQUIRE(VARIABLE-PREFIX, MODULES, DEBIAN-PACKAGE)
 AC_DEFUN([ZKQ_REQUIRE], [PKG_CHECK_MODULES([$1], [$2], [], [ZKQ_MISSING([$2], [$3])])])
 
@@ -126,6 +126,11 @@ AC_SUBST([tmpfilesdir], ['${prefix}/lib/tmpfiles.d'])
 LIBS="-Wl,--as-needed $EVENT_LIBS $ZOOKEEPER_LIBS $JANSSON_LIBS $INIH_LIBS $YAML_LIBS $ZLIB_LIBS $NETTLE_LIBS $LIBS"
 
 AC_PATH_PROG([MANDOC], [mandoc], [no])
+
+# A build from git converts the guides to manual pages. The tarball includes the results.
+AC_PATH_PROG([CMARK_GFM], [cmark-gfm], [cmark-gfm])
+AS_IF([test -f "$srcdir/man/zkq.7" || "$CMARK_GFM" --version > /dev/null 2>&1], [],
+    [ZKQ_MISSING([cmark-gfm], [cmark-gfm])])
 
 # The build generates zkq-api(7) with Python.
 AC_PATH_PROG([PYTHON3], [python3], [no], [/usr/bin:$PATH])

@@ -1,5 +1,5 @@
-# Manual pages, in mdoc(7) format.
-dist_man_MANS = \
+# The reference pages are written in mdoc(7).
+REFERENCE_PAGES = \
 	%D%/zkq-admin.1 \
 	%D%/zkq-cancel.1 \
 	%D%/zkq-cron.1 \
@@ -24,22 +24,33 @@ dist_man_MANS = \
 	%D%/zkq-web.1 \
 	%D%/zkq-worker.1 \
 	%D%/zkq-worker.8 \
+	%D%/zkq-yaml.5 \
+	%D%/zkq.1 \
+	%D%/zkq.3 \
+	%D%/zkq.conf.5
+
+# The guides are written in Markdown, in PAGE.md.
+GUIDE_PAGES = \
 	%D%/zkq-cookbook.7 \
 	%D%/zkq-guarantees.7 \
 	%D%/zkq-hooks.7 \
 	%D%/zkq-http.7 \
 	%D%/zkq-install.7 \
-	%D%/zkq-kubernetes.7 \
 	%D%/zkq-jobs.7 \
+	%D%/zkq-kubernetes.7 \
 	%D%/zkq-pipelines.7 \
 	%D%/zkq-python.7 \
 	%D%/zkq-workflows.7 \
-	%D%/zkq-yaml.5 \
 	%D%/zkq-znodes.7 \
-	%D%/zkq.1 \
-	%D%/zkq.3 \
-	%D%/zkq.7 \
-	%D%/zkq.conf.5
+	%D%/zkq.7
+
+# The tarball includes the converted guides, so that a build from it does not need cmark-gfm.
+dist_man_MANS = $(GUIDE_PAGES) $(REFERENCE_PAGES)
+$(GUIDE_PAGES): %D%/render-guide $(GUIDE_PAGES:.7=.7.md)
+	$(AM_V_GEN)$(MKDIR_P) $(@D) && $(PYTHON3) '$(srcdir)/%D%/render-guide' '$(CMARK_GFM)' \
+	    '$(srcdir)/%D%/$(@F).md' > $@.tmp && mv $@.tmp $@
+MAINTAINERCLEANFILES = $(GUIDE_PAGES)
+EXTRA_DIST += %D%/README.md %D%/render-guide $(GUIDE_PAGES:.7=.7.md)
 
 nodist_man_MANS = %D%/zkq-api.7 %D%/zkq-metrics.7
 %D%/zkq-api.7: %D%/api-reference src/lib/api/openapi.json %D%/zkq-api.7.in
@@ -65,11 +76,11 @@ field-reference:
 MAN_OTHER_NAMES = sed -n '/^\.Sh NAME/,/^\.Nd/s/^\.Nm \([^ ]*\).*/\1/p' '$(srcdir)'/$$page | sed 1d
 .PHONY: install-man-links uninstall-man-links
 install-man-links:
-	for page in $(dist_man_MANS); do for name in $$($(MAN_OTHER_NAMES)); do \
+	for page in $(REFERENCE_PAGES); do for name in $$($(MAN_OTHER_NAMES)); do \
 	    link='$(DESTDIR)$(mandir)'/man$${page##*.}/$$name.$${page##*.}; \
 	    rm -f "$$link" && $(LN_S) $${page##*/} "$$link" || exit 1; \
 	done; done
 uninstall-man-links:
-	for page in $(dist_man_MANS); do for name in $$($(MAN_OTHER_NAMES)); do \
+	for page in $(REFERENCE_PAGES); do for name in $$($(MAN_OTHER_NAMES)); do \
 	    rm -f '$(DESTDIR)$(mandir)'/man$${page##*.}/$$name.$${page##*.}; \
 	done; done

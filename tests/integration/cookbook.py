@@ -18,7 +18,7 @@ import containers
 import samples
 import stories
 import units
-from recipes import KEY, read, recipe, split_session, write
+from recipes import KEY, read, recipe, split_session, tables_of, write
 
 # Runs until the test creates /srv/log/finish, and records the tasks that are running.
 BLOCKING = ('touch $SRV/log/run-$ZKQ_INDEX-$CUDA_VISIBLE_DEVICES\n'
@@ -346,7 +346,7 @@ class Clients(unittest.TestCase):
         site.run_text(client.replace("all 40 tests passed", "2 of 40 tests failed"), failing=("zkq run", 2))
 
         # The recipe of zkq-http(7), which exits with the code of the script.
-        script, = [sample.text for sample in samples.samples_of(samples.TOP + "/man/zkq-http.7")[0]
+        script, = [sample.text for sample in samples.samples_of(samples.TOP + "/man/zkq-http.7.md")[0]
                    if sample.text.startswith("curl ... |")]
         query, curl = step.partition("\nzkq: task")[0][2:].split("\n$ ")
         script = "set +o pipefail\n%s\n%s" % (query, script.replace("curl ...", curl.partition(" | tee")[0]))
@@ -482,13 +482,12 @@ class Operations(unittest.TestCase):
         desk = site.desk
         site.save()
         site.run()
-        options, variables, commands = ([(line[:30].strip(), line[30:]) for line in site.take().splitlines()[1:]]
-                                        for _ in range(3))
+        options, variables, commands = tables_of(site.title)
         done, = desk.output("zkq submit -q --wait true; zkq queue create -q render").split()
 
         self.assertEqual([theirs for theirs, _ in options], list(SBATCH))
         for theirs, ours in options:
-            ours = ours.replace("ID", done).partition(" (")[0]
+            ours = ours.replace("ID", done)
             if theirs in ("--wait", "--partition=render", "--hold", "--nice=100"):     # not part of the task's JSON
                 ours += " --start-at=1h" * (theirs != "--wait")
                 output = desk.bash("zkq submit %s --shell 'exit 3'; echo exit $?; zkq show --json last" % ours)[1]

@@ -166,7 +166,7 @@ class Spec(unittest.TestCase):
         self.assertEqual(len(names), len(set(names)))
         with open(schema.SOURCE + "/src/web/routes.c", encoding="utf-8") as file:
             routes = set(re.findall(r'{ "([A-Z]+)", API "(/[^{][^"]*)"', file.read()))
-        with open(schema.SOURCE + "/man/zkq-http.7", encoding="utf-8") as file:
+        with open(schema.SOURCE + "/man/zkq-http.7.md", encoding="utf-8") as file:
             manual = set(re.findall(r"\w+", file.read()))
         for verb, path, operation in served_operations():
             parameters = list(map(resolve, operation.get("parameters", ())))

@@ -60,7 +60,8 @@ def displays(title):
 
 
 def installation_step(beginning):
-    text, = (one.text for one in samples.samples_of(samples.TOP + "/man/zkq-install.7")[0] if one.text.startswith(beginning))
+    found, _ = samples.samples_of(samples.TOP + "/man/zkq-install.7.md")
+    text, = (one.text for one in found if one.text.startswith(beginning))
     return text
 
 

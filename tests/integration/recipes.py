@@ -14,6 +14,7 @@ import pwd
 import re
 import shlex
 import subprocess
+import textwrap
 import threading
 
 import conditions
@@ -43,7 +44,7 @@ def text_of(title):
     """Returns the subsection of the cookbook with this title, or the whole page if the title is samples.GUIDE."""
     if title == samples.GUIDE:
         return read(TOP + "/man/" + title)
-    section = re.search(r"(?ms)^\.Ss %s\n(.*?)^\.S[hs] " % re.escape(title), read(PAGE))
+    section = re.search(r"(?ms)^### %s\n(.*?)^###? " % re.escape(title), read(PAGE))
     if not section:
         raise AssertionError("%s has no recipe '%s'" % (samples.COOKBOOK, title))
     return section[1]
@@ -51,8 +52,14 @@ def text_of(title):
 
 def displays_of(title):
     """Returns the displays of a recipe, each with the text that precedes it."""
-    return [(before, samples.plain(text))
-            for before, text in re.findall(r"(?ms)(.*?)^\.Bd -literal[^\n]*\n(.*?)^\.Ed\n", text_of(title))]
+    return [(before, textwrap.dedent(text))
+            for before, text in re.findall(r"(?ms)(.*?)^ *```\w+\n(.*?)^ *```\n", text_of(title))]
+
+
+def tables_of(title):
+    """Returns the tables of a recipe without their headers. Each row is a list of the code in its cells."""
+    bodies = re.findall(r"(?m)^\| ---.*\n((?:\|.*\n)+)", text_of(title))
+    return [[re.findall("`(.*?)`", row) for row in body.splitlines()] for body in bodies]
 
 
 def recipe(title, **options):
@@ -268,7 +275,7 @@ class Site(Cluster, samples.Transcript):
     def save(self):
         """Saves the next display on the desk, under the name that the text before it gives."""
         before, text = self.displays.pop(0)
-        name = re.findall(r"[Ss]ave this as\n\.Pa (\S+)", before)[-1]
+        name = re.findall(r"[Ss]ave\sthis\sas\s`(\S+)`", before)[-1]
         write(os.path.join(self.desk.home, self.desk.localize(name)), self.desk.localize(text))
 
     def run(self, *machines, failing=None):

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs every example in the manual pages and the README, and compares the output with the documented output.
 
-An example is a literal display (.Bd, .Dl, or between ``` in the README). Its text determines how it is tested:
+An example is a literal display (.Bd, .Dl, or between ``` in Markdown). Its text determines how it is tested:
 
     $ command, output           run by bash with ZKQ_ZK set to a private cluster; the output is compared
     a command                   must succeed; a daemon must start
@@ -40,7 +40,7 @@ OTHER = "new1,new2,new3"        # an empty ensemble
 HTTP = r"10\.0\.0\.7:979[78]"    # of the daemon that the page describes
 CLI = "/usr/share/zookeeper/bin/zkCli.sh"
 SECONDS = 60
-COOKBOOK, GUIDE = "zkq-cookbook.7", "zkq-pipelines.7"     # cookbook.py runs these pages
+COOKBOOK, GUIDE = "zkq-cookbook.7.md", "zkq-pipelines.7.md"     # cookbook.py runs these pages
 CLI_LOG = "^(Connecting to|Welcome to|JLine support|.zk: |WATCHER::|WatchedEvent|SLF4J|[0-9]{4}-|$)"
 UP = r": (on standby|elected leader|registered)\b"     # a daemon says so
 
@@ -52,7 +52,6 @@ WITH_STORE = {"zkq-store.8", "zkq-prune.1"}     # pages whose examples need a st
 ADDAUTH = "addauth digest admin:SECRET"
 ETC = "writes to /etc and wants systemd; units.py and packages.py do it"
 EXCEPTIONS = {  # page, begin of the sample: why it is not run
-    ("zkq.7", "waiting tasks"): "a table",
     ("README.md", "sh etc/quickstart"): BUILD,
     ("README.md", "sudo apt install"): ETC,
     ("README.md", "$ zkq run --all-workers"): "needs workers with a role; rolling.py runs it",
@@ -145,13 +144,21 @@ def plain(text):
     return re.sub(r"\\(\(..|.)", character, text)
 
 
+def page_name(path):
+    """Returns the name that the tables above use for a source file, such as zkq-http.7 for man/zkq-http.7.md."""
+    return os.path.basename(path).replace(".7.md", ".7")
+
+
 def samples_of(path):
     """All samples of a page, and how many of these are in its EXAMPLES."""
-    page, found, examples, block, section = os.path.basename(path), [], 0, None, ""
+    page, found, examples, block, section = page_name(path), [], 0, None, ""
     fence = path.endswith(".md")
+    indent = ""     # of a display in a Markdown list
     with open(path, encoding="utf-8") as file:
         for number, line in enumerate(file, 1):
-            line = line.rstrip("\n")
+            if fence and block is None:
+                indent = re.match(" *", line)[0]
+            line = line.rstrip("\n").removeprefix(indent)
             if block is not None and line == ("```" if fence else ".Ed"):
                 found.append(Sample(page, block[0], "\n".join(block[1:])))
                 examples += section == "EXAMPLES"
@@ -171,7 +178,8 @@ def samples_of(path):
 
 
 def pages():
-    written = set(glob.glob(TOP + "/man/*.[1-8]")) - {TOP + "/man/" + page for page in (COOKBOOK, GUIDE, "zkq-api.7")}
+    written = set(glob.glob(TOP + "/man/*.[1358]") + glob.glob(TOP + "/man/*.7.md"))
+    written -= {TOP + "/man/" + page for page in (COOKBOOK, GUIDE)}
     return [TOP + "/README.md", stories.OPTIONS.build + "/man/zkq-api.7"] + sorted(written)
 
 
@@ -483,7 +491,7 @@ class Samples(unittest.TestCase):
         cls.exceptions = dict(EXCEPTIONS)
         cls.todo, cls.without = {}, []
         for path in pages():
-            page = os.path.basename(path)
+            page = page_name(path)
             found, examples = samples_of(path)
             if page.endswith((".1", ".8")) and not examples:
                 cls.without.append(page)

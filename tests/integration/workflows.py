@@ -17,7 +17,7 @@ TOOLS = samples.TOP + "/etc/workflows"
 SECONDS = 180
 
 
-def example(first_words, page="zkq-workflows.7"):
+def example(first_words, page="zkq-workflows.7.md"):
     """Returns the example of a manual page that starts with these words."""
     found, _ = samples.samples_of(samples.TOP + "/man/" + page)
     text, = (sample.text for sample in found if sample.text.startswith(first_words))

@@ -100,7 +100,7 @@ tasks = zkq.Client()
         self.assertEqual((len(self.tasks()), self.cluster.live()), (2, []))
 
     def test_example_of_an_executor(self):
-        self.write("program.py", example("from dask.distributed", "zkq-python.7"))
+        self.write("program.py", example("from dask.distributed", "zkq-python.7.md"))
         self.assertIn("[1, 2]\n", self.finish(self.start("python", "program.py"), 0))
 
     def test_scale_and_adapt(self):

@@ -2,7 +2,7 @@
 # Instrumented objects call their runtime library, which the checks would report.
 if !SANITIZERS
 if !COVERAGE
-TESTS += %D%/manual %D%/run %D%/selftest %D%/version
+TESTS += %D%/guides %D%/manual %D%/run %D%/selftest %D%/version
 endif
 endif
 
@@ -21,9 +21,11 @@ EXTRA_DIST += \
 	%D%/exports \
 	%D%/findings \
 	%D%/format \
+	%D%/guides \
 	%D%/includes \
 	%D%/letters \
 	%D%/library \
+	%D%/links \
 	%D%/manual \
 	%D%/options \
 	%D%/purity \

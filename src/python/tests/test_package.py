@@ -23,8 +23,7 @@ def run(*command, **options):
 
 
 def read_examples():
-    blocks = re.findall(r"^\.Bd -literal.*?\n(.*?)^\.Ed", (TOP / "man/zkq-python.7").read_text(), re.M | re.S)
-    return [block.replace("\\&", "").replace("\\e", "\\") for block in blocks]
+    return re.findall(r"^```\w+\n(.*?)^```", (TOP / "man/zkq-python.7.md").read_text(), re.M | re.S)
 
 
 def test_examples_of_the_manual(cluster, tmp_path, monkeypatch):
