@@ -25,7 +25,7 @@ struct request_command {
 
 /* Adds the selector to the request, and calls the method. Takes ownership of request. Returns the exit code. */
 int request_run(const struct request_command *command, char **operands, json_t *request);
-/* Prints the message, warning or error of an item, unless --json is given, and returns its exit code. */
+/* Prints the message, warning or error of an item, as far as --json and --quiet allow, and returns its exit code. */
 int request_report(const json_t *item);
 /* Prints "ID  TEXT" on standard output, unless --quiet or --json is given. */
 void request_print(const json_t *item, const char *format, ...) __attribute__((format(printf, 2, 3)));
