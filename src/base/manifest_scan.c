@@ -185,6 +185,17 @@ name_top(const struct scan_path *top, bool *is_external)
 	return top->name ? xstrdup(top->name) : path_last_name(top->path);
 }
 
+/* Returns whether a local file has this path in the current directory, as ci/../src has the path src. */
+static bool
+has_path_here(const char *source, const char *path)
+{
+	char *here = path_relative_to(".", source);
+	const bool is_same = here && strcmp(here, path) == 0;
+
+	free(here);
+	return is_same;
+}
+
 static void
 add_top(struct scan *scan, const struct scan_path *top)
 {
@@ -198,7 +209,9 @@ add_top(struct scan *scan, const struct scan_path *top)
 
 	scan->top = top;
 	scan->top_source = source;
-	scan->flags = top->flags | (is_external ? ENTRY_EXTERNAL : 0);
+	scan->flags = top->flags;
+	if (is_external && !has_path_here(source, path))
+		scan->flags |= ENTRY_EXTERNAL;
 	if (problem && path_is_hidden(path))
 		snprintf(scan->options->hidden, sizeof scan->options->hidden, "%s", path);
 	else if (problem)

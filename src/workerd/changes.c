@@ -255,12 +255,13 @@ compare_entry(struct manifest_entry *entry, const struct manifest_entry *old, co
 		else
 			manifest_read_contents(entry, NULL, on_data, NULL, report);
 	}
+	if (old)
+		entry->flags |= old->flags & ENTRY_EXTERNAL;
 	if (!old || !manifest_same(entry, old)) {
 		entry->history = history_extend(old, mark);
 		return;
 	}
 	entry->history = xstrdup(old->history);
-	entry->flags |= old->flags & ENTRY_EXTERNAL;
 	/* The time of a directory changes with its entries, even with temporary ones. */
 	if (entry->type == ENTRY_DIRECTORY || entry->type == ENTRY_DELETED || has_old_time)
 		entry->flags |= ENTRY_UNCHANGED;

@@ -439,6 +439,9 @@ class Step:
             reasons += [self.find_obstacle(sent, changes) for (sent, _), changes in zip(self.members, members)]
             reasons += [self.find_bad_link(changes, left) for (_, left), changes in zip(self.members, members)]
             reasons += [self.find_doubtful_deletion(sent, left) for sent, left in self.members]
+            reasons += ["all that a pattern matches is excluded" for _, left in self.members for one in set(self.patterns) - {"."}
+                        if {self.is_requested(name) for name, entry in left.items()
+                            if is_covered(name, [one]) and entry.type != "directory"} == {False}]
             # zkq has no checksum of a file that was not sent, so it cannot tell a new time from new contents.
             reasons += ["the user has touched a file that was not sent" for (sent, _), changes in zip(self.members, members)
                         for name in changes if name not in sent and self.before.get(name) != self.edited.get(name)

@@ -384,7 +384,7 @@ stages:
             client = self.new_client("source")
             command = "printf SOURCE >%s; cp source out" % client.path("source")
             done = client.zkq("run", "-q", "--file=-", text="stages: {%s}" % (stages % command))
-            self.assertIn("1 sent file: source;", done.stderr)
+            self.assertIn("1 input file: source;", done.stderr)
             self.assertLess(*(os.stat(client.path(name)).st_mtime_ns for name in ("out", "source")))
 
     def test_unchanged_input_replaces_only_its_exact_name(self):
@@ -429,3 +429,44 @@ stages:
             job = client.zkq("retry", "--reread", "--keep-results", "--wait", "last").stdout.strip()
             client.zkq("get", "--directory=got", job)
             self.assertEqual([client.read("got/" + broken), client.zkq("run", "--receive", job, "cat", broken).stdout], ["corrected"] * 2)
+
+    def test_cleanup_stage_deletes_nothing(self):
+        """The archive is only passed on."""
+        client = self.new_client("d/a")
+        client.zkq("run", "--file=-", code=125, text="""stages:
+  pack: {send: d, shell: tar cf d.tar d, return: d.tar}
+  check: {receive: pack, shell: tar tf d.tar}
+  clean: {after: check, send: d, shell: rm d/a, return: d}
+""")
+        self.assertEqual(read_files(client.directory), {"d/a": "d/a"})
+
+    def test_get_spares_the_input_of_a_failed_job(self):
+        client = self.new_client("1", "2")
+        client.zkq("submit", "-w", "--array=1-2", "--send={}", "--return={}", "--shell", "test {} = 1; echo more >>{}", code=1)
+        for options in [], ["--force"]:
+            self.assertNotIn("--force", client.zkq("get", *options, "last", code=1).stderr)
+        self.assertEqual(read_files(client.directory), {"1": "1", "2": "2"})
+
+    def test_other_edits_are_newer_than_the_result(self):
+        for command in "run", "submit":
+            for is_new in True, False:
+                client, other = self.new_client("src/a"), self.new_client("header")
+                path = client.path("src/new") if is_new else other.path("header")
+                client.zkq(command, *["-w"] * (command == "submit"), "--send=src", "--send=" + other.path("header"), "--return=out",
+                           "--shell", "echo edit >%s; touch out" % path)
+                client.zkq("get", "last")
+                self.assertLess(os.stat(client.path("out")).st_mtime_ns, os.stat(path).st_mtime_ns)
+
+    def test_path_outside_the_directory_of_a_file(self):
+        client, other = self.new_client("d/a"), self.new_client("d/a")
+        client.zkq("run", "--send=" + other.path("d"), "--return=.", "--shell", "echo more >>d/a", code=125)
+        client.write("ci/p.yaml", "send: ../d\nreturn: d\nshell: mv d/a d/b\n")
+        client.zkq("run", "ci/p.yaml")
+        self.assertEqual(read_files(client.path("d")), {"b": "d/a"})
+
+    def test_exclusion_hides_no_result(self):
+        client = self.new_client("out/a", ".git/HEAD")
+        client.zkq("run", "--send=.", "--exclude=out/*", "--return=out", "touch", "out/a", code=125)
+        client.zkq("run", "--send=.", "--exclude=out/*", "--return=out/*", "touch", "out/a")
+        client.zkq("run", "--send=.", "--exclude=build", "--return=.", "touch", "build", ".git/build")
+        self.assertEqual(read_files(client.directory), {"out/a": "", ".git/HEAD": ".git/HEAD", ".git/build": ""})

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * local_inputs.c: keeps the inputs as normalized paths below the current directory, which itself has the path "".
+ * The others have absolute paths.
  */
 #include "config.h"
 
@@ -53,7 +54,7 @@ add_tree(const char *path, const json_t *excludes)
 	free(top);
 }
 
-/* Returns the new normalized path of what a local path reaches in the current directory, or NULL. Follows links. */
+/* Follows the links in a local path. Returns the new path of the input, or NULL if it does not exist. */
 static char *
 resolve(const char *path)
 {
@@ -66,6 +67,8 @@ resolve(const char *path)
 			resolved = xstrdup("");
 		else if (path_is_within(real + 1, current + 1))
 			resolved = path_normalize(real + strlen(current));
+		else
+			resolved = xstrdup(real);
 	}
 	free(current);
 	free(real);
@@ -80,8 +83,10 @@ add_path(const char *path, const json_t *excludes)
 
 	if (name)
 		add_tree(name, excludes);
-	/* The patterns apply to the name, not to the target of a link. */
-	if (resolved && (!name || strcmp(name, resolved) != 0))
+	/* The patterns apply to the name, so write-back must not rely on them for the target of a link. */
+	if (resolved && resolved[0] == '/')
+		add_tree(resolved, excludes);
+	else if (resolved && (!name || strcmp(name, resolved) != 0))
 		add_tree(resolved, NULL);
 	free(resolved);
 	free(name);
@@ -129,7 +134,7 @@ local_inputs_add_sent(const char *directory, const char *path, const json_t *exc
 	}
 	char *local = path[0] == '/' ? xstrdup(path) : xasprintf("%s/%s", directory, path);
 
-	local_inputs_add(local);
+	add_path(local, top ? NULL : excludes);
 	free(local);
 	free(top);
 }
@@ -184,6 +189,13 @@ local_inputs_find_directory(const char *name)
 			return directory;
 	}
 	return NULL;
+}
+
+void
+local_inputs_each(void (*visit)(const char *path))
+{
+	for (void *at = json_object_iter(trees); at; at = json_object_iter_next(trees, at))
+		visit(json_object_iter_key(at));
 }
 
 json_t *

@@ -19,6 +19,8 @@ void local_inputs_add_sent(const char *directory, const char *path, const json_t
 bool local_inputs_contain(const char *path);
 /* Returns the borrowed directory from which a path of a manifest was sent, or NULL if that is the current one. */
 const char *local_inputs_find_directory(const char *name);
+/* Calls visit with the normalized path of each input, which is absolute outside the current directory. */
+void local_inputs_each(void (*visit)(const char *path));
 
 /* Returns the inputs as a new JSON value. */
 json_t *local_inputs_export(void);

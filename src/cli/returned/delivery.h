@@ -47,12 +47,13 @@ struct delivery {
 
 	/* For zkq get, and for following a definition that is not the user's own (permit.h): */
 	bool is_download, force, is_foreign;
+	bool spares_inputs; /* as in struct download */
 	/* Otherwise: */
 	struct manifest sent;
 	const json_t *excludes, *shared; /* the arrays of --exclude and --share, or NULL */
-	bool has_own_bases; /* no other job has given it files, whose changes may have been written back already */
-	bool has_received;  /* the task has received the files of others */
-	bool lacks_output;  /* not all of its output has reached the user */
+	bool has_own_bases;   /* no other job has given it files, whose changes may have been written back already */
+	bool has_predecessor; /* the task has waited for others, or received their files */
+	bool lacks_output;    /* not all of its output has reached the user */
 
 	/* Returns whether this process has created a directory or, with is_foreign, a file. */
 	bool (*has_created)(const char *path);

@@ -20,13 +20,34 @@
 
 static struct {
 	json_t *written; /* an array of paths */
+	json_t *settled; /* the set of the paths that were returned or compared */
 	struct path_list edited;
-	struct timespec latest; /* for the written files; valid if a file was edited */
+	struct timespec first_edit; /* zeros = unknown */
+	struct timespec submitted;
 } state;
+
+/* Returns false if the path is settled already. */
+static bool
+settle(const char *path)
+{
+	if (json_object_get(state.settled, path))
+		return false;
+	if (!state.settled)
+		state.settled = json_object();
+	json_object_set_new_nocheck(state.settled, path, json_true());
+	return true;
+}
+
+void
+edits_add_returned(const char *path)
+{
+	settle(path);
+}
 
 void
 edits_add_written(const char *path)
 {
+	settle(path);
 	if (!state.written)
 		state.written = json_array();
 	add_value(state.written, json_string_nocheck(path));
@@ -76,14 +97,10 @@ is_edited(const struct manifest_entry *sent, char *path, struct stat *file)
 static void
 add_edit(const char *path, struct timespec sent, struct timespec edited)
 {
-	/* Some file systems store only seconds. */
-	const struct timespec before_edit = { .tv_sec = edited.tv_sec - 1, .tv_nsec = edited.tv_nsec };
+	const bool is_first = state.first_edit.tv_sec == 0 || compare_times(edited, state.first_edit) < 0;
 
-	if (path_list_count(&state.edited) == 0)
-		state.latest = snapshot_get_start();
-	/* With a stored definition, the edit may be older than this command. */
-	if (compare_times(edited, sent) > 0 && compare_times(before_edit, state.latest) < 0)
-		state.latest = before_edit;
+	if (is_first && compare_times(edited, sent) > 0)
+		state.first_edit = edited;
 	path_list_add(&state.edited, path);
 }
 
@@ -96,19 +113,50 @@ edits_compare(const struct manifest_entry *sent)
 	char *path = directory ? xasprintf("%s/%s", directory, sent->path) : xstrdup(sent->path);
 	struct stat file;
 
-	if (is_edited(sent, path, &file))
+	if (settle(path) && is_edited(sent, path, &file))
 		add_edit(path, sent->mtime, file.st_mtim);
 	free(path);
 }
 
+/* Finds new files, and those of other directories. Editors and git keep their own state in hidden ones. */
+static bool
+check_time(void *context, int parent, const char *name, const char *path, const struct stat *file)
+{
+	if (parent != AT_FDCWD && (name[0] == '.' || !local_inputs_contain(path)))
+		return false;
+	const bool is_recent =
+	    compare_times(file->st_mtim, state.submitted) > 0 && compare_times(file->st_ctim, state.submitted) > 0;
+
+	if (S_ISREG(file->st_mode) && is_recent && !is_own_output(file) && settle(path))
+		add_edit(path, state.submitted, file->st_mtim);
+	return true;
+}
+
+static void
+search_input(const char *path)
+{
+	walk_file(AT_FDCWD, path[0] ? path : ".", path, check_time, NULL);
+}
+
+/* With a stored definition, an edit may be older than this submission. Some file systems store only seconds. */
+static struct timespec
+choose_latest_time(void)
+{
+	const struct timespec before_edit = { state.first_edit.tv_sec - 1, state.first_edit.tv_nsec };
+
+	if (state.first_edit.tv_sec != 0 && compare_times(before_edit, state.submitted) < 0)
+		return before_edit;
+	return state.submitted;
+}
+
 /* A file that the user has changed since it was written keeps its time. */
 static void
-set_back(const char *path)
+set_back(const char *path, struct timespec latest)
 {
-	const struct timespec times[] = { { .tv_nsec = UTIME_OMIT }, state.latest };
+	const struct timespec times[] = { { .tv_nsec = UTIME_OMIT }, latest };
 	struct stat file;
 
-	if (lstat(path, &file) != 0 || compare_times(file.st_mtim, state.latest) <= 0)
+	if (lstat(path, &file) != 0 || compare_times(file.st_mtim, latest) <= 0)
 		return;
 	if (!snapshot_matches(path, &file, &(struct manifest_entry){ .type = ENTRY_FILE }))
 		return;
@@ -117,18 +165,22 @@ set_back(const char *path)
 }
 
 void
-edits_finish(void)
+edits_finish(struct timespec submitted)
 {
+	state.submitted = submitted;
+	if (edits_has_written())
+		local_inputs_each(search_input);
 	const size_t count = path_list_count(&state.edited);
 
 	if (count > 0) {
 		EACH_ITEM (path, state.written)
-			set_back(json_string_value(path));
-		cli_message("warning: the result lacks your later changes to %zu sent file%s: %s; the returned files "
+			set_back(json_string_value(path), choose_latest_time());
+		cli_message("warning: the result lacks your later changes to %zu input file%s: %s; the returned files "
 			    "were given an earlier time, so that make repeats the work",
 		    count, plural((long long)count), state.edited.text);
 	}
 	path_list_clear(&state.edited);
 	json_decref(state.written);
-	state.written = NULL;
+	json_decref(state.settled);
+	memset(&state, 0, sizeof state);
 }

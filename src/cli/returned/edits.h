@@ -9,10 +9,15 @@
 
 #include "base/manifest.h"
 
-/* Records that write-back has written a file, or has set its time. */
+/* Records that a task has changed a path, which is therefore no edit of the user. */
+void edits_add_returned(const char *path);
+/* Likewise, if this command has also written the file, or has set its time. */
 void edits_add_written(const char *path);
 bool edits_has_written(void);
-/* Records whether the local file differs from an entry that was sent, and that no task has changed. */
+/* After those, records whether the local file differs from an entry that was sent. */
 void edits_compare(const struct manifest_entry *sent);
-/* If any did, names them, and makes the written files older than the edits and the command. Forgets all of them. */
-void edits_finish(void);
+/*
+ * Searches the other inputs (common/local_inputs.h) for files that are newer than the submission. If anything was
+ * edited, names it, and makes the written files older than the edits and the submission. Forgets all paths.
+ */
+void edits_finish(struct timespec submitted);

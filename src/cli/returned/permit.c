@@ -187,6 +187,7 @@ permit_save_try(const char *id, bool has_own_items)
 	json_auto_t *note = json_pack("{sb sI sI}", "items", has_own_items, "s", (json_int_t)start.tv_sec, "ns",
 	    (json_int_t)start.tv_nsec);
 
+	put_value(note, "inputs", local_inputs_export());
 	write_permit(PERMIT_TASK, key, note);
 }
 
@@ -204,6 +205,14 @@ permit_has_own_items(const char *id)
 	json_auto_t *note = read_try(id);
 
 	return get_bool(note, "items");
+}
+
+void
+permit_load_inputs(const char *id)
+{
+	json_auto_t *note = read_try(id);
+
+	local_inputs_import(json_object_get(note, "inputs"));
 }
 
 struct timespec

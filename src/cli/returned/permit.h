@@ -42,6 +42,8 @@ bool permit_is_marked(enum permit_kind kind, const json_t *key);
  */
 void permit_save_try(const char *id, bool has_own_items);
 bool permit_has_own_items(const char *id);
+/* Adds the inputs of that command to those of this one. */
+void permit_load_inputs(const char *id);
 /* Returns the local time at which that command began, or zeros unless it ran in this directory. id may be NULL. */
 struct timespec permit_get_start(const char *id);
 

@@ -124,6 +124,19 @@ is_in_named_directory(const struct delivery *delivery, const char *path)
 	return found;
 }
 
+/* Returns whether a pattern without wildcards, other than ".", is the path or a directory above it. */
+static bool
+is_within_named(const struct delivery *delivery, const char *path)
+{
+	EACH_ITEM (item, delivery->patterns) {
+		const char *pattern = json_is_string(item) ? json_string_value(item) : ".";
+
+		if (return_pattern_names(pattern, path) && !return_pattern_names(pattern, ""))
+			return true;
+	}
+	return false;
+}
+
 /* ---- local files ---- */
 
 /* A link that was sent, and that the task has replaced by a directory, is replaced here too. */
@@ -267,7 +280,7 @@ is_outdated(const struct delivery *delivery, const struct change *change, const 
 static bool
 is_received_deletion(const struct delivery *delivery, const struct versions *versions)
 {
-	return delivery->has_received && versions->returned->type == ENTRY_DELETED &&
+	return delivery->has_predecessor && versions->returned->type == ENTRY_DELETED &&
 	    versions->local->type != ENTRY_DIRECTORY && history_is_based_on(versions->returned, versions->local);
 }
 
@@ -302,7 +315,7 @@ compare(const struct delivery *delivery, struct change *change)
 	change->decision = delivery->is_download ? rule_download(&versions, may_replace(delivery, &versions))
 						 : rule_write_back(&versions);
 	if (change->decision == DECISION_KEEP && is_received_deletion(delivery, &versions))
-		change->decision = DECISION_RECEIVER;
+		change->decision = DECISION_SUCCESSOR;
 	if (!has_parent)
 		change->decision = decide_without_parent(delivery, change, parent, change->decision);
 	if (change->decision == DECISION_CONFLICT && local.type == ENTRY_LINK && versions.is_untouched &&
@@ -334,6 +347,24 @@ change_is_deletion(const struct change *change)
 	return old != ENTRY_FILE || new != ENTRY_LINK || history_has_base(change->entry);
 }
 
+/* The local file has only its name in common with one that was sent from another directory. */
+static bool
+replaces_namesake(const struct delivery *delivery, const struct change *change)
+{
+	if (delivery->is_download || change->decision != DECISION_WRITE || change->local.type == ENTRY_DELETED)
+		return false;
+	return change->entry->flags & ENTRY_EXTERNAL && !change->earlier &&
+	    !is_within_named(delivery, change->entry->path);
+}
+
+static bool
+replaces_needed_input(const struct delivery *delivery, const struct change *change)
+{
+	const bool differs = change->decision == DECISION_WRITE || change->decision == DECISION_EXISTS;
+
+	return delivery->spares_inputs && differs && history_has_base(change->entry);
+}
+
 static void
 limit_change(struct delivery *delivery, struct change *change)
 {
@@ -349,6 +380,10 @@ limit_change(struct delivery *delivery, struct change *change)
 		change->decision = is_harmless ? DECISION_KEEP : DECISION_PROTECTED;
 	} else if (change_is_deletion(change) && change->place.followed_len > 0) {
 		change->decision = DECISION_THROUGH_LINK;
+	} else if (replaces_namesake(delivery, change)) {
+		change->decision = DECISION_INPUT;
+	} else if (replaces_needed_input(delivery, change)) {
+		change->decision = DECISION_UNFINISHED;
 	}
 }
 
@@ -470,8 +505,8 @@ protect_only_copies(struct delivery *delivery)
 
 		if (!change_is_deletion(change))
 			continue;
-		if (delivery->has_received)
-			change->decision = DECISION_RECEIVER;
+		if (delivery->has_predecessor)
+			change->decision = DECISION_SUCCESSOR;
 		else if (!is_in_named_directory(delivery, entry->path))
 			change->decision = DECISION_NO_DIRECTORY;
 		else if (!is_complete || !(entry->flags & ENTRY_COMPLETE))

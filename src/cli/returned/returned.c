@@ -12,6 +12,7 @@
 #include <unistd.h>
 #include <uthash.h>
 
+#include "base/confine.h"
 #include "base/exit_codes.h"
 #include "base/manifest_merge.h"
 #include "base/return_pattern.h"
@@ -28,6 +29,7 @@
 #include "codec/task_fields.h"
 #include "core/util/alloc.h"
 
+#define DEPENDENCY_FIELDS "after after_any after_fail final needs needs_any receive receive_each receive_stages"
 #define WILDCARDS_MAX 100 /* each costs a listing in the search for remaining files */
 
 /* A member of an earlier try. */
@@ -54,6 +56,7 @@ static struct {
 	json_t *sent;     /* the subset of files that belongs to the current task or job */
 	struct path_list skipped;
 	size_t deleted;
+	struct timespec submitted; /* for returned_finish_downloads(): that of the earliest try */
 } state;
 
 static void
@@ -135,8 +138,8 @@ static bool
 is_blocking(const struct delivery *delivery, enum decision decision, bool is_done)
 {
 	if (delivery->is_download)
-		return decision == DECISION_COLLISION || decision == DECISION_CONFLICT ||
-		    (decision == DECISION_EXISTS && is_done);
+		return decision == DECISION_COLLISION || decision == DECISION_UNFINISHED ||
+		    decision == DECISION_CONFLICT || (decision == DECISION_EXISTS && is_done);
 	return decision >= DECISION_CONFLICT && decision <= DECISION_OBSTACLE;
 }
 
@@ -157,6 +160,9 @@ print_problem(const struct delivery *delivery, const struct change *change)
 		[DECISION_CONFLICT] = "was changed both here and by the task",
 		[DECISION_EXISTS] = "already exists with other contents or permissions",
 		[DECISION_ELSEWHERE] = "was sent from the directory of the YAML file, which is not the current one",
+		[DECISION_UNFINISHED] = "is an input of the job, which has not succeeded as a whole",
+		[DECISION_EXCLUDED] =
+		    "is excluded, like all else that its pattern matches; give --return the pattern of --exclude",
 		[DECISION_SENT_TARGET] =
 		    "is a symbolic link whose target was sent in its place, and the task has changed that copy; "
 		    "give the target's own path to --send and --return",
@@ -172,9 +178,9 @@ print_problem(const struct delivery *delivery, const struct change *change)
 		[DECISION_LINK_UNREQUESTED] = "would lead to a file that was not requested",
 		[DECISION_THROUGH_LINK] = "is below a symbolic link, through which nothing is deleted",
 		[DECISION_INPUT] =
-		    "differs from an input file that the task has returned unchanged; to get that version, move yours away, or give its exact name to --return",
+		    "differs from the returned copy of an input file; to get that version, move yours away, or give its exact name to --return",
 		[DECISION_NO_DIRECTORY] = "stays, because --return names no directory above it",
-		[DECISION_RECEIVER] = "stays, because a task that receives files deletes no local ones",
+		[DECISION_SUCCESSOR] = "stays, because a task that follows others deletes no local files",
 		[DECISION_INCOMPLETE] =
 		    "stays, because not all that the task has written has arrived; widen --return, or narrow --exclude",
 	};
@@ -251,10 +257,16 @@ report_blocked(const struct delivery *delivery, bool is_done)
 	const char *id = delivery->id;
 	size_t count;
 
-	if (!print_problems(delivery, true, is_done, &count))
+	const unsigned found = print_problems(delivery, true, is_done, &count);
+
+	if (!found)
 		return 0;
 	if (count > PATHS_SHOWN)
 		cli_message("%s: the same holds for %zu more files", TASK_ID(delivery->ended), count - PATHS_SHOWN);
+	if (found & 1U << DECISION_UNFINISHED)
+		return cli_fail(EXIT_NO, "Exists", id, true,
+		    "%s: nothing was written, because a retry would process these files again; choose another --directory, or complete the job with 'zkq retry --follow'",
+		    TASK_ID(delivery->ended));
 	if (delivery->is_foreign)
 		return cli_fail(EXIT_NO, "Exists", id, false,
 		    "%s: nothing was written, because a task that you have not submitted from this directory, or "
@@ -281,7 +293,7 @@ warn_about_modes(const struct delivery *delivery)
 		    change->is_done ? manifest_find(&delivery->sent, entry->path) : NULL;
 
 		if (sent && change->decision == DECISION_WRITE && change->local.type == entry->type &&
-		    sent->mode != entry->mode && change->mode != entry->mode && ++count <= PATHS_SHOWN)
+		    sent->mode != entry->mode && (entry->mode & ~change->mode) != 0 && ++count <= PATHS_SHOWN)
 			cli_message(
 			    "warning: %s has the mode %o in place of the task's %o, because a returned file never "
 			    "becomes more readable; use chmod to change it",
@@ -396,8 +408,8 @@ find_files(const json_t *task)
 	return found;
 }
 
-/* Records the tasks outside its job from which a task receives files. Returns whether there are any. */
-static bool
+/* Records the tasks outside its job from which a task receives files. */
+static void
 add_senders(const json_t *task, const char *field)
 {
 	EACH_ITEM (item, json_object_get(task, field)) {
@@ -408,17 +420,16 @@ add_senders(const json_t *task, const char *field)
 		state.has_foreign_sender |= permit_get_start(id).tv_sec == 0;
 		free(id);
 	}
-	return get_element(task, field, 0) != NULL;
 }
 
 json_t *
 returned_expect(const json_t *task, const json_t *shared)
 {
 	json_t *files = find_files(get_bool(task, "job_files") ? shared : task);
-	bool receives = json_object_get(task, "receive_stages") != NULL;
+	json_auto_t *dependencies = copy_members(json_object(), task, DEPENDENCY_FIELDS);
 
-	receives |= add_senders(task, "receive");
-	receives |= add_senders(task, "receive_each");
+	add_senders(task, "receive");
+	add_senders(task, "receive_each");
 	if (!state.own_files)
 		state.own_files = json_array();
 	add_value(state.own_files, copy_members(json_object(), task, "send_each send_each_base64"));
@@ -437,7 +448,7 @@ returned_expect(const json_t *task, const json_t *shared)
 		free(pattern);
 	}
 	put_value(expected, "files", json_incref(files));
-	put_bool(expected, "receives", receives);
+	put_bool(expected, "has_predecessor", json_object_size(dependencies) > 0);
 	return expected;
 }
 
@@ -485,6 +496,21 @@ mark_kept_entries(struct delivery *delivery)
 	}
 }
 
+/* path is or is below a .git. */
+static bool
+is_repository_excluded(const struct delivery *delivery, const char *path)
+{
+	for (size_t len = strcspn(path, "/");; len += 1 + strcspn(path + len + 1, "/")) {
+		char *top = xstrndup(path, len);
+		const bool is_repository = confine_is_protected(top, false);
+		const bool is_excluded = path_is_excluded(delivery->excludes, top);
+
+		free(top);
+		if (is_repository || !path[len])
+			return is_excluded;
+	}
+}
+
 /* An excluded path is written only if a pattern that is itself excluded, such as build/app or *.o, asks for it. */
 static bool
 is_skipped(const struct delivery *delivery, const char *path)
@@ -492,6 +518,9 @@ is_skipped(const struct delivery *delivery, const char *path)
 	bool is_requested = false;
 
 	if (!path_is_excluded(delivery->excludes, path) || manifest_find(&delivery->sent, path))
+		return false;
+	/* A repository needs all of its files, even that of a branch with the name "build". */
+	if (confine_is_protected(path, false) && !is_repository_excluded(delivery, path))
 		return false;
 	EACH_ITEM (item, delivery->patterns) {
 		char *pattern = path_normalize(json_string_value(item));
@@ -568,6 +597,23 @@ order_change(struct change *change)
 	}
 }
 
+/* The user expects something from each pattern, and would otherwise go on with the files of an earlier run. */
+static void
+check_skipped_pattern(struct delivery *delivery, const char *pattern)
+{
+	struct change *skipped = NULL;
+
+	EACH_CHANGE (change, delivery) {
+		if (change->entry->type == ENTRY_DIRECTORY || !return_pattern_covers(pattern, change->entry->path))
+			continue;
+		if (change->decision != DECISION_SKIP)
+			return;
+		skipped = change;
+	}
+	if (skipped && !return_pattern_names(pattern, ""))
+		skipped->decision = DECISION_EXCLUDED;
+}
+
 static void
 prepare_changes(struct delivery *delivery)
 {
@@ -580,6 +626,8 @@ prepare_changes(struct delivery *delivery)
 			order_change(change);
 		}
 	}
+	EACH_ITEM (pattern, delivery->patterns)
+		check_skipped_pattern(delivery, json_string_value(pattern));
 }
 
 /* A directory stands for its contents. */
@@ -593,6 +641,19 @@ record_skipped(const struct delivery *delivery)
 			continue;
 		last = change->entry->path;
 		path_list_add(&state.skipped, last);
+	}
+}
+
+static void
+record_for_edits(const struct delivery *delivery)
+{
+	EACH_CHANGE (change, delivery) {
+		const struct manifest_entry *entry = change->entry;
+
+		if (change->is_done && entry->type == ENTRY_FILE)
+			edits_add_written(entry->path);
+		else if (change->decision == DECISION_PRESENT)
+			edits_add_returned(entry->path);
 	}
 }
 
@@ -620,14 +681,14 @@ record_delivery(const struct delivery *delivery, const json_t *ended)
 
 		if (change->decision == DECISION_SKIP)
 			continue;
-		if (change->is_done && entry->type == ENTRY_FILE && !delivery->is_foreign)
-			edits_add_written(entry->path);
 		if (entry->type != ENTRY_DELETED || change->decision >= DECISION_CONFLICT)
 			add_to_set(&state.known, entry->path);
 		if (entry->history && change->decision < DECISION_CONFLICT)
 			add_version(&state.chosen, entry, source);
 	}
 	record_skipped(delivery);
+	if (!delivery->is_foreign)
+		record_for_edits(delivery);
 }
 
 static int
@@ -664,7 +725,7 @@ returned_write_back(const json_t *ended, const json_t *expected, const struct wr
 		.ended = ended,
 		.is_from_here = !is_foreign && !state.has_foreign_sender,
 		.has_own_bases = !state.receives_from_outside,
-		.has_received = get_bool(expected, "receives"),
+		.has_predecessor = get_bool(expected, "has_predecessor"),
 		.lacks_output = options->lacks_output };
 
 	set_patterns(&delivery, expected);
@@ -762,7 +823,7 @@ returned_finish(const char *queue)
 	warn_about_remaining();
 	if (edits_has_written())
 		find_edits(queue);
-	edits_finish();
+	edits_finish(snapshot_get_start());
 
 	state.deleted = 0;
 	state.receives_from_outside = false;
@@ -814,16 +875,26 @@ choose_versions(struct delivery *delivery)
 	}
 }
 
-/* Returns whether a download goes to the directory from which the task was submitted. */
+/* Returns whether a download goes to the directory from which the task was submitted, and if so, loads its inputs. */
 static bool
-is_submitted_from(const json_t *ended, const char *place)
+load_submission(const json_t *ended, const char *place)
 {
 	const char *id = get_string_or(ended, "job_id", get_string(ended, "id"));
 	char *relative = path_relative_to(".", place);
 	const bool is_current = relative && !relative[0];
 
 	free(relative);
-	return is_current && permit_get_start(id).tv_sec != 0;
+	if (!is_current)
+		return false;
+	const struct timespec submitted = permit_get_start(id);
+
+	if (submitted.tv_sec == 0)
+		return false;
+	if (state.submitted.tv_sec == 0 || compare_times(submitted, state.submitted) < 0) {
+		state.submitted = submitted;
+		permit_load_inputs(id);
+	}
+	return true;
 }
 
 int
@@ -838,13 +909,22 @@ returned_download(const json_t *ended, const struct download *options, json_t *n
 	bool is_applied = false;
 	int code = files_open_directory(options->directory, options->subdirectory, &delivery.directory_fd);
 
-	delivery.is_from_here = is_submitted_from(ended, place);
+	delivery.is_from_here = load_submission(ended, place);
+	delivery.spares_inputs = options->spares_inputs && delivery.is_from_here;
 	set_patterns(&delivery, json_object_get(ended, "return_spec"));
 	if (code == 0 && (code = load_result(ended, &delivery)) == 0) {
 		choose_versions(&delivery);
 		code = deliver(&delivery, place, is_done, names, &is_applied);
 	}
+	if (is_applied && delivery.is_from_here)
+		record_for_edits(&delivery);
 	free_delivery(&delivery);
 	free(place);
 	return code;
+}
+
+void
+returned_finish_downloads(void)
+{
+	edits_finish(state.submitted);
 }

@@ -53,8 +53,11 @@ struct download {
 	const char *directory;    /* created if it is missing */
 	const char *subdirectory; /* the one below it that receives the files, or NULL */
 	bool force;               /* replace files, unless the task has not succeeded */
+	bool spares_inputs;       /* the job has not succeeded, so its input stays as it is for a retry */
 };
 
 /* Chooses among the versions of several members. Call it for all of them, and then with NULL, before the downloads. */
 int returned_merge(const json_t *ended);
 int returned_download(const json_t *ended, const struct download *options, json_t *names);
+/* Call this after the downloads. In the directory of the submission, it keeps edits visible to make (edits.h). */
+void returned_finish_downloads(void);

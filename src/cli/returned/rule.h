@@ -19,17 +19,19 @@ enum decision {
 	DECISION_COLLISION,   /* another member has changed it, too */
 	DECISION_EXISTS,      /* it may not be replaced */
 	DECISION_ELSEWHERE,   /* the task has changed a file that was sent from another directory */
+	DECISION_UNFINISHED,  /* it is the input of a job that has not succeeded */
 	DECISION_SENT_TARGET, /* it is a symbolic link, and the task has changed the copy of its target */
 	DECISION_HARD_LINK,   /* it has another name that was sent too, whose copy the task has not changed */
 	DECISION_OBSTACLE,    /* it, or a directory of its path, has another type */
 	DECISION_PROTECTED,
 	DECISION_LINK_LEAVES,
 	DECISION_LINK_UNREQUESTED,
-	DECISION_INPUT, /* no task has changed the returned version, and no pattern is exactly its name */
+	DECISION_INPUT,    /* the returned version is an input file that no pattern names */
+	DECISION_EXCLUDED, /* like DECISION_SKIP, but nothing else matches one of the patterns */
 	/* The local file stays, although the task has deleted it, for one of these reasons: */
 	DECISION_THROUGH_LINK, /* it is below a symbolic link */
 	DECISION_NO_DIRECTORY, /* no pattern names a directory above it */
-	DECISION_RECEIVER,     /* the task has received files, so an earlier task may have left its contents out */
+	DECISION_SUCCESSOR,    /* an earlier task may have moved its contents to a file that does not arrive */
 	DECISION_INCOMPLETE,   /* something that the task has written has not arrived */
 };
 

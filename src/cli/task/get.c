@@ -189,6 +189,7 @@ merge_selected(const json_t *task)
 {
 	static int code;
 
+	download.spares_inputs |= !has_any(task, "state", "done skipped");
 	if (code == EXIT_OK && state.selected > 1 && has_wanted_files(task))
 		code = returned_merge(task);
 	return code;
@@ -276,6 +277,7 @@ cmd_get(int argc, char **argv)
 		state.is_stage = strchr(id, '/') != NULL;
 		state.is_whole = !brackets && !state.is_stage;
 		code = get_selected(request);
+		returned_finish_downloads();
 	}
 	return code == EXIT_OK && state.many ? report_members(argv[0]) : code;
 }
