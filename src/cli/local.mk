@@ -19,6 +19,7 @@ libcli_a_SOURCES = \
 	%D%/common/cli.c %D%/common/cli.h \
 	%D%/common/complete.c %D%/common/complete.h \
 	%D%/common/configuration.c %D%/common/configuration.h \
+	%D%/common/fatal.c %D%/common/fatal.h \
 	%D%/common/ids.c %D%/common/ids.h \
 	%D%/common/line_reader.c %D%/common/line_reader.h \
 	%D%/common/local_files.c %D%/common/local_files.h \
@@ -65,6 +66,7 @@ libcli_a_SOURCES = \
 	%D%/returned/rule.c %D%/returned/rule.h \
 	%D%/returned/snapshot.c %D%/returned/snapshot.h \
 	%D%/submit/assembly.c %D%/submit/assembly.h \
+	%D%/submit/command_line.c %D%/submit/command_line.h \
 	%D%/submit/definition.c %D%/submit/definition.h \
 	%D%/submit/files.c %D%/submit/files.h \
 	%D%/submit/follow.c %D%/submit/follow.h \

@@ -22,7 +22,7 @@
 #include "cli/common/cli.h"
 #include "cli/common/complete.h"
 #include "cli/common/configuration.h"
-#include "cli/common/output_stream.h"
+#include "cli/common/fatal.h"
 #include "core/util/alloc.h"
 
 /* The commands, in the order of --help-all. */
@@ -474,10 +474,7 @@ run_command(const struct command *command, int argc, char **argv)
 		if (!commands[i]->local)
 			connecting[count++] = commands[i]->name;
 	print_set_commands(connecting);
-	const int code = cli_run(command, argc, argv);
-
-	cli_close();
-	return code;
+	return cli_run(command, argc, argv);
 }
 
 /* argv[0] is the option --complete. Completes the name of a command, or passes the option on to the command. */
@@ -621,11 +618,8 @@ main(int argc, char **argv)
 	output_open();
 	if (!setlocale(LC_CTYPE, "C.UTF-8"))
 		setlocale(LC_CTYPE, "");
-	const char *program = argc > 0 ? argv[0] : "zkq";
-	const char *slash = strrchr(program, '/');
-	const char *name = slash ? slash + 1 : program;
-	int code = strcmp(name, "zkq-submit") == 0 ? run_submit_link(argc, argv) : dispatch_command(argc - 1, argv + 1);
-	if (output_stream_lost_stderr())
-		code = cli_error_exit_code(EXIT_IO);
-	return output_close("zkq", code, cli_error_exit_code(EXIT_IO));
+
+	if (argc > 0 && strcmp(basename(argv[0]), "zkq-submit") == 0)
+		return cli_finish(run_submit_link(argc, argv));
+	return cli_finish(dispatch_command(argc - 1, argv + 1));
 }

@@ -398,13 +398,17 @@ report_configuration_error(const char *message)
 }
 
 int
-cli_usage(const char *format, ...)
+cli_vusage(const char *option, const char *format, va_list list)
 {
-	va_list list;
-
-	va_start(list, format);
 	char *text = xvasprintf(format, list);
-	va_end(list);
+
+	if (option) {
+		char *problem = text;
+
+		text = xasprintf(location ? "%s: %s" : "option '--%s': %s", option, problem);
+		free(problem);
+	}
+
 	if (location)
 		cli_fail(EXIT_DATA, "Invalid", NULL, true, "%s", text);
 	else
@@ -414,15 +418,13 @@ cli_usage(const char *format, ...)
 }
 
 int
-cli_option_error(const char *name, const char *format, ...)
+cli_usage(const char *format, ...)
 {
 	va_list list;
 
 	va_start(list, format);
-	char *problem = xvasprintf(format, list);
+	const int code = cli_vusage(NULL, format, list);
 	va_end(list);
-	const int code = cli_usage(location ? "%s: %s" : "option '--%s': %s", name, problem);
-	free(problem);
 	return code;
 }
 

@@ -104,8 +104,8 @@ void cli_message_once(const char *format, ...) __attribute__((format(printf, 1, 
 bool cli_confirm(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Prints a usage error that refers to --help, and returns the exit code. */
 int cli_usage(const char *format, ...) __attribute__((format(printf, 1, 2)));
-/* Like cli_usage(), for the argument of the option with this long name. */
-int cli_option_error(const char *name, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Like cli_usage(), for the argument of the option with this long name, unless that is NULL. */
+int cli_vusage(const char *option, const char *format, va_list list) __attribute__((format(printf, 2, 0)));
 /*
  * Prints an error message, and with --json also an error object whose member "code" is word, such as "NotFound". id is
  * the task concerned, or NULL. retry_safe reports whether the command can safely be run again. code is the exit code;

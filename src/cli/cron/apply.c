@@ -45,84 +45,60 @@ static const struct option_row options[] = {
 
 /* ---- planning ---- */
 
-static int
-load_pipeline(const char *path, struct layer **pipeline)
-{
-	json_t *root;
-	int code = document_load(path, &root);
-
-	if (code)
-		return code;
-	code = mapping_read_pipeline(root, path, cron_options, pipeline);
-	if (code)
-		return code;
-
-	if (get_string(root, "queue") && !has_string(root, "queue", cron_queue))
-		return layer_fail(*pipeline, "queue", "must be the queue of the schedule that runs this file");
-	return 0;
-}
-
 /* Reads the top level of the pipeline that the field "file" of a schedule names, and removes that field. */
-static int
-read_pipeline(struct layer *schedule, struct layer **pipeline)
+static struct layer *
+read_pipeline(struct layer *schedule)
 {
 	const char *file = layer_text(schedule, "file");
+
+	layer_check_path(schedule, "file", file);
+	if (layer_values(schedule, "stages"))
+		layer_fatal(schedule, "stages", "cannot be combined with 'file'");
+
 	char *path = layer_path(schedule, file);
-	int code = layer_check_path(schedule, "file", file);
+	json_t *root = document_load(path);
+	struct layer *pipeline = mapping_read_pipeline(root, path, cron_options);
 
-	if (code == 0 && layer_values(schedule, "stages"))
-		code = layer_fail(schedule, "stages", "cannot be combined with 'file'");
-	if (code == 0)
-		code = load_pipeline(path, pipeline);
-
+	if (get_string(root, "queue") && !has_string(root, "queue", cron_queue))
+		layer_fatal(pipeline, "queue", "must be the queue of the schedule that runs this file");
 	json_object_del(schedule->local, "file");
 	free(path);
-	return code;
+	return pipeline;
 }
 
-static int
+static void
 add_pause(const struct layer *schedule, json_t *request)
 {
 	const char *reason = layer_text(schedule, "pause-reason");
 
 	if (reason && strlen(reason) > REASON_MAX)
-		return layer_fail(schedule, "pause-reason", "must have at most %d bytes", REASON_MAX);
+		layer_fatal(schedule, "pause-reason", "must have at most %d bytes", REASON_MAX);
 	if (layer_text(schedule, "paused")) {
 		put_bool(request, "paused", true);
 		put_string(request, "reason", reason);
 	}
-	return 0;
 }
 
-static int
+static void
 make_request(struct layer *top, const char *name, struct definition *definition, json_t *request)
 {
 	static const struct mapping_kind kind = { cron_options, "file stages paused pause-reason", NULL };
 	json_t *schedules = json_array_get(layer_values(top, "schedules"), 0);
-	struct layer *own = NULL;
+	struct layer *own =
+	    mapping_read(json_object_get(schedules, name), document_locate(schedules, name), top, &kind);
 	struct layer *pipeline = NULL;
-	int code = mapping_read(json_object_get(schedules, name), document_locate(schedules, name), top, &kind, &own);
 
-	if (code == 0 && layer_text(own, "file"))
-		code = read_pipeline(own, &pipeline);
-	if (code == 0)
-		code = task_options_read_files(own);
-	if (code == 0)
-		code = add_pause(own, request);
-	if (code)
-		return code;
+	if (layer_text(own, "file"))
+		pipeline = read_pipeline(own);
+	task_options_read_files(own);
+	add_pause(own, request);
 
 	const struct stack stack = stack_push(STACK(top, pipeline), own);
 	if (!stack_find(&stack, LAYER_TIMES))
-		return layer_fail(own, "at", "missing; write the times to run, such as 'at: 02:30'");
-	code = cron_add_options(&stack, request);
-	if (code)
-		return code;
-	code = definition_from_stack(definition, &stack, 1);
-	if (code)
-		return code;
+		layer_fatal(own, "at", "missing; write the times to run, such as 'at: 02:30'");
+	cli_exit_on_error(cron_add_options(&stack, request));
+	definition_from_stack(definition, &stack, 1);
 	cron_add_definition(definition, request);
-	return 0;
 }
 
 /* Validates a request for schedule.set, and sets *record to a new reference to what it would store. */
@@ -156,9 +132,9 @@ plan_schedule(struct layer *top, const char *name, const json_t *existing, json_
 	json_decref(files_take_checksums()); /* discards the checksums of the previous schedule */
 
 	struct definition definition = { .is_schedule = true };
-	int code = make_request(top, name, &definition, request);
-	if (code == 0)
-		code = check_request(&definition, request, &wanted);
+	make_request(top, name, &definition, request);
+
+	int code = check_request(&definition, request, &wanted);
 	definition_free(&definition);
 	if (code)
 		return code;
@@ -180,37 +156,30 @@ plan_schedule(struct layer *top, const char *name, const json_t *existing, json_
 	return code;
 }
 
-static int
-read_top_level(const char *path, bool dry_run, struct layer **top)
+static struct layer *
+read_top_level(const char *path, bool dry_run)
 {
 	static const struct mapping_kind kind = { cron_options, "queue schedules", NULL };
-	json_t *root;
-	int code = document_load(path, &root);
+	json_t *root = document_load(path);
 
-	if (code)
-		return code;
 	mapping_permit_directory(path);
 	local_confine();
 	if (!json_is_object(json_object_get(root, "schedules")))
-		return document_fail(document_locate(root, json_object_get(root, "schedules") ? "schedules" : ""), NULL,
+		document_fatal(document_locate(root, json_object_get(root, "schedules") ? "schedules" : ""), NULL,
 		    "expected 'schedules:', and below it each name with its fields; see zkq-yaml(5)");
 
 	const char *queue = get_string(root, "queue");
 	if (queue && options_given("queue") && strcmp(queue, cron_queue) != 0)
-		return document_fail(document_locate(root, "queue"), "queue",
-		    "differs from --queue; leave out one of them");
+		document_fatal(document_locate(root, "queue"), "queue", "differs from --queue; leave out one of them");
 
 	/* The default queue depends on the environment, and may hold the schedules of another file. */
 	if (prune && !queue && !options_given("queue"))
-		return document_fail(document_locate(root, ""), "queue",
-		    "missing; --prune requires this field or --queue");
+		document_fatal(document_locate(root, ""), "queue", "missing; --prune requires this field or --queue");
 	if (queue)
 		cron_queue = queue;
-	code = cron_select_queue();
-	if (code)
-		return code;
+	cli_exit_on_error(cron_select_queue());
 	files_set_queue(cron_queue, dry_run);
-	return mapping_read_top(root, path, "schedules", &kind, top);
+	return mapping_read_top(root, path, "schedules", &kind);
 }
 
 /* Returns the name of the schedule that the one of a step follows once the plan is applied, or "". */
@@ -266,15 +235,12 @@ order_steps(const struct layer *top, const json_t *existing, json_t *plan)
 int
 apply_plan(const char *path, bool dry_run, json_t *plan)
 {
-	struct layer *top = NULL;
+	struct layer *top = read_top_level(path, dry_run);
 	json_auto_t *existing = json_object();
 	const char *name;
 	json_t *value;
-	int code = read_top_level(path, dry_run, &top);
+	int code = cron_list_existing(existing);
 
-	if (code)
-		return code;
-	code = cron_list_existing(existing);
 	if (code)
 		return code;
 

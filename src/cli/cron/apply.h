@@ -9,6 +9,6 @@
 /*
  * Appends {"name", "change", "differences", "request"} to plan for each schedule of a file, and {"name", "change":
  * "removed"} for each other one in its queue, which becomes cron_queue. Changes no schedule, and uploads large files
- * unless dry_run is set. Returns 0, or the exit code after printing an error.
+ * unless dry_run is set. Returns 0, or the exit code after printing an error. Some errors are fatal (fatal.h).
  */
 int apply_plan(const char *path, bool dry_run, json_t *plan);

@@ -362,17 +362,16 @@ read_options(void)
 			    per_line[i]);
 
 	struct definition definition = { .dry_run = true };
-	int code = definition_build(&definition, command);
 	json_t *reply;
+	int code = 0;
 
+	definition_build(&definition, command);
 	queue = task_options_queue();
 	common_task = json_incref(definition.merged);
-	if (code == 0) {
-		json_t *request = json_pack("{s[O] sb}", "tasks", common_task, "dry_run", true);
 
-		if (cli_try("task.submit", request, NULL, NULL, &reply) != ZKQ_OK)
-			code = definition_report(&definition, reply);
-	}
+	json_t *request = json_pack("{s[O] sb}", "tasks", common_task, "dry_run", true);
+	if (cli_try("task.submit", request, NULL, NULL, &reply) != ZKQ_OK)
+		code = definition_report(&definition, reply);
 
 	definition_free(&definition);
 	return code;

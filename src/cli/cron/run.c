@@ -86,7 +86,7 @@ parse_date(const char *text, const json_t *schedule, struct run_time *time)
 	const char *why = run_time_parse(text, get_string_or(schedule, "zone", "UTC"), time);
 
 	if (why)
-		return cli_option_error("date", "'%s': %s", text, why);
+		return cli_usage("option '--date': '%s': %s", text, why);
 	return 0;
 }
 
@@ -120,22 +120,17 @@ add_date(json_t *request, const json_t *schedule)
 	return 0;
 }
 
-static int
+static void
 add_env(json_t *request)
 {
 	struct layer *layer = layer_new(NULL);
 	int count;
 	const struct option_use *variables = options_uses(&count); /* --env is the only option without .into */
 
-	for (int i = 0; i < count; i++) {
-		const int code = task_options_set(layer, task_options_find_field("env"), variables[i].argument);
-
-		if (code)
-			return code;
-	}
+	for (int i = 0; i < count; i++)
+		task_options_set(layer, task_options_find_field("env"), variables[i].argument);
 
 	copy_members(request, layer->fields, "env");
-	return 0;
 }
 
 static int
@@ -411,10 +406,9 @@ static int
 make_request(const char *name, char **arguments, json_t *request, json_t **schedule)
 {
 	put_bool(request, "dry_run", dry_run);
+	add_env(request);
 
-	int code = add_env(request);
-	if (code == 0)
-		code = add_arguments(request, arguments);
+	int code = add_arguments(request, arguments);
 	if (code)
 		return code;
 

@@ -14,7 +14,6 @@
 #include "config.h"
 
 #include <assert.h>
-#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -33,13 +32,13 @@
 static bool dry_run, replace;
 
 struct change {
-	struct definition definition; /* the first member, so that on_queue() can reach the others */
+	struct definition definition;
 	const char *name;
 	bool has_command; /* the command line has a command, script or pipeline */
 	bool has_input;   /* it has a command, or changes the members or the files, so all files are read */
 	json_t *request;  /* for schedule.set */
 
-	/* Set by on_queue(): */
+	/* Set by load_schedule(): */
 	json_t *existing;      /* the item of schedule.list, or NULL */
 	const json_t *record;  /* the record in that item; NULL if there is none, or it is replaced as a whole */
 	json_t *stored_fields; /* owns definition.stored.fields; the library keeps the other options */
@@ -203,7 +202,7 @@ get_origin(const struct change *change)
 }
 
 /* Prepares a change of options alone. They need only the directory, which decides what a relative output file means. */
-static int
+static void
 load_directory(struct change *change)
 {
 	const json_t *job = json_object_get(change->record, "job");
@@ -211,11 +210,11 @@ load_directory(struct change *change)
 	assert(!change->has_input);
 	change->stored_fields = origin_copy_directory(change->record);
 	change->definition.stored.fields = change->stored_fields;
-	return job_options_check_mutex(json_object_get(job, "lineage"));
+	job_options_check_mutex(json_object_get(job, "lineage"));
 }
 
-/* Prepares a change of the input, for which definition_build() replays the stored options. */
-static int
+/* Prepares a change of the input, for which definition_finish() replays the stored options. */
+static void
 load_origin(struct change *change)
 {
 	struct origin *stored = &change->definition.stored;
@@ -224,19 +223,17 @@ load_origin(struct change *change)
 	assert(change->has_input);
 	*stored = get_origin(change);
 	if (!stored->local)
-		return cli_usage(
-		    "%s was not set from a command line, so its other files and settings would be lost; "
-		    "change its file and use 'zkq cron apply', or give the whole definition with --replace",
+		cli_fatal_usage("%s was not set from a command line, so its other files and settings would be lost; "
+				"change its file and use 'zkq cron apply', or give the whole definition with --replace",
 		    change->name);
 
 	/* These options decide what a relative output file means, and which variables of --env-file apply. */
 	change->stored_fields = copy_members(json_object(), earlier, "cwd env");
 	stored->fields = change->stored_fields;
-	return 0;
 }
 
 /* Reads the existing schedule, and passes on to the definition what the change keeps of it. */
-static int
+static void
 load_schedule(struct change *change)
 {
 	if (change->has_command || options_given("queue"))
@@ -244,44 +241,41 @@ load_schedule(struct change *change)
 	else
 		cron_queue = NULL; /* whichever queue has a schedule of this name */
 
-	const int code = cron_find(change->name, &change->existing);
-	if (code)
-		return code;
+	cli_exit_on_error(cron_find(change->name, &change->existing));
 
 	const json_t *existing = change->existing;
 	const bool is_usable = existing && !get_bool(existing, "removed") && !get_string(existing, "invalid_reason");
 	if (replace || !is_usable)
-		return 0;
+		return;
 
 	change->record = json_object_get(existing, "schedule");
 	change->definition.queue = get_string(existing, "queue");
 	if (change->has_input)
-		return load_origin(change);
-	return load_directory(change);
+		load_origin(change);
+	else
+		load_directory(change);
 }
 
 /* ---- the request ---- */
 
 /*
- * definition_build() calls this once it knows the queue. The schedule cannot be looked up earlier, because a pipeline
- * file can choose the queue. The times come first, so that mistakes in them are reported without connecting.
+ * The schedule cannot be looked up before the command line is read, because a pipeline file can choose the queue. The
+ * times come first, so that mistakes in them are reported without connecting.
  */
-static int
-on_queue(struct definition *definition, struct layer *layer)
+static void
+build_definition(struct change *change, char **command)
 {
-	static_assert(offsetof(struct change, definition) == 0, "the cast requires this");
-	struct change *change = (struct change *)definition;
-	const int code = cron_add_options(STACK(layer), change->request);
-
-	if (code)
-		return code;
+	definition_begin(&change->definition, command);
+	cli_exit_on_error(cron_add_options(STACK(change->definition.given), change->request));
 
 	const bool has_options = task_options_used() || job_options_used() || json_object_size(change->request) > 0;
 	if (!change->has_command && !has_options)
-		return cli_usage(
+		cli_fatal_usage(
 		    "--at and a command are missing, as in zkq cron set %s --at '30 2 * * *' -- ./backup.sh",
 		    change->name);
-	return load_schedule(change);
+
+	load_schedule(change);
+	definition_finish(&change->definition);
 }
 
 /* Returns whether the command line has the command and all paths of the schedule. */
@@ -306,22 +300,20 @@ add_origin(const struct change *change)
 	json_object_set(change->request, "local", local);
 }
 
-static int
+static void
 make_request(struct change *change, char **command)
 {
 	struct definition *definition = &change->definition;
 	json_t *request = change->request;
 
 	task_options_warn_unsent_input(false);
-	const int code = definition_build(definition, command);
-	if (code)
-		return code;
+	build_definition(change, command);
 
 	const bool keeps_job = !change->has_command && json_object_get(change->record, "job");
 	if (!change->record && change->has_command && !get_string(request, "times"))
-		return cli_usage("--at is missing; give the times to run, such as --at='30 2 * * *' or --at=@daily");
+		cli_fatal_usage("--at is missing; give the times to run, such as --at='30 2 * * *' or --at=@daily");
 	if (job_options_used() && !definition->job && !keeps_job)
-		return cli_usage("--%s requires a job: add --array, --each, --commands or --file", job_options_used());
+		cli_fatal_usage("--%s requires a job: add --array, --each, --commands or --file", job_options_used());
 
 	if (change->has_command || definition->stored.local) {
 		cron_add_definition(definition, request);
@@ -334,7 +326,6 @@ make_request(struct change *change, char **command)
 	json_object_update_new(request, cron_request(change->name));
 	put_bool(request, "dry_run", dry_run);
 	put_bool(request, "check_workers", true);
-	return 0;
 }
 
 /* ---- the command ---- */
@@ -421,20 +412,17 @@ cmd_cron_set(int argc, char **argv)
 		return cli_usage("--replace requires the whole definition, with the times and the command");
 
 	struct change change = {
-		.definition = { .dry_run = dry_run,
-		    .partial = !has_command,
-		    .is_schedule = true,
-		    .on_queue = on_queue },
+		.definition = { .dry_run = dry_run, .partial = !has_command, .is_schedule = true },
 		.name = name,
 		.has_command = has_command,
 		.has_input = has_command || local_option_find_given(READS_INPUT),
 		.request = json_object(),
 	};
-	int code = make_request(&change, command);
-	if (code == EXIT_OK) {
-		script_note_in_place();
-		code = store_schedule(&change);
-	}
+
+	make_request(&change, command);
+	script_note_in_place();
+
+	const int code = store_schedule(&change);
 
 	definition_free(&change.definition);
 	json_decref(change.existing);

@@ -1,19 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * definition.c: collects the layers of a task or job in the order of LAYERS in zkq-task(5).
+ *
+ * From the weakest to the strongest, the stack of a task has the top levels of YAML files, its "own" layer with the
+ * command and the packed files, and the options. The directives of its script are inserted below the own layer. The
+ * options stay apart from the rest, because a retry or a change of a schedule corrects only them.
  */
 #include "config.h"
 
 #include "cli/submit/definition.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/conf.h"
 #include "base/words.h"
 #include "cli/common/local_files.h"
-#include "cli/returned/permit.h"
 #include "cli/submit/assembly.h"
+#include "cli/submit/command_line.h"
 #include "cli/submit/files.h"
 #include "cli/submit/job_options.h"
 #include "cli/submit/origin.h"
@@ -28,97 +33,107 @@
 /* ---- a task, an array, or lines ---- */
 
 /* Adds the local scripts that the lines of a file run to the list of the assembly. */
-static int
+static void
 load_line_scripts(const struct definition *definition, struct assembly *assembly, json_t *tasks)
 {
 	json_auto_t *defaults = stack_merge(&assembly->stack, 0);
 	const bool had_files = assembly->script || stack_find(&assembly->stack, "send share");
 	struct script **scripts = assembly->script ? &assembly->script->next : &assembly->script;
-	int code = 0;
 
 	if (definition->input.kind == INPUT_TASKS || definition->stored.local)
 		local_confine();
-	EACH_ITEM (task, tasks)
-		if (code == 0 && (code = task_resolve_line_output(task, defaults)) == 0)
-			code = script_load_line(task, get_string(defaults, "cwd"), scripts);
+	EACH_ITEM (task, tasks) {
+		cli_exit_on_error(task_resolve_line_output(task, defaults));
+		cli_exit_on_error(script_load_line(task, get_string(defaults, "cwd"), scripts));
+	}
+	if (had_files || !*scripts)
+		return;
+
 	/* Files would change the working directory of the other lines to a scratch directory. */
-	EACH_ITEM (task, had_files || !*scripts ? NULL : tasks)
+	EACH_ITEM (task, tasks)
 		if (!get_bool(task, "script") && !files_are_sent(task))
 			put_value(task, "files_base64", json_null());
-	return code;
 }
 
-static int
+static void
 add_files(const struct assembly *assembly, const json_t *member)
 {
-	int code = 0;
-	json_auto_t *files = json_object(), *sent = assembly_list_sent(assembly, &code);
+	json_auto_t *files = json_object();
+	json_auto_t *sent = assembly_list_sent(assembly);
 
-	if (code || (code = files_send(files, assembly->script, sent, member)))
-		return code;
+	cli_exit_on_error(files_send(files, assembly->script, sent, member));
 	assembly_warn_if_unsent(assembly, files, json_object_get(member, "items"));
 	assembly_add_files(assembly->own, files);
-	return 0;
 }
 
 /* tasks has the lines of --file, if there are any, and receives the other members of a job. */
-static int
+static void
 assemble(struct definition *definition, struct assembly *assembly, size_t weak_count, json_t *tasks)
 {
-	int code = assembly_load_script(assembly, weak_count);
-	const bool has_lines = stack_find(&assembly->stack, "file") || stack_text(&assembly->stack, "commands");
+	const struct stack *stack = &assembly->stack;
 
+	assembly_load_script(assembly, weak_count);
 	if (assembly->script)
 		definition->script = xstrdup(assembly->script->path);
-	if (code == 0)
-		code = job_options_check(&assembly->stack, definition->partial || definition->job);
-	if (code == 0)
-		code = assembly_complete(assembly, !definition->partial && !has_lines);
-	if (code == 0)
-		code = job_options_add_members(&assembly->stack, definition->stored.items, &definition->input,
-		    assembly->own->fields, tasks);
-	if (code == 0 && has_lines)
-		code = load_line_scripts(definition, assembly, tasks);
-	/* A job with an empty list has no items for its paths, and is not submitted. */
-	const bool is_empty = stack_text(&assembly->stack, "each") && json_array_size(tasks) == 0;
 
-	if (code == 0 && !is_empty)
-		code = add_files(assembly, has_lines ? NULL : json_array_get(tasks, 0));
-	return code ? code : assembly_add_json(stack_find(&assembly->stack, "json"), assembly->own->fields);
+	const bool has_lines = stack_find(stack, "file") || stack_text(stack, "commands");
+
+	job_options_check(stack, definition->partial || definition->job);
+	assembly_complete(assembly, !definition->partial && !has_lines);
+	job_options_add_members(stack, definition->stored.items, &definition->input, assembly->own->fields, tasks);
+	if (has_lines)
+		load_line_scripts(definition, assembly, tasks);
+
+	/* A job with an empty list has no items for its paths, and is not submitted. */
+	const bool is_empty = stack_text(stack, "each") && json_array_size(tasks) == 0;
+
+	if (!is_empty)
+		add_files(assembly, has_lines ? NULL : json_array_get(tasks, 0));
+	assembly_add_json(stack_find(stack, "json"), assembly->own->fields);
 }
 
 /* Makes the definition unless it has stages. own is a layer of the stack, just below the options. */
-static int
+static void
 make_task(struct definition *definition, struct layer *own, size_t weak_count)
 {
 	struct assembly assembly = { .stack = definition->stack, .own = own };
-	json_auto_t *tasks = definition->job ? json_incref(json_object_get(definition->job, "tasks")) : json_array();
-	const int code = assemble(definition, &assembly, weak_count, tasks);
+	json_auto_t *tasks = NULL;
+
+	if (definition->job)
+		tasks = json_incref(json_object_get(definition->job, "tasks"));
+	else
+		tasks = json_array();
+	assemble(definition, &assembly, weak_count, tasks);
+	definition->stack = assembly.stack; /* with the directives */
+
 	const bool has_members = stack_find(&assembly.stack, "file " LAYER_MEMBERS);
 
-	definition->stack = assembly.stack; /* with the directives */
+	/* A YAML file without stages is a job with one member. */
 	if (definition->job && !has_members)
 		add_value(tasks, json_object());
 	if (!definition->job && has_members)
 		definition->job = json_pack("{sO}", "tasks", tasks);
 	assembly_free(&assembly);
-	return code;
 }
 
 /* Does nothing if a layer gives the input. */
-static int
+static void
 pass_stdin(struct definition *definition, struct layer *own)
 {
 	EACH_LAYER (layer, &definition->stack)
 		if (json_object_get(layer->locations, "stdin") || json_object_get(layer->locations, "stdin-text"))
-			return 0;
-	json_auto_t *input = json_object(), *merged = stack_merge(&definition->stack, 0);
-	const int code = task_options_pass_stdin(input);
+			return;
 
+	json_auto_t *input = json_object();
+	json_auto_t *merged = stack_merge(&definition->stack, 0);
+
+	task_options_pass_stdin(input);
 	definition->has_piped_stdin = json_object_size(input) > 0;
 	assembly_add_files(own, input);
+
+	/* If the command is a shell, its input is a script. */
 	json_object_update(merged, input);
-	return code ? code : script_check_command(merged, get_string(merged, "cwd"), &definition->stack);
+	cli_exit_on_error(script_check_command(merged, get_string(merged, "cwd"), &definition->stack));
 }
 
 /*
@@ -129,182 +144,75 @@ static json_t *
 merge_below_options(struct definition *definition, json_t *weaker)
 {
 	json_auto_t *options = definition->options;
-	json_t *removals = add_value(weaker, copy_members(json_object(), options, "origin")), *value;
+	json_auto_t *removals = copy_members(json_object(), options, LAYER_FILE_KEY);
+	bool has_removals = false;
 	const char *key;
+	json_t *value;
 
 	definition->options = json_copy(options);
-	json_object_foreach (options, key, value)
+	json_object_foreach (options, key, value) {
 		if (json_is_null(value)) {
 			json_object_set(removals, key, value);
 			json_object_del(definition->options, key);
+			has_removals = true;
 		}
-	if (json_object_size(definition->options) == json_object_size(options))
-		json_array_remove(weaker, json_array_size(weaker) - 1);
+	}
+
+	if (has_removals)
+		json_array_append(weaker, removals);
 	return zkq_merge(weaker, ZKQ_MERGE_PARTIAL);
 }
 
-int
-definition_from_stack(struct definition *definition, const struct stack *stack, size_t weak_count)
+static void
+merge_layers(struct definition *definition)
 {
-	const size_t last = stack_count(stack) - 1;
-	const struct layer *options = stack->layers[last];
-	const char *location = layer_location(options, "");
-	struct layer *own = layer_new(NULL);
-	int code;
-
-	definition->options = json_incref(options->fields);
-	definition->stack = *stack;
-	stack_insert(&definition->stack, last, own);
-	const char *previous = cli_set_location(location ? location : layer_location(stack->layers[0], ""));
-	if (stack_find(stack, "stages")) {
-		json_decref(definition->job);
-		code = pipeline_make(&definition->stack, own, definition->job = json_object(), &definition->stages,
-		    &definition->stage_count);
-	} else {
-		code = make_task(definition, own, weak_count);
-	}
-	cli_set_location(previous);
-	if (code == 0 && definition->pass_stdin)
-		code = pass_stdin(definition, own);
 	json_auto_t *weaker = stack_list_fields(&definition->stack);
-	json_array_remove(weaker, json_array_size(weaker) - 1);
+
+	json_array_remove(weaker, json_array_size(weaker) - 1); /* the options */
 	if (definition->job)
 		json_object_set(definition->job, "defaults", weaker);
 	else
 		definition->task = merge_below_options(definition, weaker);
 	definition->merged = stack_merge(&definition->stack, definition->partial ? ZKQ_MERGE_PARTIAL : 0);
+}
+
+void
+definition_from_stack(struct definition *definition, const struct stack *stack, size_t weak_count)
+{
+	assert(weak_count < stack_count(stack) && !definition->merged);
+
+	const size_t last = stack_count(stack) - 1;
+	const struct layer *options = stack->layers[last];
+	struct layer *own = layer_new(NULL);
+
+	definition->options = json_incref(options->fields);
+	definition->stack = *stack;
+	stack_insert(&definition->stack, last, own);
+
+	/* Errors name the schedule, or else the file. */
+	const char *location = layer_location(options, "");
+	if (!location)
+		location = layer_location(stack->layers[0], "");
+
+	const char *previous = cli_set_location(location);
+	if (stack_find(stack, "stages")) {
+		json_decref(definition->job);
+		definition->job = pipeline_make(&definition->stack, own, &definition->stages, &definition->stage_count);
+	} else {
+		make_task(definition, own, weak_count);
+	}
+	cli_set_location(previous);
+
+	if (definition->pass_stdin)
+		pass_stdin(definition, own);
+	merge_layers(definition);
 	files_warn_of_hooks(definition->merged);
-	return code;
 }
 
 /* ---- the command line ---- */
 
-/* A retry can build many definitions, but a pipe can be read only once. */
-static struct {
-	struct layer *given;
-	struct layer *contents; /* the fields from its --env-file and --stdin */
-} command_line;
-
-/* Returns whether the operands begin with a pipeline file instead of a command. */
-static bool
-names_pipeline(char **operands)
-{
-	return operands[0] && job_input_has_yaml_name(operands[0]) && !options_given("script") &&
-	    !script_has_interpreter(operands[0]);
-}
-
-/*
- * Warns if an argument of the command seems to be meant for zkq. Options that many other programs also have, such as
- * --name, --gpus and --timeout, are not reported.
- */
-static void
-warn_about_late_option(char **operands)
-{
-	static const char distinctive[] = "--notify --retries --retry-on --time-limit --where --not-on --queue "
-					  "--on-fail --on-done --on-end --on-lost --start-at --start-by --start-within "
-					  "--catch-up --kill-grace --warn-signal --mutex --idempotency-key "
-					  "--at-most-once --non-exclusive --all-workers";
-
-	for (char **word = operands; *word; word++)
-		if (has_word("::: :::: :::+ ::::+", *word))
-			cli_message_once(
-			    "warning: %s is passed to the command, unlike in GNU parallel; --each reads the "
-			    "items from a file or a pipe",
-			    *word);
-	if (settings.quiet || !operands[0] || cli_has_separator(operands))
-		return;
-	bool found = false;
-	for (char **word = operands + 1; *word && !found; word++) {
-		char *name = xasprintf("%.*s", (int)strcspn(*word, "= "), *word);
-
-		found = name[0] == '-' && (*word)[strlen(name)] != ' ' && has_word(distinctive, name);
-		if (found)
-			cli_message("warning: %s is passed to the command, because zkq's options go before the "
-				    "command; if that is intended, write -- before the command to silence this warning",
-			    name);
-		free(name);
-	}
-}
-
-/* Returns whether the program reaches the task in a sent directory, as a link to one that is installed. */
-static bool
-is_sent_link(const struct layer *layer, const char *program)
-{
-	if (!strchr(program, '/') || !path_is_below(program) || get_string(layer->fields, "cwd") ||
-	    !script_is_link_to_installed(program))
-		return false;
-	char *name = path_in_manifest(program);
-	bool is_sent = false;
-
-	EACH_ITEM (path, layer_values(layer, "send")) {
-		char *top = confine_resolve(NULL, json_string_value(path));
-
-		if (top && path_is_below(json_string_value(path)) && (!top[0] || path_is_within(name, top)))
-			is_sent = !path_is_excluded(layer_values(layer, "exclude"), name);
-		free(top);
-	}
-	free(name);
-	return is_sent;
-}
-
-static int
-add_operands(struct layer *layer, char **operands)
-{
-	const char *file = layer_text(layer, "file") ? "file" : "commands";
-	char *script = NULL;
-	int code = 0;
-
-	if (layer_text(layer, "script") && layer_text(layer, "shell"))
-		return cli_usage("--script and --shell both give the command: use one of them");
-	if (operands[0] && layer_text(layer, "shell"))
-		return cli_usage("--shell takes the whole command; unexpected argument '%s'", operands[0]);
-	if (operands[0] && layer_text(layer, file) && !layer_text(layer, "script"))
-		return cli_usage("--%s reads the commands from the file; unexpected argument '%s'", file, operands[0]);
-	if (names_pipeline(operands)) {
-		layer_add_local(layer, "file", operands[0], false);
-		return operands[1]
-		    ? cli_usage("a pipeline takes no arguments, such as '%s'; put options before %s, and "
-				"pass a value with -e NAME=VALUE",
-			  operands[1], operands[0])
-		    : 0;
-	}
-	warn_about_late_option(operands);
-	if (operands[0] && !layer_text(layer, "script")) {
-		if (!is_sent_link(layer, operands[0]))
-			code = script_find(operands[0], get_string(layer->fields, "cwd"), &script);
-		layer_add_local(layer, script ? "script" : "argv", script ? script : operands[0], false);
-		operands++;
-	}
-	for (; *operands; operands++)
-		layer_add_local(layer, "args", *operands, true);
-	free(script);
-	return code;
-}
-
-static int
-read_command_line(struct layer *layer, char **operands)
-{
-	const char *reader = NULL; /* of standard input */
-	int code = task_options_from_command_line(layer);
-
-	if (code || (code = job_options_set_limits(layer)) || (code = add_operands(layer, operands)))
-		return code;
-	EACH_LOCAL_OPTION (option) {
-		if (option->reads == READS_TREE)
-			EACH_ITEM (path, layer_values(layer, option->name))
-				local_permit(json_string_value(path));
-		if (!(option->reads & READS_PATH) || !job_input_is_stdin(layer_text(layer, option->name)))
-			continue;
-		if (reader)
-			return cli_usage("--%s and --%s cannot both come from standard input", reader, option->name);
-		reader = option->name;
-	}
-	permit_name(json_object_get(layer->fields, "return"));
-	return 0;
-}
-
 /* Reads --file, which becomes a job with its lines, or else input.document. */
-static int
+static void
 read_file(struct definition *definition, struct layer *options)
 {
 	const char *path = layer_text(options, "file");
@@ -312,116 +220,116 @@ read_file(struct definition *definition, struct layer *options)
 
 	definition->file = json_incref(layer_values(options, "file"));
 	definition->input = (struct job_input){ .kind = INPUT_TASKS, .path = path };
-	int code = path ? job_options_check(STACK(options), true) : 0;
-	if (code || !path || (code = job_input_read(&definition->input, tasks)))
-		return code;
+	if (!path)
+		return;
+
+	job_options_check(STACK(options), true);
+	job_input_read(&definition->input, tasks);
 	if (definition->input.document && layer_text(options, "script"))
-		return cli_usage("--script cannot be combined with a YAML file; name the script in the file");
+		cli_fatal_usage("--script cannot be combined with a YAML file; name the script in the file");
 	if (!definition->input.document || !definition->is_schedule)
 		definition->job = json_pack("{sO}", "tasks", tasks);
-	return 0;
 }
 
 static void
 name_after_file(const struct definition *definition, const char *path)
 {
 	const char *base = basename(path);
+	const bool is_pipe = job_input_is_stdin(path) || has_prefix(path, "/dev/");
+	const bool is_valid_name = strlen(base) <= NAME_BYTES_MAX && utf8_printable(base);
 
-	if (!get_string(definition->merged, "name") && !job_input_is_stdin(path) && !has_prefix(path, "/dev/") &&
-	    strlen(base) <= NAME_BYTES_MAX && utf8_printable(base))
+	if (!get_string(definition->merged, "name") && !is_pipe && is_valid_name)
 		put_string(definition->job, "name", base);
 }
 
-/* is_named: the command line names the file, whose directory may then be read. */
-static int
-make_from_document(struct definition *definition, struct layer *options, bool is_named)
+/* The directory of the file may be read only if the command line names it, and not if its path was stored. */
+static void
+make_from_document(struct definition *definition, struct layer *options)
 {
-	struct layer *top = NULL;
-
-	if (is_named)
+	if (layer_text(definition->given, "file"))
 		mapping_permit_directory(definition->input.path);
 	local_confine();
 	json_object_del(options->local, "file");
-	const int code = mapping_read_pipeline(definition->input.document, definition->input.path, task_starts, &top);
-	return code ? code : definition_from_stack(definition, STACK(top, options), 0);
+
+	struct layer *top = mapping_read_pipeline(definition->input.document, definition->input.path, task_starts);
+
+	definition_from_stack(definition, STACK(top, options), 0);
 }
 
-static int
-read_given_contents(void)
+/* Returns the borrowed fields from the --env-file and --stdin of the options, whether given or stored. */
+static json_t *
+read_contents(const struct layer *options)
 {
-	if (command_line.contents)
-		return 0;
-	command_line.contents = layer_new(NULL);
-	json_object_update_new(command_line.contents->local, json_deep_copy(command_line.given->local));
-	return task_options_read_files(command_line.contents);
-}
-
-/* Sets the fields of an empty layer from the --env-file and --stdin of the options, whether given or stored. */
-static int
-read_contents(const struct layer *options, struct layer *contents)
-{
-	int code = read_given_contents();
+	json_t *given = command_line_read_contents();
+	struct layer *contents = layer_new(NULL);
 
 	EACH_LOCAL_OPTION (option) {
 		const char *path = layer_text(options, option->name);
+		const bool is_stored_file = path && !options_given(option->name) && !job_input_is_stdin(path);
 
-		if (option->reads == READS_FIELD && path && !options_given(option->name) && !job_input_is_stdin(path))
+		if (option->reads == READS_FIELD && is_stored_file)
 			layer_add_local(contents, option->name, path, false);
 	}
+
 	/* A name without a value would read the environment. */
 	EACH_ITEM (line, layer_values(options, PIPED_VARIABLES))
-		if (code == 0 && strchr(json_string_value(line), '='))
-			code = task_options_set(contents, task_options_find_field("env"), json_string_value(line));
-	if (code == 0)
-		code = task_options_read_files(contents);
-	json_object_update(contents->fields, command_line.contents->fields);
-	return code;
+		if (strchr(json_string_value(line), '='))
+			task_options_set(contents, task_options_find_field("env"), json_string_value(line));
+
+	task_options_read_files(contents);
+	json_object_update(contents->fields, given);
+	return contents->fields;
 }
 
 /* An --env-file replaces the variables of an earlier --env, and yields to those of the same or a later command. */
 static void
-add_file_variables(json_t *variables, json_t *fields)
+add_file_variables(const struct definition *definition, json_t *fields)
 {
-	const json_t *given = json_object_get(command_line.given->fields, "env");
-	json_t *named = json_object_get(fields, "env"), *value;
+	const json_t *given = json_object_get(definition->given->fields, "env");
+	json_t *named = json_object_get(fields, "env");
 	json_t *from_file = put_value(fields, "override_env", json_object());
 	const char *name;
+	json_t *value;
 
-	json_object_foreach (variables, name, value) {
-		if (options_given("env-file") && !json_object_get(given, name))
+	json_object_foreach (definition->variables, name, value) {
+		if (named && options_given("env-file") && !json_object_get(given, name))
 			json_object_del(named, name);
 		if (!json_object_get(named, name))
 			json_object_set(from_file, name, value);
 	}
 }
 
+static void
+set_origin(struct definition *definition, const struct layer *options)
+{
+	json_auto_t *origin = json_object();
+	json_t *fields = put_value(origin, "fields", json_deep_copy(options->fields));
+
+	delete_members(fields, "override_env " STDIN_FIELDS);
+	put_value(origin, "local", origin_describe(options, definition->variables));
+
+	const bool is_utf8 = json_dumpb(origin, NULL, 0, 0) > 0;
+	if (is_utf8)
+		definition->origin = json_incref(origin);
+}
+
 /* Replaces --env-file and --stdin in the options by fields, and sets the origin, which has their paths instead. */
-static int
+static void
 load_options(struct definition *definition, struct layer *options)
 {
-	struct layer *contents = layer_new(NULL);
-	const int code = read_contents(options, contents);
+	const json_t *contents = read_contents(options);
+	json_auto_t *input = copy_members(json_object(), contents, STDIN_FIELDS);
 
-	if (code)
-		return code;
-	json_t *variables = json_object_get(contents->fields, "env");
-	json_auto_t *input = copy_members(json_object(), contents->fields, STDIN_FIELDS);
-
-	definition->variables = json_incref(variables);
+	definition->variables = json_incref(json_object_get(contents, "env"));
 	if (layer_text(options, "env-file"))
-		add_file_variables(variables, options->fields);
+		add_file_variables(definition, options->fields);
 	if (json_object_size(input)) {
 		delete_members(options->fields, STDIN_FIELDS);
 		json_object_update(options->fields, input);
 	}
-	json_auto_t *origin = json_pack("{so so}", "fields", json_deep_copy(options->fields), "local",
-	    origin_describe(options, variables));
 
-	delete_members(json_object_get(origin, "fields"), "override_env " STDIN_FIELDS);
-	if (json_dumpb(origin, NULL, 0, 0))
-		definition->origin = json_incref(origin);
+	set_origin(definition, options);
 	delete_members(options->local, "env-file stdin");
-	return 0;
 }
 
 static void
@@ -434,45 +342,47 @@ complete_origin(const struct definition *definition)
 		    json_object_get(get_element(definition->job, "tasks", 0), "items"));
 }
 
-/* The files of the command line are read before the confinement begins, but after a YAML file has chosen the queue. */
-int
-definition_build(struct definition *definition, char **operands)
+void
+definition_begin(struct definition *definition, char **operands)
 {
-	struct layer *options = NULL;
-	int code = 0;
+	definition->given = command_line_read(operands);
+	read_file(definition, definition->given);
+	if (!definition->queue)
+		cli_exit_on_error(task_options_default_queue(get_string(definition->input.document, "queue")));
+}
 
-	if (!command_line.given) {
-		command_line.given = layer_new(NULL);
-		code = read_command_line(command_line.given, operands);
-	}
-	struct layer *given = command_line.given;
+void
+definition_finish(struct definition *definition)
+{
+	assert(definition->given);
 
-	if (code == 0)
-		code = read_file(definition, given);
-	if (code == 0 && !definition->queue)
-		code = task_options_default_queue(get_string(definition->input.document, "queue"));
-	if (code == 0 && definition->on_queue)
-		code = definition->on_queue(definition, given);
-	if (code == 0)
-		code = origin_replay(&definition->stored, given, &options, &definition->uses_stored_paths);
-	if (code == 0 && !layer_text(given, "file"))
-		code = read_file(definition, options);
-	if (code)
-		return code;
+	struct layer *options = origin_replay(&definition->stored, definition->given, &definition->uses_stored_paths);
+	if (!layer_text(definition->given, "file"))
+		read_file(definition, options);
+
 	const char *path = definition->input.path ? definition->input.path : layer_text(options, "commands");
 
+	/* The files of the command line need the queue, and must be read before the confinement begins. */
 	files_set_queue(definition->queue ? definition->queue : task_options_queue(), definition->dry_run);
-	definition->changes = json_copy(given->fields);
-	code = load_options(definition, options);
-	if (code == 0 && definition->input.document)
-		code = make_from_document(definition, options, layer_text(given, "file"));
-	else if (code == 0)
-		code = definition_from_stack(definition, STACK(options), 0);
-	if (code == 0 && path && !definition->is_schedule)
+	definition->changes = json_copy(definition->given->fields);
+	load_options(definition, options);
+
+	if (definition->input.document)
+		make_from_document(definition, options);
+	else
+		definition_from_stack(definition, STACK(options), 0);
+
+	if (path && !definition->is_schedule)
 		name_after_file(definition, path);
-	if (code == 0 && definition->origin)
+	if (definition->origin)
 		complete_origin(definition);
-	return code;
+}
+
+void
+definition_build(struct definition *definition, char **operands)
+{
+	definition_begin(definition, operands);
+	definition_finish(definition);
 }
 
 /* ---- the result ---- */
@@ -505,7 +415,7 @@ definition_list_own(const struct definition *definition)
 	    json_object_get(definition->job, "defaults"));
 
 	add_value(own, json_pack("{sO*}", "given_env", json_object_get(definition->changes, "env")));
-	if (!is_kept_pipe(definition, "each"))
+	if (definition->job && !is_kept_pipe(definition, "each"))
 		json_array_append(own, json_object_get(definition->job, "tasks"));
 	if (!is_kept_pipe(definition, "env-file"))
 		add_value(own, json_pack("{sO*}", "env", definition->variables));
@@ -524,37 +434,71 @@ definition_view_job(const struct definition *definition)
 	return job;
 }
 
+/* Where the user has written what a method refuses. Each member may be NULL. */
+struct culprit {
+	const struct layer *layer;   /* the strongest layer that sets the field */
+	const char *option;          /* with which it does so */
+	const struct layer *mapping; /* the innermost mapping of a YAML file */
+	const json_t *line;          /* the number of the task's line in --file or --commands */
+};
+
+/* index is the position in the job's "tasks", or SIZE_MAX. field may be empty. */
+static struct culprit
+find_culprit(const struct definition *definition, size_t index, const char *field)
+{
+	const struct stack *stack = index < definition->stage_count ? &definition->stages[index] : &definition->stack;
+	struct culprit culprit = { 0 };
+
+	if (definition->input.kind != INPUT_ITEMS)
+		culprit.line = json_array_get(definition->input.lines, index);
+
+	const bool is_in_line = culprit.line && json_object_get(get_element(definition->job, "tasks", index), field);
+
+	EACH_LAYER (layer, stack) {
+		const char *option = task_options_find_given(layer, field);
+
+		if (field[0] && option && !is_in_line) {
+			culprit.layer = layer;
+			culprit.option = option;
+		}
+		if (layer_location(layer, ""))
+			culprit.mapping = layer;
+	}
+	return culprit;
+}
+
+/* Returns a message of the form "FIELD: PROBLEM" without the field, in whose place the option is named. */
+static const char *
+skip_field(const char *message, const char *field)
+{
+	if (has_prefix(message, field))
+		message += strlen(field);
+	return message + strspn(message, ": ");
+}
+
 int
 definition_report(const struct definition *definition, json_t *reply)
 {
 	json_t *error = json_object_get(reply, "error");
-	const size_t index = (size_t)get_int(error, "index", -1);
-	const char *message = get_string(error, "message"), *field = get_string_or(error, "field", ""), *name = NULL;
-	const char *problem = field[0] && has_prefix(message, field) ? message + strlen(field) : message;
-	const struct stack *stack = index < definition->stage_count ? &definition->stages[index] : &definition->stack;
-	const struct layer *source = NULL, *mapping = NULL;
-	const json_t *line =
-	    json_array_get(definition->input.kind == INPUT_ITEMS ? NULL : definition->input.lines, index);
+	const char *message = get_string(error, "message");
+	const char *field = get_string_or(error, "field", "");
+	const struct culprit culprit = find_culprit(definition, (size_t)get_int(error, "index", -1), field);
 
-	problem += strspn(problem, ": ");
-	EACH_LAYER (layer, stack) {
-		if (field[0] && task_options_find_given(layer, field))
-			name = task_options_find_given(source = layer, field);
-		if (layer_location(layer, ""))
-			mapping = layer;
+	if (has_any(error, "code", "Invalid NoSuchDate TooLarge Usage")) {
+		if (culprit.layer)
+			return layer_fail(culprit.layer, culprit.option, "%s", skip_field(message, field));
+		if (culprit.mapping)
+			return layer_fail(culprit.mapping, "", "%s", message);
 	}
-	const bool is_invalid = has_any(error, "code", "Invalid NoSuchDate TooLarge Usage");
-	if (is_invalid && source && !(line && json_object_get(get_element(definition->job, "tasks", index), field)))
-		return layer_fail(source, name, "%s", problem);
-	if (is_invalid && mapping)
-		return layer_fail(mapping, "", "%s", message);
-	if (line && strcmp(field, "queue") == 0)
-		message = "queue: all members of a job are in one queue; name it with --queue";
-	if (line)
+
+	if (culprit.line) {
+		if (strcmp(field, "queue") == 0)
+			message = "queue: all members of a job are in one queue; name it with --queue";
 		put_format(error, "message", "%s, line %lld: %s", definition->input.name,
-		    (long long)json_integer_value(line), message);
-	else if (json_object_get(error, "index") && !has_string(error, "code", "NotFound"))
+		    (long long)json_integer_value(culprit.line), message);
+	} else if (json_object_get(error, "index") && !has_string(error, "code", "NotFound")) {
 		put_format(error, "message", "invalid task: %s", message);
+	}
 	return cli_report(reply);
 }
 

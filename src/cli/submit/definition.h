@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * definition.h: makes the task or job of a request from the command line, or from the layers (layer.h) of a schedule in
- * YAML. Functions that return an int return 0, or the exit code after printing an error.
+ * YAML. Errors are fatal (fatal.h).
  */
 #pragma once
 
@@ -19,11 +19,8 @@ struct definition {
 	bool partial;         /* the options change an existing task or job, and need no command */
 	bool is_schedule;     /* do not name the job after its file, and make no job of a single task */
 	bool pass_stdin;      /* send a file or pipe on standard input, unless an option gives the input */
-	/*
-	 * Called with the layer of the command line, once task_options_queue() is certain. It may set the first two
-	 * members. May be NULL.
-	 */
-	int (*on_queue)(struct definition *definition, struct layer *layer);
+
+	struct layer *given; /* the command line, set by definition_begin() */
 
 	/* The results. "task" and "options" are fields for zkq_merge(). */
 	json_t *task, *job;     /* one of the two, without the options */
@@ -49,18 +46,24 @@ struct definition {
  * syntax; the methods validate the result. The "tasks" of a job are empty if its input is. May start the confinement of
  * local_files.h. The variables of --env-file become "override_env" in the options.
  */
-int definition_build(struct definition *definition, char **operands);
+void definition_build(struct definition *definition, char **operands);
+/*
+ * The two halves of definition_build(). A YAML file can choose the queue, so task_options_queue() is certain only after
+ * the first. Between them, the caller can look up an earlier definition there, and set "stored" and "queue".
+ */
+void definition_begin(struct definition *definition, char **operands);
+void definition_finish(struct definition *definition);
 /*
  * Makes a definition from a stack whose files have been read (task_options_read_files()). Its last layer takes the
  * place of the options, and the first weak_count layers yield to the directives of a single task.
  */
-int definition_from_stack(struct definition *definition, const struct stack *stack, size_t weak_count);
+void definition_from_stack(struct definition *definition, const struct stack *stack, size_t weak_count);
 /* Returns a copy of "options" or "merged" without what comes from stored.fields, for a method that has those. */
 json_t *definition_omit_stored(const struct definition *definition, json_t *fields);
 /* Returns a new value for declared_add(), with what the command line and the local files have contributed. */
 json_t *definition_list_own(const struct definition *definition);
 /* Returns the new job with one object of "defaults", and with the stages as they will run, to inspect its fields. */
 json_t *definition_view_job(const struct definition *definition);
-/* Prints the error reply of a method that was given the definition, with the option or the line that is at fault. */
+/* Prints a method's error reply about the definition, with the option or line at fault. Returns the exit code. */
 int definition_report(const struct definition *definition, json_t *reply);
 void definition_free(struct definition *definition);

@@ -26,7 +26,10 @@
 struct reading {
 	struct job_input *input;
 	regex_t separator;
-	int number; /* the number of the current line */
+	FILE *in;
+	char *line; /* the current line without its end, in LINE_BYTES_MAX + 1 bytes */
+	size_t len;
+	int number; /* of that line */
 };
 
 bool
@@ -43,11 +46,11 @@ job_input_has_yaml_name(const char *path)
 	return extension && has_word(".yaml .yml", extension);
 }
 
-static int
+static _Noreturn void
 reject_line(const struct reading *reading, const char *problem, const char *detail)
 {
-	return cli_fail(EXIT_DATA, "Invalid", NULL, true, "%s, %s %d: %s%s", reading->input->name,
-	    reading->input->null ? "item" : "line", reading->number, problem, detail);
+	cli_exit(cli_fail(EXIT_DATA, "Invalid", NULL, true, "%s, %s %d: %s%s", reading->input->name,
+	    reading->input->null ? "item" : "line", reading->number, problem, detail));
 }
 
 /* Returns whether a regular expression has an escape of Perl, such as \d, that regcomp() would take literally. */
@@ -57,38 +60,51 @@ has_perl_escape(const char *pattern)
 	bool in_brackets = false;
 
 	for (const char *at = pattern; *at; at++) {
-		if (*at == '[' || *at == ']')
+		if (*at == '[' || *at == ']') {
 			in_brackets = *at == '[';
-		if (*at == '\\' && at[1] && isalnum((unsigned char)*++at) && !strchr(in_brackets ? "t" : "tsSwW", *at))
-			return true;
+		} else if (*at == '\\' && at[1]) {
+			const char *supported = in_brackets ? "t" : "tsSwW";
+
+			at++;
+			if (isalnum((unsigned char)*at) && !strchr(supported, *at))
+				return true;
+		}
 	}
 	return false;
 }
 
+/* Replaces each \t by a tab, in place. */
+static void
+unescape_tabs(char *pattern)
+{
+	for (char *at = pattern; *at; at++) {
+		if (at[0] == '\\' && at[1] == 't') {
+			*at = '\t';
+			memmove(at + 1, at + 2, strlen(at + 2) + 1);
+		} else if (at[0] == '\\' && at[1]) {
+			at++;
+		}
+	}
+}
+
 /* As in GNU parallel, the separator is a regular expression in which \t is a tab. A single character is literal. */
-static int
+static void
 compile_separator(const char *colsep, regex_t *separator)
 {
 	if (has_perl_escape(colsep))
-		return cli_usage("option '--colsep': '%s': the escapes of Perl are not supported; write [0-9] for \\d, "
-				 "and [[:space:]] for \\s",
+		cli_fatal_usage("option '--colsep': '%s': the escapes of Perl are not supported; write [0-9] for \\d, "
+				"and [[:space:]] for \\s",
 		    colsep);
-	char *pattern =
-	    xasprintf("%s%s", strlen(colsep) == 1 && strchr("\\.[|(){*+?^$", colsep[0]) ? "\\" : "", colsep);
 
-	for (char *at = pattern; (at = strchr(at, '\\')) && at[1]; at += *at == '\t' ? 1 : 2)
-		if (at[1] == 't') {
-			*at = '\t';
-			memmove(at + 1, at + 2, strlen(at + 1));
-		}
-	const bool compiled = regcomp(separator, pattern, REG_EXTENDED) == 0;
+	const bool needs_escape = strlen(colsep) == 1 && strchr("\\.[|(){*+?^$", colsep[0]);
+	char *pattern = xasprintf("%s%s", needs_escape ? "\\" : "", colsep);
+
+	unescape_tabs(pattern);
+	if (regcomp(separator, pattern, REG_EXTENDED) != 0)
+		cli_fatal_usage("option '--colsep': '%s': not an extended regular expression", colsep);
+	if (regexec(separator, "", 0, NULL, 0) == 0)
+		cli_fatal_usage("option '--colsep': '%s': matches the empty string", colsep);
 	free(pattern);
-	if (compiled && regexec(separator, "", 0, NULL, 0) != 0)
-		return 0;
-	if (compiled)
-		regfree(separator);
-	return cli_usage("option '--colsep': '%s': %s", colsep,
-	    compiled ? "matches the empty string" : "not an extended regular expression");
 }
 
 static json_t *
@@ -113,38 +129,60 @@ split_columns(const regex_t *separator, const char *line)
 
 /* Items keep every byte, because a file name may contain any. So the likely mistakes only cause a warning. */
 static json_t *
-parse_item(const struct reading *reading, const char *line, size_t len)
+parse_item(const struct reading *reading)
 {
 	const struct job_input *input = reading->input;
+	const char last = reading->line[reading->len - 1];
 
-	if (reading->number == 1 && line[len - 1] == (input->null ? '\n' : '\r') && !settings.quiet)
-		cli_message("warning: %s: the first item ends with a %s", input->name,
-		    input->null ? "newline; -0 is for input such as that of find -print0"
-				: "carriage return, as in files from Windows; remove it with tr -d '\\r'");
-	return input->colsep ? split_columns(&reading->separator, line) : encode_item(line, len);
+	if (reading->number == 1 && !settings.quiet) {
+		if (input->null && last == '\n')
+			cli_message("warning: %s: the first item ends with a newline; -0 is for input such as that of "
+				    "find -print0",
+			    input->name);
+		if (!input->null && last == '\r')
+			cli_message("warning: %s: the first item ends with a carriage return, as in files from "
+				    "Windows; remove it with tr -d '\\r'",
+			    input->name);
+	}
+
+	if (input->colsep)
+		return split_columns(&reading->separator, reading->line);
+	return encode_item(reading->line, reading->len);
 }
 
-/* Sets *value unless the line is to be ignored. */
-static int
-parse_line(const struct reading *reading, char *line, size_t len, json_t **value)
+static json_t *
+parse_command(const struct reading *reading)
 {
-	const enum job_input_kind kind = reading->input->kind;
-	const char first = line[strspn(line, " \t\r")];
+	json_t *task = json_object();
+
+	if (reading->line[reading->len - 1] == '\r')
+		reading->line[reading->len - 1] = '\0';
+	task_set_command(task, (const char *[]){ "/bin/sh", "-c", reading->line, NULL });
+	return task;
+}
+
+/* Returns the new value of the current line, or NULL if it is to be ignored. */
+static json_t *
+parse_line(const struct reading *reading)
+{
+	const char first = reading->line[strspn(reading->line, " \t\r")];
 	json_error_t error;
 
-	if (len == 0 || (kind != INPUT_ITEMS && (first == '\0' || first == '#')))
-		return 0;
-	if (kind == INPUT_ITEMS) {
-		*value = parse_item(reading, line, len);
-	} else if (kind == INPUT_COMMANDS) {
-		line[len - (line[len - 1] == '\r')] = '\0';
-		task_set_command(*value = json_object(), (const char *[]){ "/bin/sh", "-c", line, NULL });
-	} else if (first != '{') {
-		return reject_line(reading, "not a JSON object", "; use --commands for a file of shell commands");
-	} else if (!(*value = parse_json_bytes(line, len, JSON_REJECT_DUPLICATES, &error))) {
-		return reject_line(reading, "not JSON: ", error.text);
-	}
-	return 0;
+	if (reading->len == 0)
+		return NULL;
+	if (reading->input->kind == INPUT_ITEMS)
+		return parse_item(reading);
+	if (first == '\0' || first == '#')
+		return NULL;
+	if (reading->input->kind == INPUT_COMMANDS)
+		return parse_command(reading);
+	if (first != '{')
+		reject_line(reading, "not a JSON object", "; use --commands for a file of shell commands");
+
+	json_t *task = parse_json_bytes(reading->line, reading->len, JSON_REJECT_DUPLICATES, &error);
+	if (!task)
+		reject_line(reading, "not JSON: ", error.text);
+	return task;
 }
 
 /* Decides by the name of the file or by its first significant line, because a pipe has no name. */
@@ -157,75 +195,90 @@ is_yaml(const char *path, const char *line)
 }
 
 /* Reads the rest of the file. Empty lines replace the comments before the current line, to keep the line numbers. */
-static int
-read_yaml(const struct reading *reading, FILE *in, const char *line)
+static void
+read_yaml(const struct reading *reading)
 {
-	char *head = xasprintf("%*s%s\n", reading->number - 1, "", line);
+	char *head = xasprintf("%*s%s\n", reading->number - 1, "", reading->line);
 
 	memset(head, '\n', (size_t)reading->number - 1);
-	const int code = document_read(in, reading->input->name, head, &reading->input->document);
+	reading->input->document = document_read(reading->in, reading->input->name, head);
 	free(head);
-	return code;
 }
 
-/* Unlike getdelim(), this is bounded for input such as /dev/zero. line has LINE_BYTES_MAX + 1 bytes. */
-static int
-read_lines(struct reading *reading, FILE *in, char *line, json_t *values)
+/*
+ * Reads the next line, which may be empty, and returns whether it is the last. Unlike getdelim(), this is bounded for
+ * input such as /dev/zero.
+ */
+static bool
+read_line(struct reading *reading)
 {
 	const struct job_input *input = reading->input;
-	int code = 0;
+	const int end = input->null ? '\0' : '\n';
+	int c;
 
-	for (int c = 0; c != EOF && code == 0;) {
-		json_t *value = NULL;
-		size_t len = 0;
+	reading->number++;
+	reading->len = 0;
+	while ((c = getc_unlocked(reading->in)) != EOF && c != end) {
+		if (c == '\0')
+			reject_line(reading, "contains a NUL byte",
+			    input->kind == INPUT_ITEMS ? "; use -0 if the items are separated by NUL bytes" : "");
+		if (reading->len == LINE_BYTES_MAX)
+			reject_line(reading, "longer than 16 MiB", "");
+		reading->line[reading->len++] = (char)c;
+	}
+	reading->line[reading->len] = '\0';
 
-		reading->number++;
-		while ((c = getc_unlocked(in)) != EOF && c != (input->null ? '\0' : '\n')) {
-			if (c == '\0')
-				return reject_line(reading, "contains a NUL byte",
-				    input->kind == INPUT_ITEMS ? "; use -0 if the items are separated by NUL bytes"
-							       : "");
-			if (len == LINE_BYTES_MAX)
-				return reject_line(reading, "longer than 16 MiB", "");
-			line[len++] = (char)c;
+	if (ferror(reading->in))
+		cli_exit(cli_fail_file(EXIT_IO, "read", input->name));
+	if (reading->number > LINES_MAX && (reading->len || c != EOF))
+		reject_line(reading, "the input is too long for one job", "");
+	return c == EOF;
+}
+
+/* Appends the value of each line, unless the file turns out to be YAML. */
+static void
+read_lines(struct reading *reading, json_t *values)
+{
+	const struct job_input *input = reading->input;
+	bool is_last;
+
+	do {
+		is_last = read_line(reading);
+		if (input->kind == INPUT_TASKS && json_array_size(values) == 0 && is_yaml(input->path, reading->line)) {
+			read_yaml(reading);
+			return;
 		}
-		if (ferror(in))
-			return cli_fail_file(EXIT_IO, "read", input->name);
-		if (reading->number > LINES_MAX && (len || c != EOF))
-			return reject_line(reading, "the input is too long for one job", "");
-		line[len] = '\0';
-		if (input->kind == INPUT_TASKS && json_array_size(values) == 0 && is_yaml(input->path, line))
-			return read_yaml(reading, in, line);
-		code = parse_line(reading, line, len, &value);
+
+		json_t *value = parse_line(reading);
 		if (value) {
 			add_value(values, value);
 			add_value(input->lines, json_integer(reading->number));
 		}
-	}
-	return code;
+	} while (!is_last);
 }
 
-int
+void
 job_input_read(struct job_input *input, json_t *values)
 {
 	const bool is_stdin = job_input_is_stdin(input->path);
-	struct reading reading = { .input = input };
-	int code = input->colsep ? compile_separator(input->colsep, &reading.separator) : 0;
+	struct reading reading = { .input = input, .line = xmalloc(LINE_BYTES_MAX + 1) };
 
-	if (code)
-		return code;
+	if (input->colsep)
+		compile_separator(input->colsep, &reading.separator);
 	input->name = is_stdin ? "standard input" : input->path;
 	json_decref(input->lines);
 	input->lines = json_array();
-	FILE *in = local_fopen(is_stdin ? NULL : input->path);
-	if (in && isatty(fileno(in)) && !settings.quiet)
+
+	reading.in = local_fopen(is_stdin ? NULL : input->path);
+	if (!reading.in)
+		cli_exit(local_fail(input->name));
+	if (isatty(fileno(reading.in)) && !settings.quiet)
 		cli_message("reading from the terminal; press Ctrl-D to end the input");
-	char *line = xmalloc(LINE_BYTES_MAX + 1);
-	code = in ? read_lines(&reading, in, line, values) : local_fail(input->name);
-	free(line);
-	if (in && !is_stdin)
-		fclose(in);
+	read_lines(&reading, values);
+
+	free(reading.line);
+	if (!is_stdin)
+		fclose(reading.in);
 	if (input->colsep)
 		regfree(&reading.separator);
-	return code;
 }

@@ -27,5 +27,5 @@ struct job_input {
 /* Returns whether the path stands for standard input. */
 bool job_input_is_stdin(const char *path);
 bool job_input_has_yaml_name(const char *path);
-/* Appends a value for each line that is not empty. Returns 0, or the exit code after printing an error. */
-int job_input_read(struct job_input *input, json_t *values);
+/* Appends a value for each line that is not empty. Errors are fatal (fatal.h). */
+void job_input_read(struct job_input *input, json_t *values);

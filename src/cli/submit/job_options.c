@@ -38,9 +38,9 @@ check_array(const char *text)
 static const char *
 check_max_fails(const char *text)
 {
-	return is_count(text, "") || (is_count(text, "%") && atoi(text) <= 100)
-	    ? NULL
-	    : "must be a number or a percentage, such as 3 or 10%";
+	if (is_count(text, "") || (is_count(text, "%") && atoi(text) <= 100))
+		return NULL;
+	return "must be a number or a percentage, such as 3 or 10%";
 }
 
 /* clang-format off */
@@ -85,7 +85,7 @@ job_options_used(void)
 	return NULL;
 }
 
-int
+void
 job_options_set_limits(struct layer *layer)
 {
 	const char *array = layer_text(layer, "array"), *percent = array ? strchr(array, '%') : NULL;
@@ -94,67 +94,100 @@ job_options_set_limits(struct layer *layer)
 	json_t *fields = layer->fields, *local = layer->local;
 
 	if (rolling && running)
-		return cli_usage("--rolling already limits the running members: leave out --max-running");
-	if (rolling || running)
-		put_int(fields, "max_running", atoi(rolling ? rolling : running));
+		cli_fatal_usage("--rolling already limits the running members: leave out --max-running");
+
+	if (rolling)
+		put_int(fields, "max_running", atoi(rolling));
+	else if (running)
+		put_int(fields, "max_running", atoi(running));
 	else if (percent)
 		put_int(fields, "max_running", atoi(percent + 1));
-	if (fails)
-		put_value(fields, "max_fails", strchr(fails, '%') ? json_string(fails) : json_integer(atoi(fails)));
+
+	if (fails && strchr(fails, '%'))
+		put_string(fields, "max_fails", fails);
+	else if (fails)
+		put_int(fields, "max_fails", atoi(fails));
+
 	if (percent)
 		put_value(local, "array", json_pack("[s#]", array, (int)(percent - array)));
 	delete_members(local, "max-running max-fails");
-	return 0;
 }
 
-int
+/* Counts the options that give the members. Those of weaker layers are overridden. */
+static int
+count_member_sources(const struct stack *stack)
+{
+	const struct layer *layer = stack_find(stack, LAYER_MEMBERS);
+	int count = stack_find(stack, "file") ? 1 : 0;
+	const char *name;
+	json_t *values;
+
+	if (!layer)
+		return count;
+	json_object_foreach (layer->local, name, values)
+		if (has_word(LAYER_MEMBERS, name))
+			count++;
+	return count;
+}
+
+static void
+check_requirement(const struct stack *stack, const char *option, const char *required)
+{
+	if (stack_text(stack, option) && !stack_text(stack, required))
+		cli_fatal_usage("--%s requires --%s", option, required);
+}
+
+static void
+check_no_limits(const struct stack *stack)
+{
+	EACH_LAYER (layer, stack) {
+		const bool limits_running = json_object_get(layer->fields, "max_running") != NULL;
+
+		if (limits_running || json_object_get(layer->fields, "max_fails"))
+			cli_fatal_usage("--%s requires a job: add --array, --each, --commands or --file",
+			    limits_running ? "max-running" : "max-fails");
+	}
+}
+
+void
 job_options_check(const struct stack *stack, bool has_job)
 {
-	static const char *const requirements[][2] = { { "rolling", "all-workers" }, { "drained", "all-workers" },
-		{ "null", "each" }, { "colsep", "each" } };
-	struct layer *layer = stack_find(stack, LAYER_MEMBERS);
-	json_t *local = layer ? layer->local : NULL, *values;
 	const bool has_command = stack_find(stack, LAYER_COMMANDS);
-	int sources = stack_find(stack, "file") != NULL;
-	const char *name;
+	const int sources = count_member_sources(stack);
 
-	json_object_foreach (local, name, values)
-		sources += has_word(LAYER_MEMBERS, name);
 	if (sources > 1)
-		return cli_usage(
+		cli_fatal_usage(
 		    "--array, --each, --commands, --file and --all-workers exclude each other: use one of them");
-	for (size_t i = 0; i < sizeof requirements / sizeof *requirements; i++)
-		if (stack_text(stack, requirements[i][0]) && !layer_text(layer, requirements[i][1]))
-			return cli_usage("--%s requires --%s", requirements[i][0], requirements[i][1]);
-	const bool is_job = sources || has_job;
 
-	EACH_LAYER (each, stack) {
-		const json_t *fields = each->fields;
+	check_requirement(stack, "rolling", "all-workers");
+	check_requirement(stack, "drained", "all-workers");
+	check_requirement(stack, "null", "each");
+	check_requirement(stack, "colsep", "each");
+	if (sources == 0 && !has_job)
+		check_no_limits(stack);
 
-		if (!is_job && (json_object_get(fields, "max_running") || json_object_get(fields, "max_fails")))
-			return cli_usage("--%s requires a job: add --array, --each, --commands or --file",
-			    json_object_get(fields, "max_running") ? "max-running" : "max-fails");
-	}
-	if (layer_text(layer, "commands") && has_command)
-		return cli_usage("--commands cannot be combined with --shell or --script; use --send for a script");
-	if (layer_text(layer, "each") && !has_command)
-		return cli_usage("a command is missing; to run the lines themselves as commands, use --commands");
-	return 0;
+	if (stack_text(stack, "commands") && has_command)
+		cli_fatal_usage("--commands cannot be combined with --shell or --script; use --send for a script");
+	if (stack_text(stack, "each") && !has_command)
+		cli_fatal_usage("a command is missing; to run the lines themselves as commands, use --commands");
 }
 
-int
+_Noreturn void
 job_options_refuse_mutex(const struct layer *layer)
 {
-	return layer_fail(layer, "mutex",
+	layer_fatal(layer, "mutex",
 	    "cannot hold for a whole pipeline, because it is released after each stage; put the steps that need it "
 	    "into one stage with 'mutex', or use %s to take it for each stage",
 	    layer && layer->file ? "'limit: {NAME: 1}'" : "--limit=NAME:1");
 }
 
-int
+void
 job_options_check_mutex(const json_t *lineage)
 {
-	return options_given("mutex") && get_element(lineage, "digests", 1) ? job_options_refuse_mutex(NULL) : 0;
+	const bool has_several_stages = get_element(lineage, "digests", 1) != NULL;
+
+	if (options_given("mutex") && has_several_stages)
+		job_options_refuse_mutex(NULL);
 }
 
 /* A command cannot distinguish a file name that starts with a dash from an option. */
@@ -169,7 +202,10 @@ warn_about_dashes(const json_t *items, const json_t *argv)
 		guarded |=
 		    strcmp(word, "--") == 0 || strstr(word, " -- ") || strstr(word, "./{}") || strstr(word, "={}");
 	}
-	EACH_ITEM (item, guarded || settings.quiet ? NULL : items) {
+	if (guarded || settings.quiet)
+		return;
+
+	EACH_ITEM (item, items) {
 		const char *text = json_string_value(item);
 
 		if (!text || text[0] != '-')
@@ -181,6 +217,15 @@ warn_about_dashes(const json_t *items, const json_t *argv)
 	}
 }
 
+/* After these characters, {2} is rather a parameter of the shell, or a repetition in a regular expression. */
+static bool
+names_second_column(const char *word)
+{
+	const char *column = strstr(word, "{2}");
+
+	return column && (column == word || !strchr("$])", column[-1]));
+}
+
 /* job.submit has the same check, but a schedule does not use that method, and --quiet hides its warnings. */
 static void
 warn_about_unreplaced(const json_t *defaults, bool has_one_column)
@@ -188,42 +233,42 @@ warn_about_unreplaced(const json_t *defaults, bool has_one_column)
 	json_auto_t *warnings = json_array();
 
 	foreign_check_template(warnings, defaults);
-	EACH_ITEM (value, has_one_column ? json_object_get(defaults, "argv") : NULL) {
-		const char *word = json_string_value(value), *column = strstr(word, "{2}");
-
-		if (column && (column == word || !strchr("$])", column[-1])))
-			foreign_warn(warnings, "{2} is not replaced without --colsep");
+	if (has_one_column) {
+		EACH_ITEM (word, json_object_get(defaults, "argv"))
+			if (names_second_column(json_string_value(word)))
+				foreign_warn(warnings, "{2} is not replaced without --colsep");
 	}
 	cli_print_warnings(warnings);
 }
 
-static int
+static void
 read_input(const struct layer *layer, const char *name, struct job_input *input, json_t *values)
 {
-	char *path = layer_path(layer, layer_text(layer, name));
-	int code = layer_check_path(layer, name, layer_text(layer, name));
+	const char *written = layer_text(layer, name);
+	char *path = layer_path(layer, written);
 
-	/* Messages name the file as it was written. */
+	layer_check_path(layer, name, written);
 	input->path = path;
-	if (code == 0)
-		code = job_input_read(input, values);
-	input->path = layer_text(layer, name);
-	input->name = input->name == path ? input->path : input->name;
+	job_input_read(input, values);
+
+	/* Later messages name the file as it was written. */
+	input->path = written;
+	if (!job_input_is_stdin(path))
+		input->name = written;
 	free(path);
-	return code;
 }
 
-int
+void
 job_options_add_members(const struct stack *stack, json_t *stored_items, struct job_input *input, json_t *fields,
     json_t *tasks)
 {
 	const struct layer *layer = stack_find(stack, LAYER_MEMBERS);
 	const char *array = layer_text(layer, "array"), *each = layer_text(layer, "each");
 	json_auto_t *merged = stack_merge(stack, 0), *items = json_array();
-	int code = 0;
 
 	if (array || each)
 		warn_about_unreplaced(merged, each && !stack_text(stack, "colsep"));
+
 	if (array) {
 		add_value(tasks, json_pack("{ss}", "array", array));
 	} else if (layer_text(layer, "all-workers")) {
@@ -234,22 +279,24 @@ job_options_add_members(const struct stack *stack, json_t *stored_items, struct 
 			put_int(fields, "max_fails", 0);
 	} else if (layer_text(layer, "commands")) {
 		input->kind = INPUT_COMMANDS;
-		code = read_input(layer, "commands", input, tasks);
+		read_input(layer, "commands", input, tasks);
 	} else if (job_input_is_stdin(each) && stored_items && !options_given("each")) {
 		json_array_extend(items, stored_items);
 	} else if (each) {
 		input->kind = INPUT_ITEMS;
 		input->null = stack_text(stack, "null");
 		input->colsep = stack_text(stack, "colsep");
-		code = read_input(layer, "each", input, items);
+		read_input(layer, "each", input, items);
 	}
-	if (code == 0 && json_array_size(items)) {
+
+	if (json_array_size(items)) {
 		add_value(tasks, json_pack("{sO}", "items", items));
+
 		json_auto_t *command = json_pack("[O*]", json_object_get(merged, "shell"));
-		json_array_extend(command, json_object_get(merged, "argv"));
+		EACH_ITEM (word, json_object_get(merged, "argv"))
+			json_array_append(command, word);
 		warn_about_dashes(items, command);
 	}
-	return code;
 }
 
 void

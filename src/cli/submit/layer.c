@@ -68,10 +68,23 @@ layer_locate(struct layer *layer, const char *name, const char *location)
 const char *
 layer_location(const struct layer *layer, const char *name)
 {
-	const json_t *locations = layer ? layer->locations : NULL;
-	const char *location = get_string_or(locations, name, get_string_or(locations, "", ""));
+	if (!layer)
+		return NULL;
+
+	const char *of_layer = get_string_or(layer->locations, "", "");
+	const char *location = get_string_or(layer->locations, name, of_layer);
 
 	return location[0] ? location : NULL;
+}
+
+static int __attribute__((format(printf, 3, 0)))
+print_error(const struct layer *layer, const char *name, const char *format, va_list list)
+{
+	const char *previous = cli_set_location(layer_location(layer, name));
+	const int code = cli_vusage(name[0] ? name : NULL, format, list);
+
+	cli_set_location(previous);
+	return code;
 }
 
 int
@@ -80,21 +93,28 @@ layer_fail(const struct layer *layer, const char *name, const char *format, ...)
 	va_list list;
 
 	va_start(list, format);
-	char *problem = xvasprintf(format, list);
+	const int code = print_error(layer, name, format, list);
 	va_end(list);
-	const char *previous = cli_set_location(layer_location(layer, name));
-	const int code = name[0] ? cli_option_error(name, "%s", problem) : cli_usage("%s", problem);
-	cli_set_location(previous);
-	free(problem);
 	return code;
+}
+
+_Noreturn void
+layer_fatal(const struct layer *layer, const char *name, const char *format, ...)
+{
+	va_list list;
+
+	va_start(list, format);
+	const int code = print_error(layer, name, format, list);
+	va_end(list);
+	cli_exit(code);
 }
 
 void
 layer_add_local(struct layer *layer, const char *name, const char *text, bool append)
 {
-	json_t *local = layer->local;
-
-	add_value(append ? ensure_array(local, name) : put_value(local, name, json_array()), json_string_nocheck(text));
+	if (!append)
+		put_value(layer->local, name, json_array());
+	add_value(ensure_array(layer->local, name), json_string_nocheck(text));
 }
 
 json_t *
@@ -113,23 +133,26 @@ char *
 layer_path(const struct layer *layer, const char *text)
 {
 	const char *directory = layer_directory(layer, NULL);
+	const bool is_relative = text[0] && text[0] != '/';
 
-	return directory && text[0] && text[0] != '/' ? xasprintf("%s/%s", directory, text) : xstrdup(text);
+	if (directory && is_relative)
+		return xasprintf("%s/%s", directory, text);
+	return xstrdup(text);
 }
 
-int
+void
 layer_check_path(const struct layer *layer, const char *name, const char *text)
 {
 	if (!layer || !layer->file)
-		return 0;
+		return;
+
 	char *path = layer_path(layer, text);
 	const int fd = local_open(path, O_PATH);
-	const char *why = fd >= 0 && access(path, R_OK) == 0 ? NULL : local_strerror();
 
-	if (fd >= 0)
-		close(fd);
+	if (fd < 0 || access(path, R_OK) != 0)
+		layer_fatal(layer, name, "'%s': %s", text, local_strerror());
+	close(fd);
 	free(path);
-	return why ? layer_fail(layer, name, "'%s': %s", text, why) : 0;
 }
 
 /* ---- stacks ---- */

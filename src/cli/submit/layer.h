@@ -1,12 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * layer.h: what one source says about a task: the command line, the directives of a script, or a mapping in YAML.
- * Texts need not be UTF-8. Functions that return an int return 0, or the exit code after printing an error.
+ * Texts need not be UTF-8.
  */
 #pragma once
 
 #include "cli/common/call.h"
+#include "cli/common/fatal.h"
 #include "cli/submit/local_options.h"
+
+/* The field that tells zkq_merge() the member "file" of a layer. Despite its name, it is unrelated to origin.h. */
+#define LAYER_FILE_KEY "origin"
 
 /* Layers are shared between stacks, and live until the command ends. */
 struct layer {
@@ -44,8 +48,11 @@ const char *layer_directory(const struct layer *layer, const char *current);
 bool layer_locate(struct layer *layer, const char *name, const char *location);
 /* Returns where an option, or with "" the layer, was written, or NULL unless that is in a file. */
 const char *layer_location(const struct layer *layer, const char *name);
-/* Prints an error about an option of a layer, which may be NULL. */
+/* Prints an error about an option of a layer, which may be NULL, or with "" about the layer. Returns the exit code. */
 int layer_fail(const struct layer *layer, const char *name, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* Like layer_fail(), but ends the command. */
+_Noreturn void layer_fatal(const struct layer *layer, const char *name, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
 /* Adds an argument of a local option. Unless append is set, it replaces the earlier ones. */
@@ -56,8 +63,8 @@ json_t *layer_values(const struct layer *layer, const char *name);
 const char *layer_text(const struct layer *layer, const char *name);
 /* Returns a path that is written in a layer, as a new string that is valid in the current directory. */
 char *layer_path(const struct layer *layer, const char *text);
-/* If the layer is in YAML, checks that it may read the file that an option names, so that the error has the line. */
-int layer_check_path(const struct layer *layer, const char *name, const char *text);
+/* Ends the command if a layer in YAML cannot read the file of an option. A later error would not have the line. */
+void layer_check_path(const struct layer *layer, const char *name, const char *text);
 
 size_t stack_count(const struct stack *stack);
 /* Inserts a layer above the first "position" layers. */

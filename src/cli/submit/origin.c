@@ -144,15 +144,16 @@ origin_describe(const struct layer *layer, json_t *variables)
 
 /* ---- replaying ---- */
 
+/* Returns whether the command line discards the stored arguments of an option. */
 static bool
 is_replaced(const struct origin *origin, const struct local_option *option, struct layer *given)
 {
 	const struct stack *stack = STACK(given);
+	const bool has_new_command = stack_find(stack, "file commands " LAYER_COMMANDS) != NULL;
 
 	if (option->accumulates)
 		return false;
-	if (origin->kind == PERMIT_SCHEDULE && option->is_of_command &&
-	    stack_find(stack, "file commands " LAYER_COMMANDS))
+	if (origin->kind == PERMIT_SCHEDULE && option->is_of_command && has_new_command)
 		return true;
 	if (option->replaced_by && stack_find(stack, option->replaced_by))
 		return true;
@@ -160,7 +161,7 @@ is_replaced(const struct origin *origin, const struct local_option *option, stru
 }
 
 /* Adds the stored arguments of an option to a layer, except for those that are given again. */
-static int
+static void
 add_stored(const struct origin *origin, const char *name, const struct layer *given, struct layer *layer)
 {
 	const struct option_row *row = options_find(&(struct options){ .tables = { task_options, job_options } }, name);
@@ -169,13 +170,12 @@ add_stored(const struct origin *origin, const char *name, const struct layer *gi
 		const char *text = json_string_value(value);
 
 		if (!text || (row && options_validate(row, text)))
-			return cli_fail(EXIT_DATA, "Invalid", NULL, true,
+			cli_exit(cli_fail(EXIT_DATA, "Invalid", NULL, true,
 			    "%s: the stored option --%s is invalid; submit the whole definition again", origin->name,
-			    name);
+			    name));
 		if (!contains_string(layer_values(given, name), text))
 			layer_add_local(layer, name, text, !row || row->kind == OPTION_LIST);
 	}
-	return 0;
 }
 
 static bool
@@ -205,19 +205,16 @@ list_paths(const struct layer *stored, struct layer *given)
 	return words;
 }
 
-static int
+static _Noreturn void
 refuse_foreign(const struct origin *origin, const json_t *paths)
 {
-	char *list = join_command(paths);
 	const char *verb = origin->kind == PERMIT_SCHEDULE ? "set" : "submitted";
-	const int code = cli_fail(EXIT_NO_INPUT, "NoInput", NULL, true,
+
+	cli_exit(cli_fail(EXIT_NO_INPUT, "NoInput", NULL, true,
 	    "%s: you have not %s it from this directory, so its stored paths are not read: %s; run this command "
 	    "where it was %s, give these options again, or add --trust-file to send these files from here to "
 	    "the queue %s",
-	    origin->name, verb, list, verb, origin->queue);
-
-	free(list);
-	return code;
+	    origin->name, verb, join_command(paths), verb, origin->queue));
 }
 
 /* Returns whether a stored path can be read, or a pipe be kept. Sets errno for a path. */
@@ -230,19 +227,19 @@ is_available(const struct origin *origin, const struct local_option *option, con
 	return (option->reads == READS_TREE && strchr(path, '{')) || local_is_permitted(path);
 }
 
-static int
+static _Noreturn void
 refuse_path(const struct origin *origin, const struct local_option *option, const char *path)
 {
 	if (is_stored_pipe(option, path))
-		return cli_fail(EXIT_NO_INPUT, "NoInput", NULL, true,
+		cli_exit(cli_fail(EXIT_NO_INPUT, "NoInput", NULL, true,
 		    "%s: --%s came from standard input or a pipe, which cannot be read again; add --%s=FILE",
-		    origin->name, option->name, option->name);
+		    origin->name, option->name, option->name));
 	if (errno == EXDEV)
-		return cli_fail(EXIT_NO_INPUT, "NoInput", NULL, true, "%s: cannot read %s again: %s", origin->name,
-		    path, local_strerror());
-	return cli_fail(EXIT_NO_INPUT, "NoInput", NULL, true, "%s: cannot read %s again: %s; restore it, or %s",
+		cli_exit(cli_fail(EXIT_NO_INPUT, "NoInput", NULL, true, "%s: cannot read %s again: %s", origin->name,
+		    path, local_strerror()));
+	cli_exit(cli_fail(EXIT_NO_INPUT, "NoInput", NULL, true, "%s: cannot read %s again: %s; restore it, or %s",
 	    origin->name, path, local_strerror(),
-	    origin->kind == PERMIT_SCHEDULE ? "give the whole definition with --replace" : "submit the work again");
+	    origin->kind == PERMIT_SCHEDULE ? "give the whole definition with --replace" : "submit the work again"));
 }
 
 void
@@ -255,7 +252,7 @@ origin_warn_of_pipe(const char *name)
 			    option->contents, name);
 }
 
-static int
+static void
 check_paths(const struct origin *origin, const struct layer *stored)
 {
 	EACH_LOCAL_OPTION (option) {
@@ -265,12 +262,11 @@ check_paths(const struct origin *origin, const struct layer *stored)
 			const char *path = json_string_value(value);
 
 			if (!is_available(origin, option, path))
-				return refuse_path(origin, option, path);
+				refuse_path(origin, option, path);
 			if (is_stored_pipe(option, path))
 				origin_warn_of_pipe(option->name);
 		}
 	}
-	return 0;
 }
 
 bool
@@ -279,7 +275,9 @@ origin_is_readable(const struct origin *origin)
 	const bool is_trusted = settings.trust_file || origin_is_own(origin);
 
 	EACH_LOCAL_OPTION (option) {
-		if (!(option->reads & READS_PATH) || (options_given(option->name) && !option->accumulates))
+		const bool is_given_again = options_given(option->name) && !option->accumulates;
+
+		if (!(option->reads & READS_PATH) || is_given_again)
 			continue;
 		EACH_ITEM (path, json_object_get(origin->local, option->name))
 			if (!is_trusted || !json_is_string(path) ||
@@ -297,8 +295,11 @@ report_combination(const struct origin *origin, const struct layer *stored, cons
 
 	if (old_file && new_file && !job_input_is_stdin(old_file) && strcmp(old_file, new_file) != 0)
 		cli_message_once("the variables of %s replace all of those from %s", new_file, old_file);
+	if (origin->kind != PERMIT_SCHEDULE)
+		return;
+
 	EACH_LOCAL_OPTION (option) {
-		if (origin->kind != PERMIT_SCHEDULE || !layer_text(given, option->name))
+		if (!layer_text(given, option->name))
 			continue;
 		EACH_ITEM (value, layer_values(stored, option->name))
 			cli_message("%s: keeping --%s=%s; to remove it, give the whole definition with --replace",
@@ -312,7 +313,10 @@ add_given(const struct origin *origin, struct layer *given, struct layer *layer)
 	const char *name;
 	json_t *values;
 
-	json_object_update(layer->fields, origin->fields);
+	if (origin->fields)
+		json_object_update(layer->fields, origin->fields);
+
+	/* A new --here replaces the whole environment of the earlier one. */
 	if (json_object_get(given->fields, "inherited_env"))
 		json_object_del(layer->fields, "inherited_env");
 	json_auto_t *fields = stack_merge(STACK(layer, given), ZKQ_MERGE_PARTIAL | ZKQ_MERGE_REPLACE);
@@ -323,31 +327,28 @@ add_given(const struct origin *origin, struct layer *given, struct layer *layer)
 		json_array_extend(ensure_array(layer->local, name), values);
 }
 
-int
-origin_replay(const struct origin *origin, struct layer *given, struct layer **options, bool *uses_paths)
+struct layer *
+origin_replay(const struct origin *origin, struct layer *given, bool *uses_paths)
 {
 	struct layer *layer = layer_new(NULL);
-	int code = 0;
 
 	EACH_LOCAL_OPTION (option)
-		if (code == 0 && !is_replaced(origin, option, given))
-			code = add_stored(origin, option->name, given, layer);
-	if (code)
-		return code;
+		if (!is_replaced(origin, option, given))
+			add_stored(origin, option->name, given, layer);
 	if (layer_text(given, "script") && origin_text(origin->local, "argv") && layer_text(layer, "args"))
-		return cli_usage(
+		cli_fatal_usage(
 		    "the script would lose the arguments of the old command, %s; use --send to replace a file",
 		    origin_text(origin->local, "argv"));
+
+	/* So far, the layer has only what comes from the cluster. */
 	json_auto_t *paths = list_paths(layer, given);
 
 	*uses_paths = json_array_size(paths) > 0;
 	if (*uses_paths && !settings.trust_file && !origin_is_own(origin))
-		return refuse_foreign(origin, paths);
-	code = check_paths(origin, layer);
-	if (code)
-		return code;
+		refuse_foreign(origin, paths);
+	check_paths(origin, layer);
+
 	report_combination(origin, layer, given);
 	add_given(origin, given, layer);
-	*options = layer;
-	return 0;
+	return layer;
 }

@@ -9,8 +9,6 @@
  * (returned/permit.h) shows that these local options were submitted to this queue from the current directory. A random
  * token among them distinguishes equal command lines. Retries and changes that read no file leave the origin as it is,
  * so it keeps its owner, whichever client makes them.
- *
- * Functions that return an int return 0, or the exit code after printing an error.
  */
 #pragma once
 
@@ -47,10 +45,10 @@ void origin_bind_items(json_t *local, const json_t *items);
 bool origin_accepts_items(const json_t *local, const json_t *items);
 
 /*
- * Sets *options to a new layer with the stored options, as corrected by those of the layer given. Refuses stored paths
- * that may not or cannot be read. Sets *uses_paths to whether any stored path remains.
+ * Returns a new layer with the stored options, as corrected by those of the layer given. Ends the command if a stored
+ * path may not or cannot be read. Sets *uses_paths to whether any stored path remains.
  */
-int origin_replay(const struct origin *origin, struct layer *given, struct layer **options, bool *uses_paths);
+struct layer *origin_replay(const struct origin *origin, struct layer *given, bool *uses_paths);
 /* Returns whether origin_replay() would accept the stored paths that the command line leaves. Prints nothing. */
 bool origin_is_readable(const struct origin *origin);
 /* Returns a new object with the local options of a layer to store. variables are those of its --env-file, or NULL. */

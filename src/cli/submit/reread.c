@@ -54,42 +54,62 @@ restore_inherited(const json_t *old, json_t *fields)
 {
 	const json_t *origin = json_object_get(json_object_get(old, "lineage"), "origin");
 	const json_t *variables = json_object_get(json_object_get(old, "task"), "env");
+	json_t *inherited = json_object_get(fields, "inherited_env");
 
 	EACH_ITEM (item, json_object_get(origin, "inherited")) {
 		const char *name = json_string_value(item);
+		json_t *value = json_object_get(variables, name);
 
-		json_object_set(json_object_get(fields, "inherited_env"), name, json_object_get(variables, name));
+		if (inherited && value)
+			json_object_set(inherited, name, value);
 	}
+}
+
+static json_t *
+make_job_lineage(const struct definition *definition, json_t *origin)
+{
+	json_t *fields = json_object_get(origin, "fields");
+
+	/* A single task has its input anyway, but a job loses it when it succeeds. */
+	if (is_piped(json_object_get(origin, "local"), "stdin"))
+		json_object_update_new(fields, copy_stdin(definition->merged));
+
+	/* The library records the options of a job. Those of an earlier definition are part of this one. */
+	if (json_equal(fields, definition->options))
+		json_object_del(origin, "fields");
+	return json_pack("{sO s{}}", "origin", origin, "options");
 }
 
 void
 reread_record(const struct definition *definition)
 {
-	json_auto_t *origin = json_deep_copy(definition->origin);
-	json_t *local = json_object_get(origin, "local"), *fields = json_object_get(origin, "fields");
+	json_t *submitted = definition->job ? definition->job : definition->merged;
 
-	/* Nothing else would show that the variables, input or items have come from a file. */
-	if (!origin && local_option_find_given(READS_FIELD | READS_ITEMS))
-		put_value(definition->job ? definition->job : definition->merged, "lineage",
-		    json_pack("{sb}", "origin", false));
-	if (!origin)
+	if (!definition->origin) {
+		/* Nothing else would show that the variables, input or items have come from a file. */
+		if (local_option_find_given(READS_FIELD | READS_ITEMS))
+			put_value(submitted, "lineage", json_pack("{sb}", "origin", false));
 		return;
-	if (!definition->job && !definition->stored.local && !origin_has_paths(local) &&
-	    !json_object_get(fields, "inherited_env"))
+	}
+
+	json_auto_t *origin = json_deep_copy(definition->origin);
+	json_t *local = json_object_get(origin, "local");
+	const bool inherits = json_object_get(json_object_get(origin, "fields"), "inherited_env") != NULL;
+	const bool is_plain_command = !definition->job && !origin_has_paths(local) && !inherits;
+
+	if (is_plain_command && !definition->stored.local)
 		return;
+
 	origin_set_token(local, &definition->stored);
 	if (definition->has_piped_stdin)
 		add_string(ensure_array(local, "stdin"), ORIGIN_PIPE);
-	/* A single task has its input anyway, but a job loses it when it succeeds. */
-	if (definition->job && is_piped(local, "stdin"))
-		json_object_update_new(fields, copy_stdin(definition->merged));
-	if (!definition->job)
-		omit_inherited(origin, definition->merged);
-	/* The library records the options of a job. Those of an earlier definition are part of this one. */
-	if (definition->job && json_equal(fields, definition->options))
-		json_object_del(origin, "fields");
-	put_value(definition->job ? definition->job : definition->merged, "lineage",
-	    json_pack("{sO so*}", "origin", origin, "options", definition->job ? json_object() : NULL));
+
+	if (definition->job) {
+		put_value(submitted, "lineage", make_job_lineage(definition, origin));
+	} else {
+		omit_inherited(origin, submitted);
+		put_value(submitted, "lineage", json_pack("{sO}", "origin", origin));
+	}
 }
 
 /* options are those of the job, which stand in for absent fields. */
@@ -238,24 +258,22 @@ withdraw_corrections(const struct definition *definition, json_t *corrections)
 }
 
 /* Adds the command line to the corrections of earlier retries. What it has read is only in the definition. */
-static int
+static void
 update_corrections(const struct definition *definition, json_t *corrections)
 {
 	const json_t *local = json_object_get(definition->origin, "local");
 	json_auto_t *changes = json_copy(definition->changes);
-	int code = 0;
 
 	json_object_del(changes, "inherited_env");
 	if (options_given("shell") && origin_text(local, "file"))
 		put_string(changes, "shell", origin_text(local, "shell"));
 	if (!get_string(definition->merged, "cwd") && !get_string(corrections, "cwd")) {
-		code = task_resolve_output(NULL, "stdout", get_string(changes, "stdout"), changes);
-		if (code == 0)
-			code = task_resolve_output(NULL, "stderr", get_string(changes, "stderr"), changes);
+		cli_exit_on_error(task_resolve_output(NULL, "stdout", get_string(changes, "stdout"), changes));
+		cli_exit_on_error(task_resolve_output(NULL, "stderr", get_string(changes, "stderr"), changes));
 	}
+
 	withdraw_corrections(definition, corrections);
 	correct_fields(corrections, changes);
-	return code;
 }
 
 /* The last definition that was built. Many tasks may have sent the same files. */
@@ -264,7 +282,7 @@ static struct {
 	struct definition definition;
 } latest;
 
-static int
+static void
 build_definition(const struct origin *origin, bool dry_run)
 {
 	json_t *source = json_pack("{ss sO so* sO* sb}", "queue", origin->queue, "fields", origin->fields, "local",
@@ -277,42 +295,51 @@ build_definition(const struct origin *origin, bool dry_run)
 	latest.source = source;
 	if (is_same) {
 		latest.definition.stored = *origin;
-		return 0;
+		return;
 	}
 	definition_free(&latest.definition);
 	latest.definition = (struct definition){ .stored = *origin, .queue = origin->queue, .dry_run = dry_run };
-	return definition_build(&latest.definition, (char *[]){ NULL });
+	definition_build(&latest.definition, (char *[]){ NULL });
 }
 
-int
+/* Returns a copy of the fields of the old origin, with those that only the old task has kept. */
+static json_t *
+restore_fields(const json_t *old, const struct origin *origin)
+{
+	json_t *fields = json_is_object(origin->fields) ? json_deep_copy(origin->fields) : json_object();
+
+	restore_inherited(old, fields);
+	if (is_piped(origin->local, "stdin"))
+		json_object_update_new(fields, copy_stdin(json_object_get(old, "task")));
+	return fields;
+}
+
+void
 reread_add_definition(json_t *request, const json_t *old, json_t *own)
 {
 	const struct definition *definition = &latest.definition;
 	struct origin origin = reread_get_origin(old);
-	json_auto_t *fields = json_object(), *items = find_items(old, origin.local);
+	json_auto_t *fields = restore_fields(old, &origin);
+	json_auto_t *items = find_items(old, origin.local);
 
-	json_object_update_new(fields, json_deep_copy(origin.fields));
-	restore_inherited(old, fields);
-	if (is_piped(origin.local, "stdin"))
-		json_object_update_new(fields, copy_stdin(json_object_get(old, "task")));
 	origin.fields = fields;
 	origin.items = items;
-	const int code = build_definition(&origin, get_bool(request, "dry_run"));
-
-	if (code)
-		return code;
+	build_definition(&origin, get_bool(request, "dry_run"));
 	json_object_set_new(own, origin.name, definition_list_own(definition));
+
 	override_stdin(definition);
 	reread_record(definition);
 	if (definition->job)
 		json_object_set(definition->job, "options", definition->options);
 	put_value(ensure_object(request, "definitions"), origin.name,
 	    json_copy(definition->job ? definition->job : definition->merged));
+
+	const json_t *earlier = json_object_get(json_object_get(old, "lineage"), "corrections");
 	json_t *corrections = ensure_object(ensure_object(request, "corrections"), origin.name);
 
-	json_object_update_new(corrections,
-	    json_deep_copy(json_object_get(json_object_get(old, "lineage"), "corrections")));
-	return update_corrections(definition, corrections);
+	if (earlier)
+		json_object_update_new(corrections, json_deep_copy(earlier));
+	update_corrections(definition, corrections);
 }
 
 /* ---- changes of a stored definition ---- */
@@ -330,19 +357,22 @@ copy_directory(const json_t *tasks)
 	return origin_copy_directory(json_array_get(tasks, 0));
 }
 
-int
+void
 reread_add_changes(json_t *request, const json_t *tasks, json_t *own)
 {
 	const char *queue = get_string(json_array_get(tasks, 0), "queue");
-	json_auto_t *fields = options_given("stdout") || options_given("stderr") ? copy_directory(tasks) : NULL;
+	json_auto_t *fields = NULL;
+
+	if (options_given("stdout") || options_given("stderr"))
+		fields = copy_directory(tasks);
+
 	struct definition definition = { .stored.fields = fields,
 		.queue = queue,
 		.dry_run = get_bool(request, "dry_run") || !queue,
 		.partial = true };
-	const int code = definition_build(&definition, (char *[]){ NULL });
 
-	if (code == 0)
-		put_value(request, "changes", definition_omit_stored(&definition, definition.merged));
+	definition_build(&definition, (char *[]){ NULL });
+	put_value(request, "changes", definition_omit_stored(&definition, definition.merged));
 	EACH_ITEM (old, tasks)
 		json_object_set_new(own, get_string(old, "id"), definition_list_own(&definition));
 	EACH_LOCAL_OPTION (option)
@@ -350,10 +380,9 @@ reread_add_changes(json_t *request, const json_t *tasks, json_t *own)
 			copy_members(ensure_object(request, "local"), json_object_get(definition.origin, "local"),
 			    option->name);
 	definition_free(&definition);
-	return code;
 }
 
-int
+void
 reread_check_changes(const json_t *old)
 {
 	const json_t *local = json_object_get(json_object_get(old, "lineage"), "local");
@@ -370,18 +399,14 @@ reread_check_changes(const json_t *old)
 			add_value(missing, json_sprintf("--%s=%s", option->name, path));
 	}
 	if (json_array_size(missing)) {
-		char *list = join_command(missing);
-		const int code = cli_fail(EXIT_NO_INPUT, "NoInput", TASK_ID(old), true,
+		cli_exit(cli_fail(EXIT_NO_INPUT, "NoInput", TASK_ID(old), true,
 		    "%s: not retried: an earlier retry has added files that are read again only if you name them; if "
 		    "they are yours, add: %s",
-		    TASK_ID(old), list);
-
-		free(list);
-		return code;
+		    TASK_ID(old), join_command(missing)));
 	}
+
 	/* A plain command has no origin that would record its pipe. */
 	if (json_object_size(input) && !reread_get_origin(old).local && !get_string(old, "schedule") &&
 	    !options_given("stdin"))
 		origin_warn_of_pipe("stdin");
-	return 0;
 }

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * reread.h: records the origin (origin.h) of a task or job in its lineage, and makes the correction of a retry. "old"
- * is an item of a dry run of task.retry without corrections. Its lineage is not trusted. Functions that return an int
- * return 0, or the exit code after printing an error.
+ * is an item of a dry run of task.retry without corrections. Its lineage is not trusted. Errors are fatal (fatal.h).
  */
 #pragma once
 
@@ -25,8 +24,8 @@ bool reread_is_possible(const json_t *old);
  * "definitions" and "corrections" in a request of task.retry. The object own receives the result of
  * definition_list_own() under the old id.
  */
-int reread_add_definition(json_t *request, const json_t *old, json_t *own);
+void reread_add_definition(json_t *request, const json_t *old, json_t *own);
 /* Likewise sets "changes" and "local", for an array of old tasks that get no new definition. */
-int reread_add_changes(json_t *request, const json_t *tasks, json_t *own);
+void reread_add_changes(json_t *request, const json_t *tasks, json_t *own);
 /* Refuses to read a definition again unless the command line repeats the files of such earlier changes. */
-int reread_check_changes(const json_t *old);
+void reread_check_changes(const json_t *old);

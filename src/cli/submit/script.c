@@ -65,29 +65,55 @@ warn_about_sbatch(const char *path, const char *text)
 
 /* ---- directives ---- */
 
+/* Returns whether text begins with a backslash that escapes the next character. quote is the open quote, or 0. */
+static bool
+is_escape(const char *text, char quote)
+{
+	if (text[0] != '\\' || !text[1] || quote == '\'')
+		return false;
+	return !quote || strchr("\"\\$", text[1]);
+}
+
+/* Unquotes and terminates the first word of text in place. Returns the rest, or NULL if a quote is not closed. */
+static char *
+split_word(char *text)
+{
+	char *end = text;
+	char quote = 0;
+
+	for (; *text && (quote || !strchr(BLANK, *text)); text++) {
+		if (*text == quote) {
+			quote = 0;
+		} else if (!quote && strchr("'\"", *text)) {
+			quote = *text;
+		} else {
+			if (is_escape(text, quote))
+				text++;
+			*end++ = *text;
+		}
+	}
+	if (quote)
+		return NULL;
+
+	if (*text)
+		text++;
+	*end = '\0';
+	return text;
+}
+
 bool
 script_split_words(char *line, struct option_list *words)
 {
-	while (*(line += strspn(line, BLANK)) && *line != '#') {
-		char *end = line, quote = 0;
+	for (;;) {
+		line += strspn(line, BLANK);
+		if (*line == '\0' || *line == '#')
+			return true;
 
 		option_list_add(words, line);
-		for (; *line && (quote || !strchr(BLANK, *line)); line++) {
-			if (*line == quote)
-				quote = 0;
-			else if (!quote && strchr("'\"", *line))
-				quote = *line;
-			else if (*line == '\\' && line[1] && (!quote || (quote == '"' && strchr("\"\\$", line[1]))))
-				*end++ = *++line;
-			else
-				*end++ = *line;
-		}
-		if (quote)
+		line = split_word(line);
+		if (!line)
 			return false;
-		line += *line != '\0';
-		*end = '\0';
 	}
-	return true;
 }
 
 /* The state of reading the directives of a script. */
@@ -96,7 +122,6 @@ struct directives {
 	struct layer *layer;
 	json_t *given;  /* the last argument of each option so far */
 	char *location; /* of the current line */
-	int code;       /* the exit code after an error that screen_option() has printed */
 };
 
 /* Returns NULL, or why a directive must not read a file. */
@@ -109,9 +134,9 @@ check_read(struct directives *directives, const char *name, const char *argument
 	char *path = layer_path(directives->layer, argument);
 
 	if (!problem && !strchr(argument, '{') && access(path, F_OK) != 0)
-		directives->code = cli_fail(EXIT_NO_INPUT, "NoInput", NULL, false,
+		cli_exit(cli_fail(EXIT_NO_INPUT, "NoInput", NULL, false,
 		    "%s: --%s %s: %s; paths in a script are relative to your current directory", directives->path, name,
-		    argument, strerror(errno));
+		    argument, strerror(errno)));
 	free(path);
 	return problem;
 }
@@ -121,9 +146,8 @@ static const char *
 screen_option(void *context, const struct option_row *row, const char *argument)
 {
 	struct directives *directives = context;
-	const char *problem = NULL;
 
-	if (directives->code || (strcmp(row->name, "stdin") == 0 && options_given("no-stdin")))
+	if (strcmp(row->name, "stdin") == 0 && options_given("no-stdin"))
 		return NULL;
 	if (row->directive == DIRECTIVE_REFUSED)
 		return "it does more than describe the task";
@@ -131,22 +155,26 @@ screen_option(void *context, const struct option_row *row, const char *argument)
 		return "the path is hidden, or outside the current directory";
 	if (row->directive == DIRECTIVE_ASSIGNS && !strchr(argument, '='))
 		return "without a value, it copies your environment";
-	if (row->directive == DIRECTIVE_READS &&
-	    ((problem = check_read(directives, row->name, argument)) || directives->code))
-		return problem;
+	if (row->directive == DIRECTIVE_READS) {
+		const char *problem = check_read(directives, row->name, argument);
+
+		if (problem)
+			return problem;
+	}
+
 	const enum option_repeat repeat = options_check_repeat(row, get_string(directives->given, row->name), argument);
 	if (argument)
 		put_value(directives->given, row->name, json_string_nocheck(argument));
 	layer_locate(directives->layer, row->name, directives->location);
 	if (repeat == REPEAT_CONFLICTS)
-		directives->code = layer_fail(directives->layer, row->name, "may be given only once");
+		layer_fatal(directives->layer, row->name, "may be given only once");
 	else if (repeat == REPEAT_APPLIES)
-		directives->code = task_options_set(directives->layer, row, argument);
+		task_options_set(directives->layer, row, argument);
 	return NULL;
 }
 
 /* A script has the same options in every command. The others are listed only to be refused with the reason. */
-static int
+static void
 read_directive(struct directives *directives, int number, char *line)
 {
 	struct options options = *cli_options();
@@ -163,33 +191,36 @@ read_directive(struct directives *directives, int number, char *line)
 	options.screen = screen_option;
 	options.screen_context = directives;
 	directives->location = location;
+
 	option_list_add(&words, program);
 	if (script_split_words(line + strlen(DIRECTIVE_MARKER), &words)) {
 		option_list_add(&words, NULL);
-		operand = options_parse(&options, --words.count, (char **)words.items);
+		words.count--; /* as in argv, the NULL does not count */
+		operand = options_parse(&options, words.count, (char **)words.items);
 	} else {
 		operand = options_error(&options, "a quote is not closed");
 	}
 	if (operand > 0 && (operand < words.count || strcmp(words.items[operand - 1], "--") == 0))
 		operand = options_error(&options, "'%s' is not an option", words.items[MIN(operand, words.count - 1)]);
+	if (operand < 0)
+		cli_exit(cli_error_exit_code(EXIT_USAGE));
+
 	option_list_free(&words);
 	free(program);
 	free(location);
-	return operand < 0 ? cli_error_exit_code(EXIT_USAGE) : directives->code;
 }
 
 /*
  * Prints the warnings about a script. Reads its directives, or ignores them if directives is NULL. Only those before
  * the first command count, because a later line may be part of a here-document.
  */
-static int
+static void
 scan_script(const char *path, const char *script, struct directives *directives)
 {
 	char *copy = xstrdup(script), *text = copy;
 	bool in_header = true;
-	int code = 0;
 
-	for (int number = 1; text && code == 0; number++) {
+	for (int number = 1; text; number++) {
 		char *line = strsep(&text, "\n");
 		const enum directive_line kind = directive_classify(line);
 
@@ -198,7 +229,7 @@ scan_script(const char *path, const char *script, struct directives *directives)
 		if (kind == LINE_COMMAND)
 			warn_about_variables(path, line);
 		else if (kind == LINE_DIRECTIVE && in_header && directives)
-			code = read_directive(directives, number, line);
+			read_directive(directives, number, line);
 		else if (kind != LINE_COMMENT)
 			cli_message_once(
 			    "warning: %s, line %d is ignored: options must follow '#ZKQ ', and come before "
@@ -208,7 +239,6 @@ scan_script(const char *path, const char *script, struct directives *directives)
 			warn_about_sbatch(path, line + strlen("#SBATCH"));
 	}
 	free(copy);
-	return code;
 }
 
 /* ---- finding scripts ---- */
@@ -329,7 +359,9 @@ spool_script(struct script *script, FILE *in)
 	for (size_t len; !ferror(copy) && (len = fread(block, 1, sizeof block, in)) > 0;)
 		fwrite(block, 1, len, copy);
 	script->source = xasprintf("/proc/self/fd/%d", fileno(copy));
-	return fflush(copy) != 0 || ferror(copy) ? cli_fail_file(EXIT_IO, "write", "a temporary file") : 0;
+	if (fflush(copy) != 0 || ferror(copy))
+		return cli_fail_file(EXIT_IO, "write", "a temporary file");
+	return 0;
 }
 
 /* written is the path as the user gave it, which decides the name of the copy. */
@@ -363,29 +395,35 @@ read_script(struct script *script, const char *written)
 	return code;
 }
 
-int
-script_find(const char *program, const char *directory, char **path)
+char *
+script_find(const char *program, const char *directory)
 {
 	char found[PATH_MAX];
+	char *path = NULL;
 
-	*path = NULL;
-	const int code = find_script(program, directory, path);
+	cli_exit_on_error(find_script(program, directory, &path));
+	if (path)
+		return path;
+
+	/* Directives show that even an installed script is meant to be submitted. */
 	if (strchr(program, '/') || !cli_in_path(program, found))
 		snprintf(found, sizeof found, "%s", program);
-	/* Directives show that even an installed script is meant to be submitted. */
-	if (code == 0 && !*path && directive_in_text(peek_file(found, PEEK_BYTES)))
-		*path = xstrdup(found);
-	return code;
+	if (directive_in_text(peek_file(found, PEEK_BYTES)))
+		return xstrdup(found);
+	return NULL;
 }
 
-int
-script_load(const struct layer *layer, const char *path, struct script *script)
+struct script *
+script_load(const struct layer *layer, const char *path)
 {
-	*script = (struct script){ .path = layer_path(layer, path) };
-	return read_script(script, path);
+	struct script *script = xcalloc(1, sizeof *script);
+
+	script->path = layer_path(layer, path);
+	cli_exit_on_error(read_script(script, path));
+	return script;
 }
 
-int
+void
 script_read_directives(const struct script *script, struct layer *layer)
 {
 	json_auto_t *given = json_object();
@@ -393,11 +431,11 @@ script_read_directives(const struct script *script, struct layer *layer)
 	json_t *fields = layer->fields;
 
 	if (!has_prefix(script->data, "#!"))
-		return 0;
-	const int code = scan_script(script->path, script->data, &directives);
+		return;
+
+	scan_script(script->path, script->data, &directives);
 	if (json_object_get(fields, "return"))
 		put_int(fields, "script_returns", (int64_t)json_array_size(json_object_get(fields, "return")));
-	return code;
 }
 
 /* ---- scripts whose directives cannot be applied ---- */
@@ -416,7 +454,10 @@ static char *in_place; /* the first script below the current directory that a ta
 static void
 remember_in_place(const char *path)
 {
-	char *name = in_place ? NULL : confine_resolve(NULL, path);
+	if (in_place)
+		return;
+
+	char *name = confine_resolve(NULL, path);
 
 	/* A hidden directory such as .venv has installed programs. */
 	if (name && !path_is_hidden(name))
@@ -439,60 +480,84 @@ struct places {
 	const struct layer *layer; /* has the local directory; may be NULL */
 };
 
+/* Writes the path of a program that is not in the task's directory: beside the layer's file, or else in $PATH. */
+static void
+find_elsewhere(const struct layer *layer, const char *program, enum directive_role role, char path[PATH_MAX])
+{
+	char *beside = layer_path(layer, program);
+	/* The name of an installed program may also be that of a directory. */
+	const bool may_be_installed = role != ROLE_ARGUMENT && !strchr(program, '/') && !is_regular(beside);
+
+	if (!may_be_installed || !cli_in_path(program, path))
+		snprintf(path, PATH_MAX, "%s", beside);
+	free(beside);
+}
+
 /* Prints the warnings about a program that is not sent, and returns whether it has directives. */
 static bool
 inspect_program(void *context, const char *program, enum directive_role role)
 {
 	static json_t *checked; /* the set of accepted paths; many lines repeat one program */
 	const struct places *places = context;
-	const char *directory = places->cwd, *local = layer_directory(places->layer, ".");
+	const char *local = layer_directory(places->layer, ".");
 	char path[PATH_MAX];
 	const bool is_installed_name = role == ROLE_FIRST && !strchr(program, '/') && cli_in_path(program, path);
 
 	if (!is_installed_name)
-		snprintf(path, sizeof path, "%s/%s", directory ? directory : local, program);
+		snprintf(path, sizeof path, "%s/%s", places->cwd ? places->cwd : local, program);
+
 	if (!checked)
 		checked = json_object();
 	if (json_object_get(checked, path))
 		return false;
 	if (role != ROLE_ARGUMENT)
 		json_object_set_new_nocheck(checked, path, json_true());
-	/* The name of an installed program may also be that of a directory. */
-	char *beside = layer_path(places->layer, program);
-	if ((program[0] == '/' || !is_regular(path)) &&
-	    (role == ROLE_ARGUMENT || strchr(program, '/') || is_regular(beside) || !cli_in_path(program, path)))
-		snprintf(path, sizeof path, "%s", beside);
-	free(beside);
+
+	if (program[0] == '/' || !is_regular(path))
+		find_elsewhere(places->layer, program, role, path);
 	if (role == ROLE_ARGUMENT)
 		return script_has_interpreter(path) && directive_in_text(peek_file(path, PEEK_BYTES));
-	const char *text = peek_file(path, PEEK_BYTES);
-	const bool refused = directive_in_text(text),
-		   is_own = path[0] != '/' || has_prefix(path, local) || !is_installed(path);
 
-	if (local_is_confined() && is_own && strchr(program, '/') && is_regular(path) && !local_is_permitted(path)) {
+	const char *text = peek_file(path, PEEK_BYTES);
+	const bool has_directives = directive_in_text(text);
+	const bool is_script = *text && !has_prefix(text, "\177ELF");
+	const bool is_own = path[0] != '/' || has_prefix(path, local) || !is_installed(path);
+	const bool is_out_of_reach = local_is_confined() && is_regular(path) && !local_is_permitted(path);
+
+	if (is_own && strchr(program, '/') && is_out_of_reach) {
 		cli_message_once("warning: %s is " CONFINE_OUTSIDE ", so it runs as a program on the worker, and any "
 				 "#ZKQ lines in it are ignored; " CONFINE_HINT,
 		    path);
-	} else if (refused) {
+	} else if (has_directives) {
 		json_object_clear(checked);
-	} else if (*text && !has_prefix(text, "\177ELF") && is_own) {
-		if (directory || is_installed_name || program[0] == '/')
+	} else if (is_script && is_own) {
+		if (places->cwd || is_installed_name || program[0] == '/')
 			remember_in_place(path);
 		scan_script(path, text, NULL);
 	}
-	return refused;
+	return has_directives;
 }
 
 int
 script_check_command(const json_t *task, const char *directory, const struct stack *stack)
 {
-	struct places places = { directory, stack ? stack_find(stack, LAYER_COMMANDS) : NULL };
-	const bool ignores =
-	    stack ? stack_find(stack, "ignore-directives") != NULL : options_given("ignore-directives");
-	char *name = get_bool(task, "script") ? NULL : directive_find_script(task, inspect_program, &places);
-	const int code = name && !ignores ? refuse_directives(name) : 0;
+	struct places places = { .cwd = directory };
+	bool ignores = options_given("ignore-directives");
+	int code = 0;
 
-	free(name);
+	if (stack) {
+		places.layer = stack_find(stack, LAYER_COMMANDS);
+		ignores = stack_find(stack, "ignore-directives") != NULL;
+	}
+
+	if (!get_bool(task, "script")) {
+		char *name = directive_find_script(task, inspect_program, &places);
+
+		if (name && !ignores)
+			code = refuse_directives(name);
+		free(name);
+	}
+
 	EACH_ITEM (word, json_object_get(task, "argv"))
 		if (json_is_string(word))
 			warn_about_variables("the command", json_string_value(word));
@@ -522,30 +587,47 @@ add_script(struct script **end, char *path, int position)
 	return 0;
 }
 
+/* Makes a task run the copy of a script, which is added to the list unless it is there already. */
+static int
+use_script(json_t *task, const char *path, struct script **scripts)
+{
+	int position = 1;
+
+	while (*scripts && strcmp((*scripts)->path, path) != 0) {
+		scripts = &(*scripts)->next;
+		position++;
+	}
+	if (!*scripts) {
+		const int code = add_script(scripts, xstrdup(path), position);
+
+		if (code)
+			return code;
+	}
+
+	json_array_set_new(json_object_get(task, "argv"), 0, json_sprintf("./%s", (*scripts)->name));
+	put_bool(task, "script", true);
+	return 0;
+}
+
 int
 script_load_line(json_t *task, const char *directory, struct script **scripts)
 {
-	json_t *argv = json_object_get(task, "argv");
-	const char *program = json_string_value(json_array_get(argv, 0));
+	const char *program = json_string_value(get_element(task, "argv", 0));
 	char *path = NULL;
-	int position = 1;
 
 	/* A line with its own archive needs no local file. */
 	if (!program || files_are_sent(task) || json_object_get(task, "script"))
 		return 0;
 	if (get_string(task, "cwd"))
 		directory = get_string(task, "cwd");
+
 	int code = find_script(program, directory, &path);
-	for (; path && *scripts && strcmp((*scripts)->path, path) != 0; scripts = &(*scripts)->next)
-		position++;
-	if (path && !*scripts)
-		code = add_script(scripts, xstrdup(path), position);
-	if (path && code == 0) {
-		json_array_set_new(argv, 0, json_sprintf("./%s", (*scripts)->name));
-		put_bool(task, "script", true);
-	}
+	if (path)
+		code = use_script(task, path, scripts);
 	free(path);
-	return code ? code : script_check_command(task, directory, NULL);
+	if (code)
+		return code;
+	return script_check_command(task, directory, NULL);
 }
 
 void

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * script.h: finds the local scripts that tasks run, and reads the options in their directives ("#ZKQ" lines).
- * Functions that return an int return 0, or the exit code after printing an error. Their argument directory is the
- * task's working directory, or NULL if it has none.
+ * --stream and "cron import" continue after an error, so the functions that they use return 0, or the exit code after
+ * printing it. In the others, errors are fatal (fatal.h). The argument directory is the task's working directory, or
+ * NULL if it has none.
  */
 #pragma once
 
@@ -22,16 +23,16 @@ struct script {
 	struct script *next; /* another script that is sent in the same archive, or NULL */
 };
 
-/* Sets *path to a new string if the program of a command line is a local file that must be sent, else to NULL. */
-int script_find(const char *program, const char *directory, char **path);
+/* Returns the new path of the program of a command line if that is a local file that must be sent, or else NULL. */
+char *script_find(const char *program, const char *directory);
 /* Returns whether a path is a symbolic link to an installed binary, such as the python of a virtual environment. */
 bool script_is_link_to_installed(const char *path);
 /* Returns whether a local file begins with "#!". */
 bool script_has_interpreter(const char *path);
-/* Loads a script that a layer (layer.h) names. On the command line, the path "-" is standard input. */
-int script_load(const struct layer *layer, const char *path, struct script *script);
+/* Loads a script that a layer names, for script_free_list(). On the command line, the path "-" is standard input. */
+struct script *script_load(const struct layer *layer, const char *path);
 /* Adds the directives of a loaded script to a layer. */
-int script_read_directives(const struct script *script, struct layer *layer);
+void script_read_directives(const struct script *script, struct layer *layer);
 /* Returns a new array of the directive lines that apply to a file. It is empty if the file cannot be read. */
 json_t *script_list_directives(const char *path);
 /*

@@ -94,27 +94,26 @@ ends_with_quiet(const char *word)
  * Other schedulers take a worker after -w and a queue after -q. Here both are flags, so that name would be run as the
  * program. The cluster is only asked if no such program exists locally.
  */
-static int
+static void
 check_program(char **operands, enum submit_then then)
 {
 	const char *name = operands[0];
 	char path[PATH_MAX];
 
 	if (!name || !operands[1] || strchr(name, '/') || cli_in_path(name, path))
-		return 0;
+		return;
 	/* The operands are the tail of argv, so operands[-1] is the last option. */
 	if (settings.quiet && ends_with_quiet(operands[-1]) &&
 	    (strcmp(operands[1], "--") == 0 || lists_name("queue.list", name)))
-		return cli_usage(
+		cli_fatal_usage(
 		    "-q means --quiet, so '%s' would be run as the program: use -Q %s to name the queue, or "
 		    "write -- before the program",
 		    name, name);
 	if ((then == SUBMIT_WAIT || then == SUBMIT_FOLLOW) && lists_name("worker.list", name))
-		return cli_usage(
+		cli_fatal_usage(
 		    "%s is a worker, not a program: to run the task there, use --where=worker==%s; -w means "
 		    "--wait",
 		    name, name);
-	return 0;
 }
 
 /* Warns about options and redirections that do not do what they seem to do. */
@@ -344,59 +343,61 @@ is_received(const json_t *stages, const char *label)
 }
 
 /* Checks the tasks whose files will be written back. */
-static int
+static void
 check_write_back(const struct definition *definition)
 {
-	if (definition->stage_count == 0)
-		return files_check_returned(definition->merged);
+	if (definition->stage_count == 0) {
+		cli_exit_on_error(files_check_returned(definition->merged));
+		return;
+	}
+
 	json_auto_t *job = definition_view_job(definition);
 	const json_t *stages = json_object_get(job, "tasks");
 
-	EACH_ITEM (stage, stages) {
-		if (is_received(stages, get_string_or(stage, "label", "")))
-			continue;
-		const int code = files_check_returned(stage);
-
-		if (code)
-			return code;
-	}
-	return 0;
+	EACH_ITEM (stage, stages)
+		if (!is_received(stages, get_string_or(stage, "label", "")))
+			cli_exit_on_error(files_check_returned(stage));
 }
 
 /* Refuses the options that only a job can have. */
-static int
+static void
 check_single_task(void)
 {
 	if (dry && strcmp(dry, "dot") == 0)
-		return cli_usage(DOT_USAGE);
+		cli_fatal_usage(DOT_USAGE);
 	if (options_given("tag") || options_given("keep-order"))
-		return cli_usage("--%s requires a job: add --array, --each, --commands or --file",
+		cli_fatal_usage("--%s requires a job: add --array, --each, --commands or --file",
 		    options_given("tag") ? "tag" : "keep-order");
-	return 0;
 }
 
 int
 submit_command(char **operands, enum submit_then then, bool pass_stdin)
 {
 	struct definition definition = { .dry_run = then == SUBMIT_DRY, .pass_stdin = pass_stdin };
-	int code = definition_build(&definition, operands);
-	json_auto_t *own = definition_list_own(&definition);
+	int code;
 
+	definition_build(&definition, operands);
+
+	json_auto_t *own = definition_list_own(&definition);
 	declared_add(permit_get_declared(), own);
-	if (code == 0 && !definition.job)
-		code = check_single_task();
-	if (code == 0 && shows_output(then))
-		code = check_write_back(&definition);
-	if (code == 0 && then != SUBMIT_DRY)
+
+	if (!definition.job)
+		check_single_task();
+	if (shows_output(then))
+		check_write_back(&definition);
+	if (then != SUBMIT_DRY)
 		reread_record(&definition);
-	if (code == 0)
-		warn_about_usage(definition.merged, then);
-	if (code == 0 && then != SUBMIT_DRY && !definition.script)
-		code = check_program(operands, then);
-	if (code == 0 && (definition.job || !shows_output(then)))
+
+	warn_about_usage(definition.merged, then);
+	if (then != SUBMIT_DRY && !definition.script)
+		check_program(operands, then);
+	if (definition.job || !shows_output(then))
 		script_note_in_place();
-	if (code == 0)
-		code = (definition.job ? submit_job : submit_task)(&definition, then);
+
+	if (definition.job)
+		code = submit_job(&definition, then);
+	else
+		code = submit_task(&definition, then);
 	definition_free(&definition);
 	return code;
 }

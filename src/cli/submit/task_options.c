@@ -48,40 +48,40 @@ struct setting {
 	const char *key;  /* its member in fields */
 };
 
-/* Adds one argument of an option to its field. Returns 0, or the exit code after printing an error. */
-typedef int convert_fn(const struct setting *setting, const char *text);
+/* Adds one argument of an option to its field. Errors are fatal. */
+typedef void convert_fn(const struct setting *setting, const char *text);
 
 static const char *queue;
 
-static int
+static _Noreturn void
 reject(const struct setting *setting, const char *text, const char *why)
 {
-	return layer_fail(setting->layer, setting->name, "'%s': %s", text, why);
+	layer_fatal(setting->layer, setting->name, "'%s': %s", text, why);
 }
 
 /* Sets the member whose name is the first len bytes of name. A NULL value is the result of invalid UTF-8. */
-static int
+static void
 set_member(const struct setting *setting, json_t *object, const char *name, size_t len, json_t *value)
 {
-	return json_object_setn_new(object, name, len, value) ? layer_fail(setting->layer, setting->name, "not UTF-8")
-							      : 0;
+	if (!value || json_object_setn_new(object, name, len, value) != 0)
+		layer_fatal(setting->layer, setting->name, "not UTF-8");
 }
 
-static int
+static void
 set_text(const struct setting *setting, const char *text)
 {
-	return set_member(setting, setting->fields, setting->key, strlen(setting->key), json_string(text));
+	set_member(setting, setting->fields, setting->key, strlen(setting->key), json_string(text));
 }
 
 /* Adds a number to the object of the field, under the name that is the first len bytes of text. */
-static int
+static void
 add_named_number(const struct setting *setting, const char *text, size_t len, double number)
 {
 	json_t *object = ensure_object(setting->fields, setting->key);
 
 	if (json_object_getn(object, text, len))
-		return layer_fail(setting->layer, setting->name, "%.*s: given twice", (int)len, text);
-	return set_member(setting, object, text, len, json_real(number));
+		layer_fatal(setting->layer, setting->name, "%.*s: given twice", (int)len, text);
+	set_member(setting, object, text, len, json_real(number));
 }
 
 /* Like strsep() with a comma, except that "JOB[1,3]" is one item. */
@@ -98,16 +98,15 @@ next_item(char **rest)
 }
 
 /* Calls add for each item of a comma-separated list. */
-static int
+static void
 add_each(const struct setting *setting, const char *list, convert_fn *add)
 {
-	char *copy = xstrdup(list), *rest = copy;
-	int code = 0;
+	char *copy = xstrdup(list);
+	char *rest = copy;
 
-	while (code == 0 && rest)
-		code = add(setting, next_item(&rest));
+	while (rest)
+		add(setting, next_item(&rest));
 	free(copy);
-	return code;
 }
 
 /* Accepts "2" and "0.5", but not the other forms of strtod(). */
@@ -128,16 +127,26 @@ parse_number(const char *text, double *number)
 void
 task_set_command(json_t *task, const char *const *argv)
 {
-	json_t *plain = json_array(), *encoded = json_array();
+	json_auto_t *plain = json_array(), *encoded = json_array();
 	bool is_utf8 = true;
 
 	for (; *argv; argv++) {
-		is_utf8 &= json_array_append_new(plain, json_string(*argv)) == 0;
+		json_t *word = json_string(*argv);
+
+		if (word)
+			add_value(plain, word);
+		else
+			is_utf8 = false;
 		add_value(encoded, encode_base64(*argv, strlen(*argv)));
 	}
-	put_value(task, is_utf8 ? "argv" : "argv_base64", is_utf8 ? plain : encoded);
-	json_object_del(task, is_utf8 ? "argv_base64" : "argv");
-	json_decref(is_utf8 ? encoded : plain);
+
+	if (is_utf8) {
+		json_object_set(task, "argv", plain);
+		json_object_del(task, "argv_base64");
+	} else {
+		json_object_set(task, "argv_base64", encoded);
+		json_object_del(task, "argv");
+	}
 }
 
 void
@@ -145,31 +154,55 @@ task_set_input(json_t *task, const char *data, size_t len)
 {
 	json_t *text = memchr(data, '\0', len) ? NULL : json_stringn(data, len);
 
-	json_object_del(task, text ? "stdin_base64" : "stdin");
-	put_value(task, text ? "stdin" : "stdin_base64", text ? text : encode_base64(data, len));
+	if (text) {
+		json_object_del(task, "stdin_base64");
+		put_value(task, "stdin", text);
+	} else {
+		json_object_del(task, "stdin");
+		put_value(task, "stdin_base64", encode_base64(data, len));
+	}
+}
+
+/*
+ * Sets the field to a path that begins with "." or "..", starting from the directory of the layer. Returns 0, or the
+ * exit code after printing an error, because --stream uses this, too.
+ */
+static int
+set_absolute_path(const struct setting *setting, const char *relative)
+{
+	const char *directory = layer_directory(setting->layer, NULL);
+	/* $PWD keeps symbolic links such as /home, whose targets may differ between machines. */
+	char *base = directory ? xstrdup(directory) : get_current_dir_name();
+	json_t *path;
+
+	if (!base)
+		return cli_fail_file(EXIT_NO_INPUT, "find", "the current directory");
+	if (has_prefix(relative, ".."))
+		path = json_sprintf("%s/%s", base, relative);
+	else
+		path = json_sprintf("%s%s", base, relative + 1);
+	free(base);
+
+	if (!path)
+		return layer_fail(setting->layer, setting->name, "not UTF-8");
+	put_value(setting->fields, setting->key, path);
+	return 0;
 }
 
 /* "." and ".." refer to the current directory, as on a shared file system. Other relative paths are ambiguous. */
-static int
+static void
 add_directory(const struct setting *setting, const char *text)
 {
 	const size_t dots = strspn(text, ".");
+	const bool begins_here = (dots == 1 || dots == 2) && (text[dots] == '\0' || text[dots] == '/');
 
 	if (text[0] == '/')
-		return set_text(setting, text);
-	if (dots < 1 || dots > 2 || (text[dots] && text[dots] != '/'))
-		return reject(setting, text,
+		set_text(setting, text);
+	else if (begins_here)
+		cli_exit_on_error(set_absolute_path(setting, text));
+	else
+		reject(setting, text,
 		    "must be an absolute path, or start with ./ for a path below the current directory");
-	const char *directory = layer_directory(setting->layer, NULL);
-	/* $PWD keeps symbolic links such as /home, whose targets may differ between machines. */
-	char *current = directory ? xstrdup(directory) : get_current_dir_name();
-	if (!current)
-		return cli_fail_file(EXIT_NO_INPUT, "find", "the current directory");
-	char *path = dots == 1 ? xasprintf("%s%s", current, text + 1) : xasprintf("%s/%s", current, text);
-	const int code = set_text(setting, path);
-	free(path);
-	free(current);
-	return code;
 }
 
 /* Returns whether text starts with a name that a shell could use, followed by "=" or by nothing. */
@@ -181,20 +214,20 @@ is_variable(const char *text)
 	return len > 0 && len == strcspn(text, "=") && !strchr(DIGITS, text[0]);
 }
 
-static int
+static void
 add_variable(const struct setting *setting, const char *text)
 {
 	const size_t len = strcspn(text, "=");
 
 	if (!is_variable(text))
-		return reject(setting, text, "not of the form NAME or NAME=VALUE");
+		reject(setting, text, "not of the form NAME or NAME=VALUE");
 	if (!text[len] && local_is_confined())
-		return reject(setting, text,
+		reject(setting, text,
 		    "without a value, it copies your environment; use --env instead or, " CONFINE_HINT);
 	const char *value = text[len] ? text + len + 1 : getenv(text);
 	if (!value)
-		return layer_fail(setting->layer, setting->name, "%s is not in your environment", text);
-	return set_member(setting, ensure_object(setting->fields, setting->key), text, len, json_string(value));
+		layer_fatal(setting->layer, setting->name, "%s is not in your environment", text);
+	set_member(setting, ensure_object(setting->fields, setting->key), text, len, json_string(value));
 }
 
 static void
@@ -214,7 +247,7 @@ warn_about_functions(void)
 }
 
 /* --here passes the environment, except for what describes this machine, session or user. */
-static int
+static void
 add_own_environment(struct layer *layer)
 {
 	static const char own[] =
@@ -225,15 +258,17 @@ add_own_environment(struct layer *layer)
 	warn_about_functions();
 	for (char **entry = environ; *entry; entry++) {
 		char *name = xstrndup(*entry, strcspn(*entry, "="));
-		const char *value = *entry + strlen(name);
+		const char *equals = strchr(*entry, '=');
+		const bool is_own = has_word(own, name) || has_prefix(name, "ZKQ_") || has_prefix(name, "SSH_");
+		const bool is_wanted = equals && is_variable(name) && !is_own;
 
-		if (*value && is_variable(name) && !has_word(own, name) && !has_prefix(name, "ZKQ_") &&
-		    !has_prefix(name, "SSH_") && json_object_set_new(target, name, json_string(value + 1)) != 0)
+		if (is_wanted && json_object_set_new(target, name, json_string(equals + 1)) != 0)
 			cli_message("warning: the variable %s is not passed, because it is not UTF-8", name);
 		free(name);
 	}
-	return json_object_get(fields, "cwd") ? 0
-					      : add_directory(&(struct setting){ layer, fields, "here", "cwd" }, ".");
+
+	if (!json_object_get(fields, "cwd"))
+		add_directory(&(struct setting){ layer, fields, "here", "cwd" }, ".");
 }
 
 /* The worker writes an output file, but a relative path in a file chooses a place among the client's files. */
@@ -259,12 +294,14 @@ task_resolve_output(struct layer *layer, const char *key, const char *path, json
 
 	if (!path || !path[0] || path[0] == '/' || strcmp(path, "-") == 0)
 		return 0;
-	const bool may_be_absolute =
-	    has_prefix(path, TASK_REFERENCE) || (path[0] == '{' && path[1 + strspn(path + 1, DIGITS "./")] == '}');
+
+	/* A variable or an item can turn out to be an absolute path. */
+	const bool begins_with_item = path[0] == '{' && path[1 + strspn(path + 1, DIGITS "./")] == '}';
+	const bool may_be_absolute = begins_with_item || has_prefix(path, TASK_REFERENCE);
 	char *relative = xasprintf(".%s%s", may_be_absolute ? TEMPLATE_BASE_END : "/", path);
 	int code = check_output_path(&setting, path);
 	if (code == 0)
-		code = add_directory(&setting, relative);
+		code = set_absolute_path(&setting, relative);
 	free(relative);
 	return code;
 }
@@ -275,12 +312,15 @@ task_resolve_line_output(json_t *task, const json_t *defaults)
 	/* With "return", the line has a scratch directory, from which it can return its output files. */
 	if (get_string(defaults, "cwd") || json_object_get(task, "cwd") || json_object_get(task, "return"))
 		return 0;
+
 	const int code = task_resolve_output(NULL, "stdout", get_string(task, "stdout"), task);
-	return code ? code : task_resolve_output(NULL, "stderr", get_string(task, "stderr"), task);
+	if (code)
+		return code;
+	return task_resolve_output(NULL, "stderr", get_string(task, "stderr"), task);
 }
 
 /* The option --env of the same layer overrides the file. */
-static int
+static void
 read_env_file(struct layer *layer, const char *path)
 {
 	json_auto_t *found = json_object();
@@ -291,23 +331,27 @@ read_env_file(struct layer *layer, const char *path)
 	int code = 0;
 
 	if (!in)
-		return local_fail(path);
-	while (code == 0 && line_reader_next(&line, &code) > 0) {
+		cli_exit(local_fail(path));
+
+	while (line_reader_next(&line, &code) > 0) {
 		const char *begin = text + strspn(text, " \t");
 
 		if (*begin == '\0' || *begin == '#')
 			continue;
-		if (is_variable(text) && strchr(text, '='))
-			code = add_variable(&setting, text);
-		else
-			code = cli_fail(EXIT_DATA, "Invalid", NULL, false, "%s, line %d: not of the form NAME=VALUE",
-			    path, line.number);
+		if (!is_variable(text) || !strchr(text, '='))
+			cli_exit(cli_fail(EXIT_DATA, "Invalid", NULL, false, "%s, line %d: not of the form NAME=VALUE",
+			    path, line.number));
+		add_variable(&setting, text);
 	}
+	cli_exit_on_error(code);
 	fclose(in);
-	json_t *fields = layer->fields;
-	json_object_update(json_object_get(found, "env"), json_object_get(fields, "env"));
-	json_object_update(fields, found);
-	return code;
+
+	json_t *from_file = json_object_get(found, "env");
+	json_t *named = json_object_get(layer->fields, "env");
+
+	if (from_file && json_is_object(named))
+		json_object_update(from_file, named);
+	json_object_update(layer->fields, found);
 }
 
 /* Returns false if fd delivers neither data nor an end of file for SILENT_MS. */
@@ -323,7 +367,7 @@ wait_for_input(int fd)
 }
 
 /* Reads fd to its end as the input of the task. implicit: the user did not ask for this with --stdin. */
-static int
+static void
 read_input(int fd, const char *name, bool implicit, json_t *task)
 {
 	static char data[INPUT_MAX + 1];
@@ -332,34 +376,34 @@ read_input(int fd, const char *name, bool implicit, json_t *task)
 	bool announced = !implicit;
 
 	while (size <= INPUT_MAX) {
-		const bool silent = !wait_for_input(fd);
-
-		if (silent && !announced) {
-			cli_message("waiting for the end of standard input; use --no-stdin to ignore it");
+		if (!wait_for_input(fd)) {
+			if (!announced)
+				cli_message("waiting for the end of standard input; use --no-stdin to ignore it");
 			announced = true;
-		}
-		if (silent)
 			continue;
+		}
+
 		ssize_t n = read(fd, data + size, sizeof data - size);
 		if (n < 0 && (errno == EINTR || errno == EAGAIN))
 			continue;
 		if (n < 0)
-			return cli_fail_file(EXIT_IO, "read", name);
+			cli_exit(cli_fail_file(EXIT_IO, "read", name));
 		if (n == 0)
 			break;
 		size += (size_t)n;
 	}
 	/* A device such as /dev/zero would fill the store. */
 	if (size > INPUT_MAX && fstat(fd, &input) == 0 && S_ISCHR(input.st_mode) && !isatty(fd))
-		return cli_fail(EXIT_DATA, "TooLarge", NULL, false,
+		cli_exit(cli_fail(EXIT_DATA, "TooLarge", NULL, false,
 		    "%s: more than 64 KiB from a device that may never end; limit it with 'head -c'%s", name,
-		    implicit ? ", or use --no-stdin if it is not meant for the task" : "");
+		    implicit ? ", or use --no-stdin if it is not meant for the task" : ""));
 	if (size || !implicit)
 		task_set_input(task, data, size);
-	return size > INPUT_MAX ? files_send_stdin(task, fd) : 0;
+	if (size > INPUT_MAX)
+		cli_exit_on_error(files_send_stdin(task, fd));
 }
 
-static int
+static void
 read_input_file(struct layer *layer, const char *path)
 {
 	const bool is_stdin = strcmp(path, "-") == 0;
@@ -367,54 +411,51 @@ read_input_file(struct layer *layer, const char *path)
 	const int fd = local_open(is_stdin ? NULL : path, O_RDONLY);
 
 	if (fd < 0)
-		return local_fail(name);
-	const int code = read_input(fd, name, false, layer->fields);
+		cli_exit(local_fail(name));
+	read_input(fd, name, false, layer->fields);
 	if (!is_stdin)
 		close(fd);
-	return code;
 }
 
 /* The file is read later, because its upload needs the queue. */
-static int
+static void
 add_input_file(const struct setting *setting, const char *path)
 {
 	layer_add_local(setting->layer, setting->name, path, false);
-	return 0;
 }
 
-static int
-read_file(struct layer *layer, const char *name, int read(struct layer *layer, const char *path))
+static void
+read_file(struct layer *layer, const char *name, void load(struct layer *layer, const char *path))
 {
 	const char *text = layer_text(layer, name);
 
 	if (!text)
-		return 0;
+		return;
+
 	char *path = layer_path(layer, text);
-	int code = layer_check_path(layer, name, text);
-	if (code == 0)
-		code = read(layer, path);
+
+	layer_check_path(layer, name, text);
+	load(layer, path);
 	free(path);
 	json_array_clear(layer_values(layer, name));
-	return code;
 }
 
-int
+void
 task_options_read_files(struct layer *layer)
 {
-	const int code = read_file(layer, "env-file", read_env_file);
-
-	return code ? code : read_file(layer, "stdin", read_input_file);
+	read_file(layer, "env-file", read_env_file);
+	read_file(layer, "stdin", read_input_file);
 }
 
-int
+void
 task_options_pass_stdin(json_t *task)
 {
 	/* nohup(1) and output_open() leave a write-only descriptor in place of an absent input. */
 	const bool readable = (fcntl(STDIN_FILENO, F_GETFL) & O_ACCMODE) != O_WRONLY;
 
 	if (!readable || isatty(STDIN_FILENO))
-		return 0;
-	return read_input(STDIN_FILENO, "standard input", true, task);
+		return;
+	read_input(STDIN_FILENO, "standard input", true, task);
 }
 
 /* Whether standard input is an unread file or, if pipes is set, a pipe that has not reached its end. */
@@ -443,62 +484,63 @@ task_options_warn_unsent_input(bool pipes)
 /* ---- failure handling ---- */
 
 /* Converts a warning signal such as "USR1" or "USR1@90s". */
-static int
+static void
 add_warning(const struct setting *setting, const char *text)
 {
 	const size_t len = strcspn(text, "@");
 	int64_t before_ms = 0;
 
 	if (len == 0)
-		return reject(setting, text, "must be a signal, such as USR1 or USR1@90s");
+		reject(setting, text, "must be a signal, such as USR1 or USR1@90s");
 	if (text[len]) {
 		const char *why = duration_parse(text + len + 1, &before_ms);
 
 		if (why || before_ms < 1)
-			return reject(setting, text + len + 1, why ? why : "must be at least 1ms");
+			reject(setting, text + len + 1, why ? why : "must be at least 1ms");
 		put_ms(setting->fields, "warn_before", before_ms);
 	}
-	return set_member(setting, setting->fields, setting->key, strlen(setting->key), json_stringn(text, len));
+	set_member(setting, setting->fields, setting->key, strlen(setting->key), json_stringn(text, len));
 }
 
-static int
+static void
 add_word(const struct setting *setting, const char *text)
 {
-	json_t *words = ensure_array(setting->fields, setting->key);
+	json_t *word = json_string(text);
 
-	return json_array_append_new(words, json_string(text)) ? reject(setting, text, "not UTF-8") : 0;
+	if (!word)
+		reject(setting, text, "not UTF-8");
+	add_value(ensure_array(setting->fields, setting->key), word);
 }
 
-static int
+static void
 add_words(const struct setting *setting, const char *text)
 {
-	return add_each(setting, text, add_word);
+	add_each(setting, text, add_word);
 }
 
 /* The name of the option is the mode. */
-static int
+static void
 add_mode(const struct setting *setting, const char *text)
 {
 	if (get_string(setting->fields, "mode") && !has_string(setting->fields, "mode", setting->name))
-		return cli_usage("--non-exclusive and --at-most-once exclude each other: use one of them");
-	return set_text(setting, setting->name);
+		cli_fatal_usage("--non-exclusive and --at-most-once exclude each other: use one of them");
+	set_text(setting, setting->name);
 }
 
 /* ---- placement ---- */
 
-static int
+static void
 add_cpus(const struct setting *setting, const char *text)
 {
 	double cpus;
 
 	if (!parse_number(text, &cpus) || cpus == 0)
-		return reject(setting, text, "must be a number above 0, such as 2 or 0.5");
+		reject(setting, text, "must be a number above 0, such as 2 or 0.5");
 	put_value(setting->fields, setting->key, json_real(cpus));
-	return 0;
 }
 
 /* Converts a resource such as "gpu=2", "gpu" or "mem=4G". */
-static int
+static void
 add_resource(const struct setting *setting, const char *text)
 {
 	const size_t len = strcspn(text, "=");
@@ -509,55 +551,55 @@ add_resource(const struct setting *setting, const char *text)
 	if (len == 3 && strncmp(text, "mem", len) == 0) {
 		const char *why = text[len] ? size_parse(amount, &bytes) : "must be a size, such as mem=4G";
 
-		return why ? reject(setting, text, why) : add_named_number(setting, text, len, (double)bytes);
+		if (why)
+			reject(setting, text, why);
+		number = (double)bytes;
+	} else if (!parse_number(amount, &number)) {
+		reject(setting, text, "must be a name and a number, such as gpu=2");
 	}
-	if (!parse_number(amount, &number))
-		return reject(setting, text, "must be a name and a number, such as gpu=2");
-	return add_named_number(setting, text, len, number);
+	add_named_number(setting, text, len, number);
 }
 
-static int
+static void
 add_gpus(const struct setting *setting, const char *text)
 {
 	double gpus;
 
 	if (!parse_number(text, &gpus))
-		return reject(setting, text, "must be a number, such as 2 or 0.5");
+		reject(setting, text, "must be a number, such as 2 or 0.5");
 	put_value(setting->fields, setting->key, json_real(gpus));
-	return 0;
 }
 
 /* Converts a name with a number, such as "db:3". */
-static int
+static void
 add_count(const struct setting *setting, const char *text)
 {
 	const size_t len = strcspn(text, ":");
 	double count;
 
 	if (len == 0 || !text[len] || !parse_number(text + len + 1, &count))
-		return reject(setting, text, "must be a name and a number, separated by a colon");
-	return add_named_number(setting, text, len, count);
+		reject(setting, text, "must be a name and a number, separated by a colon");
+	add_named_number(setting, text, len, count);
 }
 
 /* ---- start conditions ---- */
 
-static int
+static void
 add_time(const struct setting *setting, const char *text)
 {
 	int64_t wall_ms;
 
 	if (strcmp(setting->key, "start_at") == 0 && strcmp(text, "now") == 0) {
 		put_value(setting->fields, setting->key, json_null());
-		return 0;
+		return;
 	}
 	const char *why = timestamp_parse_next(text, settings.utc, cli_wall(), &wall_ms);
 	if (why)
-		return reject(setting, text, why);
+		reject(setting, text, why);
 	put_time(setting->fields, setting->key, wall_ms);
-	return 0;
 }
 
-static int
+static void
 add_date(const struct setting *setting, const char *text)
 {
 	char local[32], utc[32];
@@ -565,74 +607,78 @@ add_date(const struct setting *setting, const char *text)
 	const char *why = timestamp_parse(text, settings.utc, cli_wall(), &wall_ms);
 
 	if (why || wall_ms <= 0)
-		return reject(setting, text, why ? why : "too early");
+		reject(setting, text, why ? why : "too early");
 	timestamp_format(wall_ms, true, utc);
 	*strchr(utc, ' ') = 'T';
 	put_format(setting->fields, "date", "%.10s", timestamp_format(wall_ms, settings.utc, local));
 	put_string(setting->fields, "scheduled_time", utc);
-	return 0;
 }
 
-static int
+static void
 add_selected(json_t *ids, json_t *request)
 {
 	json_t *reply;
-	const int code = cli_call("task.select", json_incref(request), &reply);
 
-	if (code)
-		return code;
+	cli_exit_on_error(cli_call("task.select", json_incref(request), &reply));
 	EACH_ITEM (item, json_object_get(reply, "items")) {
 		const char *id = get_string(item, "id");
 
 		if (json_object_get(item, "error"))
-			return cli_fail(EXIT_NO, "NotFound", id, true, "%s: %s", TASK_ID(item),
-			    get_string(json_object_get(item, "error"), "message"));
+			cli_exit(cli_fail(EXIT_NO, "NotFound", id, true, "%s: %s", TASK_ID(item),
+			    get_string(json_object_get(item, "error"), "message")));
 		add_string(ids, id);
 	}
-	return 0;
 }
 
 /* The method looks up complete ids, so only "last", names, prefixes and members of jobs are resolved here. */
-static int
+static void
 add_dependency(const struct setting *setting, const char *text)
 {
-	json_t *ids = ensure_array(setting->fields, setting->key), *request = json_object();
+	json_t *ids = ensure_array(setting->fields, setting->key);
+	json_auto_t *request = json_object();
 	json_auto_t *words = json_pack("[o]", json_string_nocheck(text));
-	int code = strcmp(text, "-") == 0 ? reject(setting, text, "must be a task id")
-					  : ids_resolve(words, UNFINISHED_STATES, false, request);
-	const char *id = json_string_value(get_element(request, "ids", 0));
-	const char *dot = code == 0 ? strrchr(id, '.') : NULL;
 
-	if (dot && strlen(dot + 1) >= TOKEN_LENGTH && !strpbrk(id, "/["))
+	if (strcmp(text, "-") == 0)
+		reject(setting, text, "must be a task id");
+	cli_exit_on_error(ids_resolve(words, UNFINISHED_STATES, false, request));
+
+	const char *id = json_string_value(get_element(request, "ids", 0));
+	const char *dot = strrchr(id, '.');
+	const bool is_complete = dot && strlen(dot + 1) >= TOKEN_LENGTH && !strpbrk(id, "/[");
+
+	if (is_complete)
 		add_string(ids, id);
-	else if (code == 0)
-		code = add_selected(ids, request);
-	json_decref(request);
-	return code;
+	else
+		add_selected(ids, request);
 }
 
 /* A stage cannot refer to other tasks by name, because a misspelled label might match one. */
-static int
+static void
 add_label(const struct setting *setting, const char *text)
 {
-	struct nearest nearest = { .wanted = text += strspn(text, " ") };
 	const json_t *labels = setting->layer->labels;
 
-	if (contains_string(labels, text) || strchr(text, '.'))
-		return add_word(setting, text);
+	text += strspn(text, " ");
+	if (contains_string(labels, text) || strchr(text, '.')) {
+		add_word(setting, text);
+		return;
+	}
+
+	struct nearest nearest = { .wanted = text };
+
 	EACH_ITEM (label, labels)
 		if (json_is_string(label))
 			nearest_consider(&nearest, json_string_value(label));
 	if (!nearest.name[0])
-		return reject(setting, text, "no stage has this label");
-	return layer_fail(setting->layer, setting->name, "'%s': no stage has this label; did you mean '%s'?", text,
+		reject(setting, text, "no stage has this label");
+	layer_fatal(setting->layer, setting->name, "'%s': no stage has this label; did you mean '%s'?", text,
 	    nearest.name);
 }
 
-static int
+static void
 add_dependencies(const struct setting *setting, const char *text)
 {
-	return add_each(setting, text, setting->layer->labels ? add_label : add_dependency);
+	add_each(setting, text, setting->layer->labels ? add_label : add_dependency);
 }
 
 /* ---- the tables ---- */
@@ -775,32 +821,47 @@ task_options_expands(const struct option_row *row)
 	return find_field(row) && find_field(row)->rules.expands;
 }
 
-int
+static void
+set_duration(const struct setting *setting, const struct option_row *row, const char *text)
+{
+	const int64_t ms = options_convert(row, text);
+	const bool has_unit = text[strspn(text, DIGITS)] != '\0';
+	char limit[DURATION_SIZE];
+
+	put_ms(setting->fields, setting->key, ms);
+
+	/* Other schedulers would read a time limit without a unit as minutes. */
+	if (strcmp(row->name, "time-limit") == 0 && !has_unit && !settings.quiet && isatty(STDERR_FILENO))
+		cli_message_once("the time limit is %s, because a number without a unit means seconds",
+		    duration_exact(ms, limit));
+}
+
+void
 task_options_set(struct layer *layer, const struct option_row *row, const char *text)
 {
 	const struct field_option *field = find_field(row);
-	const struct setting setting = { layer, layer->fields, row->name, field ? field->rules.name : NULL };
-	char limit[DURATION_SIZE];
 
-	if (strcmp(row->name, "here") == 0)
-		return add_own_environment(layer);
+	if (strcmp(row->name, "here") == 0) {
+		add_own_environment(layer);
+		return;
+	}
 	if (!field) {
 		layer_add_local(layer, row->name, text ? text : "true", row->kind == OPTION_LIST);
-		return 0;
+		return;
 	}
-	if (field->convert || row->kind == OPTION_TEXT)
-		return (field->convert ? field->convert : set_text)(&setting, text);
-	const int64_t value = options_convert(row, text);
-	if (row->kind == OPTION_FLAG)
-		put_bool(setting.fields, field->rules.name, true);
+
+	const struct setting setting = { layer, layer->fields, row->name, field->rules.name };
+
+	if (field->convert)
+		field->convert(&setting, text);
+	else if (row->kind == OPTION_TEXT)
+		set_text(&setting, text);
+	else if (row->kind == OPTION_FLAG)
+		put_bool(setting.fields, setting.key, true);
+	else if (row->kind == OPTION_TIME)
+		set_duration(&setting, row, text);
 	else
-		(row->kind == OPTION_TIME ? put_ms : put_int)(setting.fields, field->rules.name, value);
-	/* Other schedulers would read a time limit without a unit as minutes. */
-	if (strcmp(row->name, "time-limit") == 0 && !text[strspn(text, DIGITS)] && !settings.quiet &&
-	    isatty(STDERR_FILENO))
-		cli_message_once("the time limit is %s, because a number without a unit means seconds",
-		    duration_exact(value, limit));
-	return 0;
+		put_int(setting.fields, setting.key, options_convert(row, text));
 }
 
 void
@@ -814,17 +875,16 @@ task_options_clear(struct layer *layer, const struct option_row *row)
 		put_value(fields, field->rules.name, json_null());
 }
 
-int
+void
 task_options_from_command_line(struct layer *layer)
 {
-	int count, code = 0;
+	int count;
 	const struct option_use *uses = options_uses(&count);
 
-	for (const struct option_use *use = uses; code == 0 && use < uses + count; use++) {
-		layer_locate(layer, use->row->name, "");
-		code = task_options_set(layer, use->row, use->argument);
+	for (int i = 0; i < count; i++) {
+		layer_locate(layer, uses[i].row->name, "");
+		task_options_set(layer, uses[i].row, uses[i].argument);
 	}
-	return code;
 }
 
 const char *

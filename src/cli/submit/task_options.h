@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * task_options.h: the options that describe a task, shared by submit, run and cron. Functions that return an int return
- * 0, or the exit code after printing an error.
+ * 0, or the exit code after printing an error. In the others, errors are fatal (fatal.h).
  */
 #pragma once
 
@@ -17,15 +17,15 @@ extern const struct option_hint task_hints[];
  * Adds one use of an option to a layer (layer.h). text has passed options_validate(); a flag ignores it. This checks
  * only the syntax; the methods validate the task. Call layer_locate() first.
  */
-int task_options_set(struct layer *layer, const struct option_row *row, const char *text);
+void task_options_set(struct layer *layer, const struct option_row *row, const char *text);
 /* Returns whether the worker expands variables in the field of an option. */
 bool task_options_expands(const struct option_row *row);
 /* Makes a layer remove an option from weaker layers. */
 void task_options_clear(struct layer *layer, const struct option_row *row);
 /* Adds those options of the command line that have no variable. */
-int task_options_from_command_line(struct layer *layer);
+void task_options_from_command_line(struct layer *layer);
 /* Replaces --env-file and --stdin in a layer by the fields that their files give. May upload the input. */
-int task_options_read_files(struct layer *layer);
+void task_options_read_files(struct layer *layer);
 /* Returns the first option that sets a member of a task's JSON, or NULL. */
 const struct option_row *task_options_find_field(const char *key);
 /* Returns the name of the option with which a layer has set the member of a task or schedule, or NULL. */
@@ -44,6 +44,6 @@ int task_resolve_line_output(json_t *task, const json_t *defaults);
 void task_set_command(json_t *task, const char *const *argv);
 void task_set_input(json_t *task, const char *data, size_t len);
 /* Makes a file or pipe on standard input the input of the task. */
-int task_options_pass_stdin(json_t *task);
+void task_options_pass_stdin(json_t *task);
 /* Unless --stdin was given, warns about an unread file on standard input and, if pipes is set, about a pipe. */
 void task_options_warn_unsent_input(bool pipes);

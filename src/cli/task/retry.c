@@ -1,6 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * zkq retry: continues tasks and jobs that have not succeeded, and may correct them.
+ *
+ * The command calls task.retry up to four times, and only the last call changes anything. Errors before it are fatal.
+ *
+ *   1. A dry run without corrections selects the tasks, and returns their origins, from which the corrections are made.
+ *   2. If the command may ask the user or will follow the new tasks, a dry run shows the effect of the corrections.
+ *   3. For --follow, that is repeated after an answer has changed the request.
+ *   4. request_run() makes the real call, and passes each item to report_retry().
  */
 #include "config.h"
 
@@ -99,20 +106,18 @@ static struct {
 
 /* ---- corrections ---- */
 
-/* Sets *items to a new array with the items of a dry run of the request. */
-static int
-preview(const json_t *request, bool no_dependents, json_t **items)
+/* Returns a new array with the items of a dry run of the request. */
+static json_t *
+preview(json_t *request, bool no_dependents)
 {
-	json_t *copy = json_copy((json_t *)request), *reply;
+	json_t *copy = json_copy(request);
+	json_t *reply;
 
 	put_bool(copy, "dry_run", true);
 	if (no_dependents)
 		put_bool(copy, "no_deps", true);
-	const int code = cli_call("task.retry", copy, &reply);
-
-	json_decref(*items);
-	*items = json_incref(code ? NULL : json_object_get(reply, "items"));
-	return code;
+	cli_exit_on_error(cli_call("task.retry", copy, &reply));
+	return json_incref(json_object_get(reply, "items"));
 }
 
 static bool
@@ -133,35 +138,34 @@ find_file_option(void)
 	return local_option_find_given(READS_INPUT & ~READS_FIELD);
 }
 
-static int
+static _Noreturn void
 refuse_correction(const json_t *old, const char *why)
 {
-	return cli_fail(EXIT_NO, "Invalid", TASK_ID(old), true, "%s: not retried: %s", TASK_ID(old), why);
+	cli_exit(cli_fail(EXIT_NO, "Invalid", TASK_ID(old), true, "%s: not retried: %s", TASK_ID(old), why));
 }
 
 /* A task without an origin can only get a complete new set of files. */
-static int
+static void
 check_without_origin(const json_t *old, size_t count)
 {
 	const json_t *job = json_object_get(old, "job");
 	const json_t *task = json_object_get(job ? get_element(job, "stages", 0) : old, "task");
 
 	if (json_is_false(json_object_get(json_object_get(old, "lineage"), "origin")))
-		return refuse_correction(old,
+		refuse_correction(old,
 		    "its files were not recorded, because its command line is not UTF-8; submit it again");
 	if (options_given("each") || (!find_file_option() && sends_files(old)) || has_string(old, "state", "done"))
-		return refuse_correction(old,
+		refuse_correction(old,
 		    "it was not submitted by this command, so its files are unknown; give all of them with --send, or "
 		    "a pipeline with --file");
 	if (find_file_option() && count > 1)
-		return refuse_correction(old, "it has no recorded files to correct; retry it separately");
+		refuse_correction(old, "it has no recorded files to correct; retry it separately");
 	if (options_given("script") && json_array_size(json_object_get(task, "argv")) > 1)
-		return refuse_correction(old, "the script would lose the old arguments; submit a new task");
+		refuse_correction(old, "the script would lose the old arguments; submit a new task");
 	if (find_file_option() && sends_files(old))
 		cli_message(
 		    "warning: %s has not recorded where its files came from, so the given ones replace them all",
 		    TASK_ID(old));
-	return EXIT_OK;
 }
 
 static const json_t *
@@ -188,7 +192,7 @@ needs_new_definition(const json_t *old)
 }
 
 /* Decides where the definition of one selected task comes from. count is the number of these tasks. */
-static int
+static void
 add_correction(json_t *request, const json_t *old, size_t count)
 {
 	const json_t *local = reread_get_origin(old).local;
@@ -196,62 +200,71 @@ add_correction(json_t *request, const json_t *old, size_t count)
 	const char *option = options_given("here") ? "here" : find_file_option();
 
 	if (schedule && option)
-		return cli_fail(EXIT_NO, "Invalid", TASK_ID(old), true,
+		cli_exit(cli_fail(EXIT_NO, "Invalid", TASK_ID(old), true,
 		    "%s: not retried: it is a run of the schedule %s, whose other settings and files --%s would lose; "
 		    "correct the schedule with 'zkq cron set' or 'zkq cron apply', and then use: zkq retry --reread %s",
-		    TASK_ID(old), schedule, option, TASK_ID(old));
+		    TASK_ID(old), schedule, option, TASK_ID(old)));
 	if (options_given("here") && !local && json_object_get(get_corrections(old), "inherited_env"))
-		return refuse_correction(old,
+		refuse_correction(old,
 		    "--here cannot replace the variables of an earlier retry; pass single ones "
 		    "with -e NAME, or submit a new task with --here");
 	if (!needs_new_definition(old)) {
 		state.old_files |= sends_files(old) || origin_has_paths(local) || reread_has_input(old);
-		return EXIT_OK;
+		return;
 	}
-	const int code = reread_check_changes(old);
 
-	if (code != EXIT_OK)
-		return code;
+	reread_check_changes(old);
 	if (schedule) {
 		cli_message_once("the retry uses the command and files that are stored with the schedule %s; after "
 				 "editing a file, first repeat 'zkq cron set' or 'zkq cron apply'",
 		    schedule);
 		put_bool(request, "reread", true);
-		return EXIT_OK;
+	} else if (local || options_given("file")) {
+		reread_add_definition(request, old, state.own);
+	} else {
+		check_without_origin(old, count);
 	}
-	if (local || options_given("file"))
-		return reread_add_definition(request, old, state.own);
-	return check_without_origin(old, count);
 }
 
 /* A dry run shows the origin of each task, and the queue that stores its new files. */
-static int
+static void
 add_corrections(json_t *request)
 {
-	json_auto_t *items = NULL, *selected = json_array(), *others = json_array();
-	int code = preview(request, true, &items);
+	json_auto_t *items = preview(request, true);
+	json_auto_t *selected = json_array();
+	json_auto_t *others = json_array(); /* the selected tasks that get no new definition */
 
 	EACH_ITEM (item, items)
 		if (get_string(item, "queue"))
 			json_array_append(selected, item);
+
 	EACH_ITEM (old, selected) {
-		if (code == EXIT_OK)
-			code = job_options_check_mutex(json_object_get(old, "lineage"));
-		if (code == EXIT_OK)
-			code = add_correction(request, old, json_array_size(selected));
+		job_options_check_mutex(json_object_get(old, "lineage"));
+		add_correction(request, old, json_array_size(selected));
 		if (!json_object_get(json_object_get(request, "definitions"), get_string_or(old, "id", "")))
 			json_array_append(others, old);
 		json_object_set(state.old, get_string(old, "id"), old);
 		state.returns |= declared_has_patterns(old);
 	}
 	state.definitions = json_incref(json_object_get(request, "definitions"));
-	if (code != EXIT_OK || !task_options_used() || (state.definitions && json_array_size(others) == 0))
-		return code;
-	return reread_add_changes(request, others, state.own);
+
+	const bool are_all_new = state.definitions && json_array_size(others) == 0;
+	if (task_options_used() && !are_all_new)
+		reread_add_changes(request, others, state.own);
+}
+
+/* Returns the first item whose correction changes successful members, or NULL. */
+static const json_t *
+find_changed(const json_t *items)
+{
+	EACH_ITEM (item, items)
+		if (json_object_get(item, "changed"))
+			return item;
+	return NULL;
 }
 
 /* Lets the user choose what becomes of the members that an item lists as changed. */
-static int
+static void
 ask_about_changes(json_t *request, const json_t *item)
 {
 	EACH_ITEM (stage, json_object_get(item, "changed"))
@@ -264,8 +277,7 @@ ask_about_changes(json_t *request, const json_t *item)
 	else if (cli_confirm("Run that work again, and all that depends on it?"))
 		put_bool(request, "rerun_changed", true);
 	else
-		return cli_fail(EXIT_NO, "NotConfirmed", NULL, true, "nothing was submitted");
-	return EXIT_OK;
+		cli_exit(cli_fail(EXIT_NO, "NotConfirmed", NULL, true, "nothing was submitted"));
 }
 
 /*
@@ -301,24 +313,30 @@ complete_request(json_t *request)
 	if (reread && !again)
 		EACH_ITEM (id, json_object_get(request, "ids"))
 			advance_to_failed_retry(id);
-	int code = add_corrections(request);
+	add_corrections(request);
+
 	const bool is_corrected =
 	    state.definitions || json_object_get(request, "changes") || get_bool(request, "reread");
-	const bool asks = is_corrected && !dry_run && !settings.json && isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
-	json_auto_t *items = NULL;
+	const bool is_interactive = !settings.json && isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
+	const bool may_ask = is_corrected && !dry_run && is_interactive;
 
-	if (code == EXIT_OK && (asks || follow))
-		code = preview(request, false, &items);
-	EACH_ITEM (item, code == EXIT_OK && asks ? items : NULL)
-		if (json_object_get(item, "changed")) {
-			code = ask_about_changes(request, item);
-			if (code == EXIT_OK && follow)
-				code = preview(request, false, &items);
-			break;
+	if (!may_ask && !follow)
+		return EXIT_OK;
+
+	json_auto_t *items = preview(request, false);
+	const json_t *changed = find_changed(items);
+
+	if (may_ask && changed) {
+		ask_about_changes(request, changed);
+		if (follow) {
+			json_decref(items);
+			items = preview(request, false);
 		}
+	}
+
 	EACH_ITEM (item, items)
 		json_object_set(state.preview, get_string(item, "id"), item);
-	return code;
+	return EXIT_OK;
 }
 
 /* ---- outcomes ---- */

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * document.c: converts the events of libyaml to JSON values.
+ *
+ * The file may be hostile, so its depth and its size after the expansion of aliases are limited. A function that reads
+ * a value starts at its first event, stops at its last one, and returns a new reference.
  */
 #include "config.h"
 
@@ -15,6 +18,7 @@
 #include "base/exit_codes.h"
 #include "base/words.h"
 #include "base/yaml_text.h"
+#include "cli/common/fatal.h"
 #include "cli/common/local_files.h"
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"
@@ -57,19 +61,16 @@ document_locate(const json_t *mapping, const char *key)
 	return get_string_or(find_locations(mapping), key, "the command line");
 }
 
-int
-document_fail(const char *location, const char *key, const char *format, ...)
+_Noreturn void
+document_fatal(const char *location, const char *key, const char *format, ...)
 {
 	va_list list;
 
+	cli_set_location(location);
 	va_start(list, format);
-	char *problem = xvasprintf(format, list);
+	const int code = cli_vusage(key, format, list);
 	va_end(list);
-	const char *previous = cli_set_location(location);
-	const int code = key ? cli_option_error(key, "%s", problem) : cli_usage("%s", problem);
-	cli_set_location(previous);
-	free(problem);
-	return code;
+	cli_exit(code);
 }
 
 /* ---- reading ---- */
@@ -88,212 +89,241 @@ on_read(void *context, unsigned char *buffer, size_t size, size_t *len)
 	return !ferror(reader->in) && reader->text_bytes <= BYTES_MAX;
 }
 
-static int
+static _Noreturn void
 reject(const struct reader *reader, const char *problem)
 {
-	return document_fail(json_string_value(reader->location), NULL, "%s", problem);
+	document_fatal(json_string_value(reader->location), NULL, "%s", problem);
 }
 
-static int
-next_event(struct reader *reader)
+static void
+set_location(struct reader *reader, yaml_mark_t mark)
 {
-	const yaml_parser_t *parser = &reader->parser;
-
-	yaml_event_delete(&reader->event);
-	const bool valid = yaml_parser_parse(&reader->parser, &reader->event);
-	/* The scanner notices a missing quote or colon only on a later line. */
-	const yaml_mark_t problem =
-	    parser->error == YAML_SCANNER_ERROR && parser->context ? parser->context_mark : parser->problem_mark;
-	char *location = xasprintf("%s, line %zu", reader->name, (valid ? reader->event.start_mark : problem).line + 1);
+	char *location = xasprintf("%s, line %zu", reader->name, mark.line + 1);
 
 	json_decref(reader->location);
 	reader->location = json_string_nocheck(location);
 	free(location);
-	if (reader->text_bytes > BYTES_MAX || reader->value_bytes > BYTES_MAX)
-		return document_fail(reader->name, NULL, "larger than 16 MiB, counting each use of an alias");
-	if (valid)
-		return 0;
+}
+
+static _Noreturn void
+report_parser_error(struct reader *reader)
+{
+	const yaml_parser_t *parser = &reader->parser;
+
 	if (ferror(reader->in))
-		return cli_fail_file(EXIT_IO, "read", reader->name);
+		cli_exit(cli_fail_file(EXIT_IO, "read", reader->name));
 	if (parser->error == YAML_MEMORY_ERROR)
 		out_of_memory();
 	if (parser->error == YAML_READER_ERROR)
-		return document_fail(reader->name, NULL, "%s at byte %zu; save the file as UTF-8 text", parser->problem,
+		document_fatal(reader->name, NULL, "%s at byte %zu; save the file as UTF-8 text", parser->problem,
 		    parser->problem_offset);
-	return document_fail(json_string_value(reader->location), NULL,
+
+	/* The scanner notices a missing quote or colon only on a later line. */
+	if (parser->error == YAML_SCANNER_ERROR && parser->context)
+		set_location(reader, parser->context_mark);
+	else
+		set_location(reader, parser->problem_mark);
+	document_fatal(json_string_value(reader->location), NULL,
 	    "invalid YAML: %s; indent with spaces, and quote a value that contains ': ' or begins with one of *@{[",
 	    parser->problem);
 }
 
-static int
-read_scalar(struct reader *reader, json_t **value)
+static yaml_event_type_t
+next_event(struct reader *reader)
 {
-	const char *text = (char *)reader->event.data.scalar.value, *tag = (char *)reader->event.data.scalar.tag;
-	size_t len = reader->event.data.scalar.length;
+	yaml_event_delete(&reader->event);
+
+	const bool is_valid = yaml_parser_parse(&reader->parser, &reader->event);
+	if (reader->text_bytes > BYTES_MAX || reader->value_bytes > BYTES_MAX)
+		document_fatal(reader->name, NULL, "larger than 16 MiB, counting each use of an alias");
+	if (!is_valid)
+		report_parser_error(reader);
+
+	set_location(reader, reader->event.start_mark);
+	return reader->event.type;
+}
+
+static json_t *
+decode_binary(const struct reader *reader, const char *text)
+{
+	json_auto_t *encoded = json_pack("{ss}", "data_base64", text);
+	size_t len;
+	char *data = get_bytes(encoded, "data", &len);
+
+	if (!data)
+		reject(reader, "!!binary requires Base64");
+
+	json_t *value = json_stringn_nocheck(data, len);
+	free(data);
+	return value;
+}
+
+static json_t *
+read_scalar(struct reader *reader)
+{
+	const char *text = (char *)reader->event.data.scalar.value;
+	const char *tag = (char *)reader->event.data.scalar.tag;
+	const size_t len = reader->event.data.scalar.length;
+	const bool is_plain = !tag && reader->event.data.scalar.style == YAML_PLAIN_SCALAR_STYLE;
 
 	reader->value_bytes += len;
-	if (!tag || strcmp(tag, YAML_STR_TAG) == 0) {
-		const bool is_plain = !tag && reader->event.data.scalar.style == YAML_PLAIN_SCALAR_STYLE;
-		const bool is_null = is_plain && (len == 0 || (!reader->in_key && has_word(NULL_WORDS, text)));
+	if (tag && strcmp(tag, BINARY_TAG) == 0)
+		return decode_binary(reader, text);
+	if (tag && strcmp(tag, YAML_STR_TAG) != 0)
+		reject(reader, "YAML tags are not supported; quote a value that begins with '!'");
 
-		*value = is_null ? json_null() : json_stringn_nocheck(text, len);
-		return 0;
-	}
-	if (strcmp(tag, BINARY_TAG) != 0)
-		return reject(reader, "YAML tags are not supported; quote a value that begins with '!'");
-	json_auto_t *encoded = json_pack("{ss}", "data_base64", text);
-	char *data = get_bytes(encoded, "data", &len);
-	*value = json_stringn_nocheck(data, len);
-	free(data);
-	return *value ? 0 : reject(reader, "!!binary requires Base64");
+	if (is_plain && (len == 0 || (!reader->in_key && has_word(NULL_WORDS, text))))
+		return json_null();
+	return json_stringn_nocheck(text, len);
 }
 
-static int read_value(struct reader *reader, int depth, json_t **value);
+static json_t *read_value(struct reader *reader, int depth);
 
-static int
-read_sequence(struct reader *reader, int depth, json_t *sequence)
+static json_t *
+read_sequence(struct reader *reader, int depth)
 {
-	int code = 0;
+	json_t *sequence = json_array();
 
-	while (code == 0 && (code = next_event(reader)) == 0 && reader->event.type != YAML_SEQUENCE_END_EVENT) {
-		json_auto_t *item = NULL;
-
-		code = read_value(reader, depth, &item);
-		json_array_append(sequence, item);
-	}
-	return code;
+	while (next_event(reader) != YAML_SEQUENCE_END_EVENT)
+		add_value(sequence, read_value(reader, depth));
+	return sequence;
 }
 
-static int
+/* Replaces the key "<<" by the fields of the mappings to which it refers. */
+static void
 merge_mappings(json_t *mapping)
 {
 	json_t *value = json_object_get(mapping, MERGE_KEY);
-	json_auto_t *sources = json_is_array(value) ? json_incref(value) : json_pack("[O*]", value);
+
+	if (!value)
+		return;
+
+	json_auto_t *sources = json_is_array(value) ? json_incref(value) : json_pack("[O]", value);
 
 	json_object_del(mapping, MERGE_KEY);
 	EACH_ITEM (source, sources) {
-		if (json_object_update_missing(mapping, source) != 0)
-			return document_fail(document_locate(mapping, MERGE_KEY), MERGE_KEY, "must refer to a mapping");
+		if (!json_is_object(source))
+			document_fatal(document_locate(mapping, MERGE_KEY), MERGE_KEY, "must refer to a mapping");
+		json_object_update_missing(mapping, source);
 		json_object_update_missing(find_locations(mapping), find_locations(source));
 	}
-	return 0;
 }
 
-static int
+static void
 read_pair(struct reader *reader, int depth, json_t *mapping)
 {
-	json_auto_t *key = NULL, *value = NULL;
-
 	reader->in_key = true;
-	int code = read_value(reader, depth, &key);
-	const char *name = json_string_value(key);
+	json_auto_t *key = read_value(reader, depth);
 	reader->in_key = false;
-	if (code)
-		return code;
+
+	const char *name = json_string_value(key);
 	if (!name || !name[0] || strlen(name) != json_string_length(key) || !utf8_printable(name))
-		return reject(reader, "a key must be a name; quote a value that begins with '{'");
+		reject(reader, "a key must be a name; quote a value that begins with '{'");
 	if (json_object_get(mapping, name))
-		return document_fail(json_string_value(reader->location), name, "given twice; the first is in %s",
+		document_fatal(json_string_value(reader->location), name, "given twice; the first is in %s",
 		    document_locate(mapping, name));
 	json_object_set(find_locations(mapping), name, reader->location);
-	code = next_event(reader);
-	if (code == 0)
-		code = read_value(reader, depth, &value);
-	json_object_set(mapping, name, value);
-	return code;
+
+	next_event(reader);
+	json_object_set_new(mapping, name, read_value(reader, depth));
 }
 
-static int
-read_mapping(struct reader *reader, int depth, json_t *mapping)
+static json_t *
+read_mapping(struct reader *reader, int depth)
 {
-	int code = 0;
+	json_t *mapping = json_object();
 
 	json_object_set(find_locations(mapping), "", reader->location);
-	while (code == 0 && (code = next_event(reader)) == 0 && reader->event.type != YAML_MAPPING_END_EVENT)
-		code = read_pair(reader, depth, mapping);
-	return code ? code : merge_mappings(mapping);
+	while (next_event(reader) != YAML_MAPPING_END_EVENT)
+		read_pair(reader, depth, mapping);
+	merge_mappings(mapping);
+	return mapping;
 }
 
-static int
-read_alias(struct reader *reader, json_t **value)
+static json_t *
+read_alias(struct reader *reader)
 {
 	const json_t *target = json_object_get(reader->anchors, (char *)reader->event.data.alias.anchor);
 
 	if (!target)
-		return reject(reader, "no complete value has this anchor; quote a value that begins with '*'");
+		reject(reader, "no complete value has this anchor; quote a value that begins with '*'");
 	reader->value_bytes += (size_t)get_count(target, "bytes");
-	*value = json_incref(json_object_get(target, "value"));
-	return 0;
+	return json_incref(json_object_get(target, "value"));
 }
 
-/* Reads the value that begins with the current event. The caller releases *value, also after an error. */
-static int
-read_value(struct reader *reader, int depth, json_t **value)
+/* Reads a value of any kind, and defines its anchor. */
+static json_t *
+read_value(struct reader *reader, int depth)
 {
 	const yaml_event_t *event = &reader->event;
 	const size_t bytes_before = reader->value_bytes;
 	char *anchor;
-	int code;
+	json_t *value;
 
 	if (event->type == YAML_ALIAS_EVENT)
-		return read_alias(reader, value);
+		return read_alias(reader);
 	if (depth > DEPTH_MAX)
-		return reject(reader, "the values are nested too deeply");
+		reject(reader, "the values are nested too deeply");
+
 	reader->value_bytes += VALUE_BYTES;
 	if (event->type == YAML_SCALAR_EVENT) {
 		anchor = xstrdup((char *)event->data.scalar.anchor);
-		code = read_scalar(reader, value);
+		value = read_scalar(reader);
 	} else if (event->type == YAML_SEQUENCE_START_EVENT) {
 		anchor = xstrdup((char *)event->data.sequence_start.anchor);
-		code = read_sequence(reader, depth + 1, *value = json_array());
+		value = read_sequence(reader, depth + 1);
 	} else {
 		anchor = xstrdup((char *)event->data.mapping_start.anchor);
-		code = read_mapping(reader, depth + 1, *value = json_object());
+		value = read_mapping(reader, depth + 1);
 	}
+
 	/* An anchor is defined only now, so that no value can contain itself. */
-	if (anchor && code == 0)
+	if (anchor)
 		put_value(reader->anchors, anchor,
-		    json_pack("{sO sI}", "value", *value, "bytes", (json_int_t)(reader->value_bytes - bytes_before)));
+		    json_pack("{sO sI}", "value", value, "bytes", (json_int_t)(reader->value_bytes - bytes_before)));
 	free(anchor);
-	return code;
+	return value;
 }
 
-int
-document_read(FILE *in, const char *name, const char *head, json_t **root)
+json_t *
+document_read(FILE *in, const char *name, const char *head)
 {
 	struct reader reader = { .in = in, .name = name, .head = head, .anchors = json_object() };
-	json_auto_t *value = NULL;
-	int code = 0;
+	json_auto_t *root = NULL;
 
 	if (!yaml_parser_initialize(&reader.parser))
 		out_of_memory();
 	yaml_parser_set_input(&reader.parser, on_read, &reader);
-	while (code == 0 && (code = next_event(&reader)) == 0 && reader.event.type != YAML_STREAM_END_EVENT) {
+
+	while (next_event(&reader) != YAML_STREAM_END_EVENT) {
 		if (reader.event.type != YAML_DOCUMENT_START_EVENT)
 			continue;
-		code = value ? reject(&reader, "a file can have only one document; remove '---'") : next_event(&reader);
-		if (code == 0)
-			code = read_value(&reader, 0, &value);
+		if (root)
+			reject(&reader, "a file can have only one document; remove '---'");
+		next_event(&reader);
+		root = read_value(&reader, 0);
 	}
-	if (code == 0 && !json_is_object(value))
-		code = document_fail(name, NULL, "expected fields such as 'stages:' or 'schedules:'; see zkq-yaml(5)");
-	*root = code ? NULL : value;
+	if (!json_is_object(root))
+		document_fatal(name, NULL, "expected fields such as 'stages:' or 'schedules:'; see zkq-yaml(5)");
+
 	yaml_event_delete(&reader.event);
 	yaml_parser_delete(&reader.parser);
 	json_decref(reader.anchors);
 	json_decref(reader.location);
-	return code;
+	return root; /* "mappings" keeps a reference */
 }
 
-int
-document_load(const char *path, json_t **root)
+json_t *
+document_load(const char *path)
 {
 	if (strcmp(path, "-") == 0)
-		return document_read(stdin, "standard input", "", root);
+		return document_read(stdin, "standard input", "");
+
 	FILE *in = local_fopen(path);
 	if (!in)
-		return local_fail(path);
-	const int code = document_read(in, path, "", root);
+		cli_exit(local_fail(path));
+
+	json_t *root = document_read(in, path, "");
 	fclose(in);
-	return code;
+	return root;
 }

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * mapping.h: reads one mapping of zkq-yaml(5), such as a stage, as a layer (cli/submit/layer.h). The local options
- * "stages", "schedules" and "items" have one element, their value in the document. Functions that return an int return
- * 0, or the exit code after printing an error.
+ * "stages", "schedules" and "items" have one element, their value in the document. Errors are fatal (fatal.h).
  */
 #pragma once
 
@@ -19,10 +18,9 @@ struct mapping_kind {
 /* Permits the directory of a file that the command line names; see local_permit(). */
 void mapping_permit_directory(const char *path);
 /* Reads a mapping within that of the layer parent. Does not call task_options_read_files(). */
-int mapping_read(json_t *mapping, const char *location, const struct layer *parent, const struct mapping_kind *kind,
-    struct layer **layer);
+struct layer *mapping_read(json_t *mapping, const char *location, const struct layer *parent,
+    const struct mapping_kind *kind);
 /* Reads the top level of the document from path, and the files that it names. file is the layer's member. */
-int mapping_read_top(json_t *root, const char *path, const char *file, const struct mapping_kind *kind,
-    struct layer **layer);
+struct layer *mapping_read_top(json_t *root, const char *path, const char *file, const struct mapping_kind *kind);
 /* Like mapping_read_top(), for a pipeline file. */
-int mapping_read_pipeline(json_t *root, const char *path, const struct option_row *starts, struct layer **layer);
+struct layer *mapping_read_pipeline(json_t *root, const char *path, const struct option_row *starts);
