@@ -69,6 +69,9 @@ libcli_a_SOURCES = \
 	%D%/submit/command_line.c %D%/submit/command_line.h \
 	%D%/submit/definition.c %D%/submit/definition.h \
 	%D%/submit/files.c %D%/submit/files.h \
+	%D%/submit/files_progress.c %D%/submit/files_progress.h \
+	%D%/submit/files_stored.c %D%/submit/files_stored.h \
+	%D%/submit/files_unsent.c %D%/submit/files_unsent.h \
 	%D%/submit/follow.c %D%/submit/follow.h \
 	%D%/submit/follow_job.c %D%/submit/follow_job.h \
 	%D%/submit/job_input.c %D%/submit/job_input.h \
@@ -83,6 +86,7 @@ libcli_a_SOURCES = \
 	%D%/submit/script.c %D%/submit/script.h \
 	%D%/submit/stage_output.c %D%/submit/stage_output.h \
 	%D%/submit/stage_progress.c %D%/submit/stage_progress.h \
+	%D%/submit/stream_lines.c %D%/submit/stream_lines.h \
 	%D%/submit/submit.c %D%/submit/submit.h \
 	%D%/submit/submit_stream.c \
 	%D%/submit/submit_warnings.c \

@@ -17,6 +17,7 @@
 #include "base/yaml_text.h"
 #include "cli/cron/cron.h"
 #include "cli/submit/files.h"
+#include "cli/submit/files_stored.h"
 #include "core/util/alloc.h"
 
 #define NAMED_FILES_MAX 20 /* for each schedule; more would hide its other differences */

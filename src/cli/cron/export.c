@@ -22,7 +22,8 @@
 #include "base/yaml_text.h"
 #include "cli/common/local_files.h"
 #include "cli/cron/apply.h"
-#include "cli/submit/files.h"
+#include "cli/submit/files_stored.h"
+#include "cli/submit/script.h"
 #include "core/util/alloc.h"
 
 /* The name of a schedule comes from the cluster, so it must not choose one of the user's own directories. */

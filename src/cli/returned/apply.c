@@ -23,7 +23,7 @@
 #include "cli/returned/delivery.h"
 #include "cli/returned/fetch.h"
 #include "cli/returned/snapshot.h"
-#include "cli/submit/files.h"
+#include "cli/submit/files_progress.h"
 #include "core/util/alloc.h"
 
 #define ACL_NAME "system.posix_acl_access"

@@ -11,7 +11,7 @@
 #include <utlist.h>
 
 #include "base/exit_codes.h"
-#include "cli/submit/files.h"
+#include "cli/submit/files_stored.h"
 #include "core/util/alloc.h"
 
 #define NS_PER_S 1000000000

@@ -26,6 +26,7 @@
 #include "cli/returned/permit.h"
 #include "cli/returned/snapshot.h"
 #include "cli/submit/files.h"
+#include "cli/submit/files_stored.h"
 #include "codec/task_fields.h"
 #include "core/util/alloc.h"
 

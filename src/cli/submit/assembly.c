@@ -14,7 +14,7 @@
 #include <string.h>
 
 #include "base/task_text.h"
-#include "cli/submit/files.h"
+#include "cli/submit/files_unsent.h"
 #include "cli/submit/job_options.h"
 #include "cli/submit/task_options.h"
 #include "core/util/alloc.h"

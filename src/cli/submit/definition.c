@@ -20,6 +20,7 @@
 #include "cli/submit/assembly.h"
 #include "cli/submit/command_line.h"
 #include "cli/submit/files.h"
+#include "cli/submit/files_unsent.h"
 #include "cli/submit/job_options.h"
 #include "cli/submit/origin.h"
 #include "cli/submit/task_options.h"

@@ -12,16 +12,8 @@
 
 #include "base/members.h"
 #include "base/options.h"
+#include "cli/submit/files.h"
 #include "cli/submit/layer.h"
-
-struct script {
-	char *path;   /* the local file; NULL = there is no script */
-	char *name;   /* the path in the task's scratch directory */
-	char *source; /* the regular file that is sent, of which data may be only the start; NULL = data is sent */
-	char *data;
-	size_t len;
-	struct script *next; /* another script that is sent in the same archive, or NULL */
-};
 
 /* Returns the new path of the program of a command line if that is a local file that must be sent, or else NULL. */
 char *script_find(const char *program, const char *directory);

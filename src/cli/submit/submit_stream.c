@@ -5,9 +5,7 @@
  */
 #include "config.h"
 
-#include <errno.h>
 #include <fcntl.h>
-#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -21,108 +19,18 @@
 #include "cli/common/local_files.h"
 #include "cli/common/number.h"
 #include "cli/submit/files.h"
+#include "cli/submit/script.h"
+#include "cli/submit/stream_lines.h"
 #include "cli/submit/submit.h"
 #include "cli/submit/task_options.h"
 #include "core/util/alloc.h"
 
-#define SCRIPTS_KEPT 100             /* packed scripts, of up to 86 kB each */
-#define BATCH_TASKS 500              /* lines in one call */
-#define BATCH_BYTES (256 * 1024)     /* a batch must not time out while those before it are written */
-#define BATCHES_OPEN 4               /* calls at once: keeps the servers busy and memory small */
-#define LINE_BYTES_MAX (1024 * 1024) /* longer than any task may be */
+#define SCRIPTS_KEPT 100         /* packed scripts, of up to 86 kB each */
+#define BATCH_TASKS 500          /* lines in one call */
+#define BATCH_BYTES (256 * 1024) /* a batch must not time out while those before it are written */
+#define BATCHES_OPEN 4           /* calls at once: keeps the servers busy and memory small */
 #define PROGRESS_MS 200
 #define TOKEN_LENGTH 12 /* the length of an id's last part, without the "x" and the index of a task in a batch */
-
-/* ---- lines ---- */
-
-struct lines {
-	int fd;
-	const char *name;
-	char *data;
-	size_t start, end, size;
-	int64_t number; /* the number of the line last returned */
-	bool ended;
-};
-
-enum lines_result {
-	LINES_ONE,
-	LINES_NONE_YET,
-	LINES_END,
-	LINES_BAD
-};
-
-/* Whether reading would not block. */
-static bool
-is_readable(int fd)
-{
-	struct pollfd poll_fd = { .fd = fd, .events = POLLIN };
-
-	return poll(&poll_fd, 1, 0) != 0;
-}
-
-/*
- * Stores the next non-empty line in *line, without its newline; it is valid until the next call. Waits for input only
- * if block is set. For LINES_BAD, an error has been printed and *code is the exit code.
- */
-static enum lines_result
-next_line(struct lines *lines, bool block, char **line, int *code)
-{
-	for (;;) {
-		char *from = lines->data + lines->start;
-		size_t len = lines->end - lines->start;
-		char *newline = len ? memchr(from, '\n', len) : NULL;
-
-		if (newline || (lines->ended && len)) {
-			size_t line_len = newline ? (size_t)(newline - from) : len;
-
-			lines->start += line_len + (newline ? 1 : 0);
-			lines->number++;
-			if (memchr(from, '\0', line_len)) {
-				*code = cli_fail(EXIT_DATA, "Invalid", NULL, false,
-				    "%s, line %lld: contains a NUL byte", lines->name, (long long)lines->number);
-				return LINES_BAD;
-			}
-			from[line_len] = '\0'; /* the buffer always has a spare byte */
-			if (line_len && from[line_len - 1] == '\r')
-				from[line_len - 1] = '\0';
-			if (from[strspn(from, " \t")] == '\0')
-				continue;
-			*line = from;
-			return LINES_ONE;
-		}
-		if (lines->ended)
-			return LINES_END;
-		if (len > LINE_BYTES_MAX) {
-			*code = cli_fail(EXIT_DATA, "TooLarge", NULL, false,
-			    "%s, line %lld: exceeds the maximum size of a task", lines->name,
-			    (long long)lines->number + 1);
-			return LINES_BAD;
-		}
-		if (!block && !is_readable(lines->fd))
-			return LINES_NONE_YET;
-		if (lines->start > 0) {
-			memmove(lines->data, from, len);
-			lines->start = 0;
-			lines->end = len;
-		}
-		if (lines->end + 1 >= lines->size) {
-			lines->size = lines->size ? lines->size * 2 : 65536;
-			lines->data = xrealloc(lines->data, lines->size);
-		}
-		ssize_t n = read(lines->fd, lines->data + lines->end, lines->size - lines->end - 1);
-		if (n < 0 && errno == EINTR)
-			continue;
-		if (n < 0) {
-			/* The earlier lines are still sent. */
-			*code = cli_fail(EXIT_IO, "IO", NULL, lines->number == 0, "cannot read %s: %s", lines->name,
-			    strerror(errno));
-			return LINES_BAD;
-		}
-		if (n == 0)
-			lines->ended = true;
-		lines->end += (size_t)n;
-	}
-}
 
 /* ---- batches ---- */
 
@@ -253,7 +161,7 @@ add_line(struct batch *batch, const char *line, int64_t number)
 
 /* Reads the lines that are available. With block, it waits for the first one. */
 static struct batch *
-read_batch(struct lines *lines, bool block, enum lines_result *result, int *code)
+read_batch(struct stream_lines *lines, bool block, enum lines_result *result, int *code)
 {
 	struct batch *batch = xcalloc(1, sizeof *batch);
 	size_t bytes = 0;
@@ -261,7 +169,7 @@ read_batch(struct lines *lines, bool block, enum lines_result *result, int *code
 
 	batch->tasks = json_array();
 	for (int count = 0; count < BATCH_TASKS && bytes < BATCH_BYTES; count++) {
-		*result = next_line(lines, block && count == 0, &line, code);
+		*result = stream_lines_next(lines, block && count == 0, &line, code);
 		if (*result == LINES_ONE && (*code = add_line(batch, line, lines->number)) != 0)
 			*result = LINES_BAD;
 		if (*result != LINES_ONE)
@@ -516,7 +424,7 @@ send_batch(struct batch *batch)
 
 /* Reads and sends until the end, the first invalid line, or the first task that is not accepted. */
 static int
-send_lines(struct lines *lines, bool checked)
+send_lines(struct stream_lines *lines, bool checked)
 {
 	enum lines_result result = LINES_ONE;
 	int code = 0;
@@ -557,7 +465,7 @@ send_lines(struct lines *lines, bool checked)
 
 /* Validates all lines, and counts them. Returns 0 or the exit code. */
 static int
-check_lines(struct lines *lines, int64_t *count)
+check_lines(struct stream_lines *lines, int64_t *count)
 {
 	enum lines_result result = LINES_ONE;
 	int code = 0;
@@ -574,7 +482,7 @@ check_lines(struct lines *lines, int64_t *count)
 }
 
 static int
-submit_lines(struct lines *lines, bool dry)
+submit_lines(struct stream_lines *lines, bool dry)
 {
 	const off_t start = lseek(lines->fd, 0, SEEK_CUR); /* a script may have consumed part of standard input */
 	char number[NUMBER_SIZE];
@@ -593,7 +501,8 @@ submit_lines(struct lines *lines, bool dry)
 		return code;
 	if (lseek(lines->fd, start, SEEK_SET) < 0)
 		return cli_fail_file(EXIT_IO, "rewind", lines->name);
-	*lines = (struct lines){ .fd = lines->fd, .name = lines->name, .data = lines->data, .size = lines->size };
+	*lines =
+	    (struct stream_lines){ .fd = lines->fd, .name = lines->name, .data = lines->data, .size = lines->size };
 	return send_lines(lines, true);
 }
 
@@ -601,7 +510,7 @@ int
 submit_stream(const char *file, const char *queue, bool hold, bool dry)
 {
 	const bool is_stdin = strcmp(file, "-") == 0;
-	struct lines lines = { .fd = is_stdin ? STDIN_FILENO : open(file, O_RDONLY | O_CLOEXEC),
+	struct stream_lines lines = { .fd = is_stdin ? STDIN_FILENO : open(file, O_RDONLY | O_CLOEXEC),
 		.name = is_stdin ? "standard input" : file };
 
 	if (lines.fd < 0)
