@@ -176,10 +176,13 @@ print_group_help(const char *word)
 	printf("\nMore: zkq help %s COMMAND. Manual: zkq-%s(1)\n", word, word);
 }
 
-/* The names that other tools use for our commands. Rows that start with a space apply to subcommands. */
-static const struct {
-	const char *names, *meant;
-} others[] = {
+/* The names that other tools use for our commands. */
+struct alias {
+	const char *names; /* separated by spaces; NULL ends a table */
+	const char *meant;
+};
+
+static const struct alias command_aliases[] = {
 	{ "ps ls list top jobs squeue qstat sacct tasks", "status" },
 	{ "kill rm stop abort delete scancel qdel", "cancel" },
 	{ "log output tail cat", "logs" },
@@ -199,49 +202,65 @@ static const struct {
 	{ "schedule schedules crontab timer timers cronjob cronjobs", "cron" },
 	{ "version", "--version" },
 	{ "config", "--check-config" },
-	{ " ls ps status", " list" },
-	{ " get describe info", " show" },
-	{ " add new make", " create" },
-	{ " stop suspend hold", " pause" },
-	{ " start unpause undrain continue", " resume" },
-	{ " config configure update edit add new make create", " set" },
-	{ " rm del delete", " remove" },
-	{ " evict", " drain --mode=kill --then=exit" },
+	{ 0 },
 };
+
+static const struct alias subcommand_aliases[] = {
+	{ "ls ps status", "list" },
+	{ "get describe info", "show" },
+	{ "add new make", "create" },
+	{ "stop suspend hold", "pause" },
+	{ "start unpause undrain continue", "resume" },
+	{ "config configure update edit add new make create", "set" },
+	{ "rm del delete", "remove" },
+	{ "evict", "drain --mode=kill --then=exit" },
+	{ 0 },
+};
+
+/* Returns the command of a group whose second word is the first of text, or NULL. */
+static const struct command *
+find_subcommand(const char *group, const char *text)
+{
+	for (int i = 0; i < COMMANDS; i++) {
+		const char *space = strchr(commands[i]->name, ' ');
+
+		if (space && begins_with(commands[i]->name, group) && begins_with(text, space + 1))
+			return commands[i];
+	}
+	return NULL;
+}
+
+/* Returns our words for another tool's name of a command, or of a subcommand unless group is NULL. May return NULL. */
+static const char *
+translate_alias(const char *wanted, const char *group)
+{
+	const struct alias *aliases = group ? subcommand_aliases : command_aliases;
+
+	for (const struct alias *alias = aliases; alias->names; alias++)
+		if (has_word(alias->names, wanted) && (!group || find_subcommand(group, alias->meant)))
+			return alias->meant;
+	return NULL;
+}
 
 /* Returns the command, or the subcommand of group, that the user probably meant by wanted; "" if none is similar. */
 static const char *
 suggest_command(const char *wanted, const char *group, struct nearest *nearest)
 {
+	const char *meant = translate_alias(wanted, group);
+
+	if (meant)
+		return meant;
+
 	*nearest = (struct nearest){ .wanted = wanted };
 	for (int i = 0; i < COMMANDS; i++) {
-		const char *name = commands[i]->name, *second = strchr(name, ' ');
+		const char *name = commands[i]->name;
+		char first[32];
 
-		if (group && !begins_with(name, group))
-			continue;
-		if (group) {
-			nearest_consider(nearest, second + 1);
-		} else {
-			char first[32];
-
-			snprintf(first, sizeof first, "%.*s", (int)strcspn(name, " "), name);
+		snprintf(first, sizeof first, "%.*s", (int)strcspn(name, " "), name);
+		if (!group)
 			nearest_consider(nearest, first);
-		}
-	}
-	for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
-		const bool second = others[i].names[0] == ' ';
-		char name[64];
-
-		const char *options = strstr(others[i].meant, " --");
-		snprintf(name, sizeof name, "%s%.*s", group ? group : "",
-		    options ? (int)(options - others[i].meant) : INT_MAX, others[i].meant);
-		if (second == !group || !has_word(others[i].names + second, wanted))
-			continue;
-		if (others[i].meant[0] == '-')
-			return others[i].meant;
-		for (int k = 0; k < COMMANDS; k++)
-			if (begins_with(commands[k]->name, name))
-				return others[i].meant + second;
+		else if (strcmp(first, group) == 0)
+			nearest_consider(nearest, strchr(name, ' ') + 1);
 	}
 	return nearest->name;
 }
@@ -253,18 +272,23 @@ suggest_command(const char *wanted, const char *group, struct nearest *nearest)
 static const struct command *
 find_alias(const char *word, const char *next, bool group)
 {
-	const char *wanted = group ? next : word;
+	const char *meant = NULL;
+	char name[64];
 
-	for (size_t i = 0; wanted && i < sizeof others / sizeof others[0]; i++) {
-		char name[64];
+	if (!group)
+		meant = translate_alias(word, NULL);
+	else if (next)
+		meant = translate_alias(next, word);
+	if (!meant)
+		return NULL;
 
-		if ((others[i].names[0] == ' ') != group || !has_word(others[i].names + group, wanted))
-			continue;
-		snprintf(name, sizeof name, "%s%s", group ? word : "", others[i].meant);
-		for (int k = 0; k < COMMANDS; k++)
-			if (commands[k]->reads && strcmp(commands[k]->name, name) == 0)
-				return commands[k];
-	}
+	if (group)
+		snprintf(name, sizeof name, "%s %s", word, meant);
+	else
+		snprintf(name, sizeof name, "%s", meant);
+	for (int i = 0; i < COMMANDS; i++)
+		if (commands[i]->reads && strcmp(commands[i]->name, name) == 0)
+			return commands[i];
 	return NULL;
 }
 
@@ -280,7 +304,10 @@ report_unknown_command(const char *word, const char *next, bool group)
 	else if (next)
 		meant = suggest_command(next, word, &nearest);
 
-	snprintf(text, sizeof text, "%s%s%s", word, group && next ? " " : "", group && next ? next : "");
+	if (group && next)
+		snprintf(text, sizeof text, "%s %s", word, next);
+	else
+		snprintf(text, sizeof text, "%s", word);
 	terminal_safe(text, strlen(text), safe, sizeof safe);
 	group_words(word, words, sizeof words);
 	if (word[0] == '-')
@@ -294,9 +321,11 @@ report_unknown_command(const char *word, const char *next, bool group)
 		    stderr);
 	else if (group && strcmp(word, "cron") == 0 && next && has_word("log logs", next))
 		fprintf(stderr, "zkq: no command '%s'; 'zkq logs NAME' shows the latest run of a schedule\n", safe);
+	else if (*meant && group)
+		fprintf(stderr, "zkq: no command '%s'; did you mean 'zkq %s %s'? See zkq %s --help\n", safe, word,
+		    meant, word);
 	else if (*meant)
-		fprintf(stderr, "zkq: no command '%s'; did you mean 'zkq %s%s%s'? See zkq %s%s--help\n", safe,
-		    group ? word : "", group ? " " : "", meant, group ? word : "", group ? " " : "");
+		fprintf(stderr, "zkq: no command '%s'; did you mean 'zkq %s'? See zkq --help\n", safe, meant);
 	else if (group)
 		fprintf(stderr, "zkq: no command '%s'; the subcommands are %s; try 'zkq %s --help'\n", safe, words,
 		    word);
@@ -344,9 +373,10 @@ static const struct option_row check_options[] = {
 static int
 cmd_check(int argc, char **argv)
 {
-	if (argc > 0 || !check_config)
-		return argc > 0 ? cli_usage("%s: write the command before its options", argv[0])
-				: cli_usage("a command is missing");
+	if (argc > 0)
+		return cli_usage("%s: write the command before its options", argv[0]);
+	if (!check_config)
+		return cli_usage("a command is missing");
 	return cli_check_configuration();
 }
 
@@ -395,13 +425,16 @@ run_help(int argc, char **argv)
 		print_help(stdout);
 		return EXIT_OK;
 	}
+
 	if (has_word(TOPICS, argv[0]))
 		return show_topic(argv[0]);
+
 	const struct command *command = find_command(argv[0], argv[1], &words, &group);
 	if (group && argc == 1 && has_subcommands(argv[0])) {
 		print_group_help(argv[0]);
 		return EXIT_OK;
 	}
+
 	if (!command)
 		return report_unknown_command(argv[0], argc > 1 ? argv[1] : NULL, group);
 	cli_help(command);
@@ -420,7 +453,8 @@ static void
 offer_commands(const char *group)
 {
 	for (int i = 0; i < COMMANDS; i++) {
-		const char *name = commands[i]->name, *second = strchr(name, ' ');
+		const char *name = commands[i]->name;
+		const char *second = strchr(name, ' ');
 		char first[32], subcommands[256];
 
 		snprintf(first, sizeof first, "%.*s", (int)strcspn(name, " "), name);
@@ -459,6 +493,18 @@ on_placeholder(const struct completion *completion)
 	cli_complete(completed_command, completion);
 }
 
+static void
+list_connecting_commands(void)
+{
+	static const char *names[COMMANDS + 1];
+	int count = 0;
+
+	for (int i = 0; i < COMMANDS; i++)
+		if (!commands[i]->local)
+			names[count++] = commands[i]->name;
+	print_set_commands(names);
+}
+
 /* Runs a command, or completes its arguments if the shell asks for that. Returns the exit code. */
 static int
 run_command(const struct command *command, int argc, char **argv)
@@ -469,11 +515,8 @@ run_command(const struct command *command, int argc, char **argv)
 		complete_arguments(cli_options(), argc - 1, argv + 1, on_placeholder);
 		return EXIT_OK;
 	}
-	static const char *connecting[COMMANDS + 1];
-	for (int i = 0, count = 0; i < COMMANDS; i++)
-		if (!commands[i]->local)
-			connecting[count++] = commands[i]->name;
-	print_set_commands(connecting);
+
+	list_connecting_commands();
 	return cli_run(command, argc, argv);
 }
 
@@ -491,12 +534,14 @@ run_completion(int argc, char **argv)
 		complete_first_word(argv[cursor], help);
 	if (cursor <= first)
 		return EXIT_OK;
+
 	const struct command *command = find_command(argv[first], argv[first + 1], &words, &group);
 	if (group && cursor == first + 1 && argv[cursor][0] != '-') {
 		complete_begin("words", argv[cursor]);
 		offer_commands(argv[first]);
 		return EXIT_OK;
 	}
+
 	if (help)
 		return EXIT_OK;
 	if (starts_check(argv[1])) {
@@ -506,8 +551,29 @@ run_completion(int argc, char **argv)
 		command = find_alias(argv[1], argv[2], group);
 		words = group ? 2 : 1;
 	}
+
+	if (!command)
+		return EXIT_OK;
+
+	/* The option takes the place of the last word of the command's name, and becomes its first argument. */
 	argv[words] = argv[0];
-	return command ? run_command(command, argc - words + 1, argv + words - 1) : EXIT_OK;
+	return run_command(command, argc - words + 1, argv + words - 1);
+}
+
+/* word begins with a dash, as in -z, --zk or --zk=HOSTS. */
+static bool
+is_connection_option(const char *word)
+{
+	const size_t len = strcspn(word, "=");
+
+	for (const struct option_row *row = connection_options; row->name; row++) {
+		const bool is_long = word[1] == '-' && len == 2 + strlen(row->name) && has_prefix(word + 2, row->name);
+		const bool is_short = row->letter && word[1] == row->letter && !word[2];
+
+		if (is_long || is_short)
+			return true;
+	}
+	return false;
 }
 
 /* Returns the number of words with connection options before the command, as in "zkq --url URL status". */
@@ -517,17 +583,9 @@ count_leading_options(int argc, char **argv)
 	int count = 0;
 
 	while (count < argc && argv[count][0] == '-') {
-		const char *word = argv[count];
-		const size_t len = strcspn(word, "=");
-		const struct option_row *row = connection_options;
-
-		while (row->name &&
-		    !(word[1] == '-' ? len == 2 + strlen(row->name) && has_prefix(word + 2, row->name)
-				     : row->letter && word[1] == row->letter && !word[2]))
-			row++;
-		if (!row->name)
+		if (!is_connection_option(argv[count]))
 			return 0;
-		count += word[len] ? 1 : 2;
+		count += strchr(argv[count], '=') ? 1 : 2;
 	}
 	return count < argc ? count : 0;
 }
@@ -565,22 +623,26 @@ dispatch_command(int argc, char **argv)
 		print_help(stderr);
 		return EXIT_USAGE;
 	}
+
 	if (has_word("--version -V", argv[0])) {
 		printf("zkq (zkq) %s\nLicence: Apache-2.0\n", zkq_version());
 		return EXIT_OK;
 	}
+
 	if (asks_for_help(argv[0]))
 		return run_help(0, NULL);
 	if (strcmp(argv[0], "--help-all") == 0) {
 		print_all_commands();
 		return EXIT_OK;
 	}
+
 	if (strcmp(argv[0], "help") == 0)
 		return run_help(argc - 1, argv + 1);
 	if (complete_requested(argv[0]))
 		return run_completion(argc, argv);
 	if (starts_check(argv[0]))
 		return run_command(&command_check, argc + 1, argv - 1);
+
 	const struct command *command = find_command(argv[0], argv[1], &words, &group);
 	if (group && argc > 1 && has_subcommands(argv[0]) &&
 	    (asks_for_help(argv[1]) || strcmp(argv[1], "--help-all") == 0))
@@ -589,12 +651,16 @@ dispatch_command(int argc, char **argv)
 		command = find_alias(argv[0], argv[1], group);
 		words = group ? 2 : 1;
 	}
+
 	if (!command)
 		return report_unknown_command(argv[0], argc > 1 ? argv[1] : NULL, group);
+
 	const char *name = argv[0];
 	char **rest = argv + words - leading;
 
+	/* The leading options move over the name, next to the other arguments. The command ignores its argv[0]. */
 	memmove(rest, argv - leading, (size_t)leading * sizeof *argv);
+
 	const int code = run_command(command, argc - words + leading + 1, rest - 1);
 	if (group && argc == 1)
 		hint_group(name);

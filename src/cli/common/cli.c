@@ -1,11 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * cli.c: parses the options of a command, runs it, and reports its errors.
+ *
+ * A process runs one command, whose state is global. Each error is one line on standard error and, with --json, also
+ * one object on standard output, whose member "exit" is the exit code.
  */
 #include "config.h"
 
 #include "cli/common/cli.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
@@ -224,11 +228,13 @@ cli_set_location(const char *new_location)
 /* Prints one line on standard error. Returns the text without the prefix; the caller frees it. */
 static char *__attribute__((format(printf, 1, 0))) print_message(const char *format, va_list list)
 {
-	char *bare = terminal_message(format, list), *text = print_add_connection(bare);
+	char *bare = terminal_message(format, list);
+	char *text = print_add_connection(bare);
 
 	free(bare);
 	if (location) {
-		char *prefix = terminal_cut(location, 0), *problem = text;
+		char *prefix = terminal_cut(location, 0);
+		char *problem = text;
 
 		text = xasprintf("%s: %s", prefix, problem);
 		free(prefix);
@@ -255,6 +261,7 @@ cli_message_once(const char *format, ...)
 	va_list list;
 
 	va_start(list, format);
+
 	char *text = terminal_message(format, list);
 	va_end(list);
 	if (!printed)
@@ -272,13 +279,16 @@ cli_confirm(const char *format, ...)
 	va_list list;
 
 	va_start(list, format);
+
 	char *question = terminal_message(format, list);
 	va_end(list);
+
 	char *prompt = xasprintf("%s [y/N] ", question);
 
 	wrap_write(stderr, prompt, 0, 0, terminal_columns(stderr));
 	free(prompt);
 	free(question);
+
 	const bool answered = fgets(answer, sizeof answer, stdin) != NULL;
 	return answered && (strcasecmp(answer, "y\n") == 0 || strcasecmp(answer, "yes\n") == 0);
 }
@@ -289,6 +299,7 @@ cli_error_reply(const char *code, const char *id, bool retry_safe, const char *m
 	json_t *reply = json_object();
 
 	put_string(reply, "schema", "zkq.error/1");
+
 	json_t *error = put_value(reply, "error", json_object());
 	put_string(error, "code", code);
 	put_format(error, "message", "%s", message);
@@ -320,6 +331,7 @@ cli_fail(int code, const char *word, const char *id, bool retry_safe, const char
 	va_list list;
 
 	va_start(list, format);
+
 	char *text = print_message(format, list);
 	va_end(list);
 	print_error(cli_error_exit_code(code), word, id, retry_safe, text);
@@ -340,8 +352,10 @@ cli_sync_parent(const char *path)
 	char *copy = xstrdup(path);
 	const int fd = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	const bool failed = fd < 0 ? errno != EACCES : fsync(fd) != 0 && errno != EINVAL;
-	const int code = failed ? cli_fail_file(EXIT_IO, "sync the directory of", path) : 0;
+	int code = 0;
 
+	if (failed)
+		code = cli_fail_file(EXIT_IO, "sync the directory of", path);
 	if (fd >= 0)
 		close(fd);
 	free(copy);
@@ -378,6 +392,7 @@ cli_fail_timeout(const char *id, const char *format, ...)
 	va_list list;
 
 	va_start(list, format);
+
 	char *text = print_message(format, list);
 	va_end(list);
 	print_error(EXIT_WAIT_TIMEOUT, "WaitTimeout", id, true, text);
@@ -423,6 +438,7 @@ cli_usage(const char *format, ...)
 	va_list list;
 
 	va_start(list, format);
+
 	const int code = cli_vusage(NULL, format, list);
 	va_end(list);
 	return code;
@@ -433,9 +449,13 @@ cli_check_queue(const char *name)
 {
 	static const char letters[] = "abcdefghijklmnopqrstuvwxyz0123456789-_";
 
-	if (!name ||
-	    (name[0] && name[0] != '-' && name[0] != '_' && strlen(name) <= 32 &&
-		strspn(name, letters) == strlen(name)))
+	if (!name)
+		return 0;
+
+	const size_t len = strlen(name);
+	const bool has_valid_start = len > 0 && name[0] != '-' && name[0] != '_';
+
+	if (has_valid_start && len <= 32 && strspn(name, letters) == len)
 		return 0;
 	return cli_usage(
 	    "invalid queue '%.80s': expected at most 32 of a-z, 0-9, - and _, beginning with a letter or digit", name);
@@ -443,12 +463,23 @@ cli_check_queue(const char *name)
 
 /* ---- running a command ---- */
 
+static void
+add_table(const char *title, const struct option_row *rows)
+{
+	int count = 0;
+
+	while (parsed.tables[count])
+		count++;
+	assert(count < OPTION_TABLES_MAX);
+	parsed.titles[count] = title;
+	parsed.tables[count] = rows;
+}
+
 void
 cli_set_command(const struct command *command)
 {
 	static char call[64], program[64], manual[64];
 	const int first = (int)strcspn(command->name, " ");
-	int n = 0;
 
 	running = command;
 	began_ms = cli_now();
@@ -474,26 +505,17 @@ cli_set_command(const struct command *command)
 		.on_usage_error = report_usage_error,
 		.on_config_error = report_configuration_error,
 	};
-	parsed.titles[n] = "Options:";
-	parsed.tables[n++] = command->options ? command->options : no_options;
-	if (command->task_options) {
-		parsed.titles[n] = "Task:";
-		parsed.tables[n++] = command->task_options;
-	}
-	if (command->task_starts) {
-		parsed.titles[n] = "Start:";
-		parsed.tables[n++] = command->task_starts;
-	}
-	if (command->job_options) {
-		parsed.titles[n] = "Job:";
-		parsed.tables[n++] = command->job_options;
-	}
-	if (!command->local) {
-		parsed.titles[n] = "Connection:";
-		parsed.tables[n++] = connection_options;
-	}
-	parsed.titles[n] = "Common:";
-	parsed.tables[n++] = common_options;
+
+	add_table("Options:", command->options ? command->options : no_options);
+	if (command->task_options)
+		add_table("Task:", command->task_options);
+	if (command->task_starts)
+		add_table("Start:", command->task_starts);
+	if (command->job_options)
+		add_table("Job:", command->job_options);
+	if (!command->local)
+		add_table("Connection:", connection_options);
+	add_table("Common:", common_options);
 }
 
 /* In a build tree, libtool keeps the real program in .libs and its wrapper script in the parent directory. */
@@ -506,6 +528,7 @@ cli_directory(char directory[PATH_MAX])
 		return false;
 	directory[len] = '\0';
 	*strrchr(directory, '/') = '\0';
+
 	char *last = strrchr(directory, '/');
 	if (last && strcmp(last, "/.libs") == 0)
 		*last = '\0';
@@ -556,8 +579,9 @@ report_operand_error(const char *wanted, char **operands)
 {
 	if (!*wanted)
 		return cli_usage("'%s': this command takes no arguments", operands[0]);
-	return operands[0] ? cli_usage("specify only one %s", wanted)
-			   : cli_usage("the name of a %s is missing", wanted);
+	if (operands[0])
+		return cli_usage("specify only one %s", wanted);
+	return cli_usage("the name of a %s is missing", wanted);
 }
 
 const struct options *
@@ -593,7 +617,8 @@ remember_connection(void)
 			continue;
 		const char *given = *(const char **)row->into;
 		char *public = xstrndup(given, strcspn(given, row->secret ? row->secret : ""));
-		char *value = shell_quote(public), *before = words;
+		char *value = shell_quote(public);
+		char *before = words;
 
 		free(public);
 		words = xasprintf("%s --%s=%s", before ? before : "", row->name, value);
@@ -622,6 +647,7 @@ cli_choose_transport(void)
 	if (!settings.url || !*settings.url || options_given("zk"))
 		settings.url = NULL;
 	options_each(&parsed, note_default_servers, &lacks_servers);
+
 	/* The default servers could belong to another cluster than the URL. */
 	if (settings.url && needs_servers && (lacks_servers || options_given("url")))
 		return cli_usage("this command cannot use a URL; give the ZooKeeper servers with --zk");
@@ -632,6 +658,7 @@ cli_choose_transport(void)
 	if (options_given("root"))
 		return cli_usage(
 		    "--root cannot be used with a URL, whose server has its own root; add --zk, or omit --root");
+
 	size_t len = strcspn(settings.url, "#");
 
 	while (len > 0 && settings.url[len - 1] == '/')
@@ -650,6 +677,7 @@ cli_run(const struct command *command, int argc, char **argv)
 		return exec_external_command(command, argv);
 	if (command->as_task_by && argc > 0)
 		as_task = command->as_task_by(argv + 1);
+
 	int first = options_parse(&parsed, argc, argv);
 	if (first == OPTIONS_DONE)
 		return EXIT_OK;
@@ -657,17 +685,22 @@ cli_run(const struct command *command, int argc, char **argv)
 		return cli_error_exit_code(EXIT_USAGE);
 	if (first == OPTIONS_CONFIG_ERROR)
 		return cli_error_exit_code(EXIT_CONFIG);
-	if (!command->local)
+
+	if (!command->local) {
 		remember_connection();
-	const int code = command->local ? EXIT_OK : cli_choose_transport();
-	if (code != EXIT_OK)
-		return code;
+
+		const int code = cli_choose_transport();
+		if (code != EXIT_OK)
+			return code;
+	}
+
 	as_task = command->as_task;
 	settings.timeout_given = options_given("timeout");
 	if (settings.fields && strcmp(settings.fields, "json") == 0) { /* Accept "-o json", as kubectl does. */
 		settings.json = true;
 		settings.fields = NULL;
 	}
+
 	if (settings.fields && !command->columns)
 		return cli_usage("--output selects table columns, but this command prints no table%s",
 		    command->task_options ? "; --stdout=FILE writes the output of the task to a file" : "");
@@ -709,15 +742,14 @@ cli_open_handle(struct zkq **handle)
 const char *
 cli_daemon_options(char *text)
 {
-	const bool other = strcmp(settings.root, "/zkq") != 0;
 	size_t len = (size_t)snprintf(text, CLI_DAEMON_OPTIONS, "--zk ");
 
 	if (settings.url)
 		return strcat(text, "HOSTS");
 	len += terminal_safe(settings.zk, strlen(settings.zk), text + len, CLI_DAEMON_OPTIONS / 2);
-	if (other)
+	if (strcmp(settings.root, "/zkq") != 0) {
 		len += (size_t)snprintf(text + len, CLI_DAEMON_OPTIONS - len, " --root ");
-	if (other)
 		terminal_safe(settings.root, strlen(settings.root), text + len, CLI_DAEMON_OPTIONS - len);
+	}
 	return text;
 }

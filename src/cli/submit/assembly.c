@@ -71,7 +71,8 @@ static void
 add_words(const struct layer *layer, const char *name, size_t first, json_t *fields, struct option_list *words)
 {
 	EACH_ITEM (item, layer_values(layer, name)) {
-		const char *text = json_string_value(item), *why = NULL;
+		const char *text = json_string_value(item);
+		const char *why = NULL;
 
 		if (item_index < first)
 			continue;

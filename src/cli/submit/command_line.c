@@ -135,6 +135,7 @@ add_operands(struct layer *layer, char **operands)
 		add_program(layer, operands[0]);
 		operands++;
 	}
+
 	for (; *operands; operands++)
 		layer_add_local(layer, "args", *operands, true);
 }

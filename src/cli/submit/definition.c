@@ -47,6 +47,7 @@ load_line_scripts(const struct definition *definition, struct assembly *assembly
 		cli_exit_on_error(task_resolve_line_output(task, defaults));
 		cli_exit_on_error(script_load_line(task, get_string(defaults, "cwd"), scripts));
 	}
+
 	if (had_files || !*scripts)
 		return;
 
@@ -391,7 +392,8 @@ definition_build(struct definition *definition, char **operands)
 json_t *
 definition_omit_stored(const struct definition *definition, json_t *fields)
 {
-	json_t *copy = json_copy(fields), *value;
+	json_t *copy = json_copy(fields);
+	json_t *value;
 	const char *key;
 
 	json_object_foreach (definition->stored.fields, key, value) {

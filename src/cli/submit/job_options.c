@@ -88,10 +88,13 @@ job_options_used(void)
 void
 job_options_set_limits(struct layer *layer)
 {
-	const char *array = layer_text(layer, "array"), *percent = array ? strchr(array, '%') : NULL;
-	const char *running = layer_text(layer, "max-running"), *fails = layer_text(layer, "max-fails");
+	const char *array = layer_text(layer, "array");
+	const char *percent = array ? strchr(array, '%') : NULL;
+	const char *running = layer_text(layer, "max-running");
+	const char *fails = layer_text(layer, "max-fails");
 	const char *rolling = layer_text(layer, "rolling");
-	json_t *fields = layer->fields, *local = layer->local;
+	json_t *fields = layer->fields;
+	json_t *local = layer->local;
 
 	if (rolling && running)
 		cli_fatal_usage("--rolling already limits the running members: leave out --max-running");
@@ -202,6 +205,7 @@ warn_about_dashes(const json_t *items, const json_t *argv)
 		guarded |=
 		    strcmp(word, "--") == 0 || strstr(word, " -- ") || strstr(word, "./{}") || strstr(word, "={}");
 	}
+
 	if (guarded || settings.quiet)
 		return;
 
@@ -263,8 +267,10 @@ job_options_add_members(const struct stack *stack, json_t *stored_items, struct 
     json_t *tasks)
 {
 	const struct layer *layer = stack_find(stack, LAYER_MEMBERS);
-	const char *array = layer_text(layer, "array"), *each = layer_text(layer, "each");
-	json_auto_t *merged = stack_merge(stack, 0), *items = json_array();
+	const char *array = layer_text(layer, "array");
+	const char *each = layer_text(layer, "each");
+	json_auto_t *merged = stack_merge(stack, 0);
+	json_auto_t *items = json_array();
 
 	if (array || each)
 		warn_about_unreplaced(merged, each && !stack_text(stack, "colsep"));
@@ -302,7 +308,8 @@ job_options_add_members(const struct stack *stack, json_t *stored_items, struct 
 void
 job_options_warn_left_out(const json_t *reply)
 {
-	json_t *groups = json_object(), *names;
+	json_t *groups = json_object();
+	json_t *names;
 	const char *reason;
 
 	EACH_ITEM (worker, json_object_get(reply, "left_out")) {

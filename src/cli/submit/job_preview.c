@@ -33,7 +33,8 @@ job_preview_member(void *context, json_t *member)
 	print_field(" on ", task, "on");
 	print_field(" after ", member, "needs");
 	print_field(" after any of ", member, "needs_any");
-	fputs(get_bool(task, "final") ? " final" : "", stdout);
+	if (get_bool(task, "final"))
+		fputs(" final", stdout);
 	print_field("  ", member, "command");
 	putchar('\n');
 }
@@ -66,7 +67,10 @@ print_node(const json_t *task, const char *node)
 	print_field("\\n", task, "array");
 	if (json_object_get(task, "items"))
 		printf("\\n%zu items", json_array_size(json_object_get(task, "items")));
-	printf("%s];\n", get_bool(task, "final") ? "\\nfinal\", peripheries=2" : "\"");
+	if (get_bool(task, "final"))
+		puts("\\nfinal\", peripheries=2];");
+	else
+		puts("\"];");
 }
 
 /* Labels and ids contain no character that needs an escape. */

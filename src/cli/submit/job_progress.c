@@ -68,8 +68,10 @@ add_totals(struct totals *totals, const json_t *progress)
 		const int64_t count = get_count(counts, end_states[i].key);
 
 		totals->ended += count;
-		totals->failed += end_states[i].failure ? count : 0;
+		if (end_states[i].failure)
+			totals->failed += count;
 	}
+
 	if (started_ms && (!totals->started_ms || started_ms < totals->started_ms))
 		totals->started_ms = started_ms;
 }
@@ -98,11 +100,13 @@ job_progress_erase(void)
 static void
 format_expected_end(const struct totals *totals, char *text, size_t size)
 {
-	const int64_t now_ms = cli_wall(), ran = totals->done + totals->failed;
+	const int64_t now_ms = cli_wall();
+	const int64_t ran = totals->done + totals->failed;
 	char left[DURATION_SIZE], time[32];
 
 	if (ran == 0 || totals->ended >= totals->size || !totals->started_ms || now_ms <= totals->started_ms)
 		return;
+
 	const int64_t left_ms =
 	    (int64_t)((double)(now_ms - totals->started_ms) * (double)(totals->size - totals->ended) / (double)ran);
 	const char *clock = strchr(cli_format_time(now_ms + left_ms, time), ' ');
@@ -116,7 +120,8 @@ format_expected_end(const struct totals *totals, char *text, size_t size)
 static void
 draw_bar(const struct totals *totals, const char *text)
 {
-	const int known = terminal_columns(stderr), columns = (known > 0 ? known : 80) - 1;
+	const int known = terminal_columns(stderr);
+	const int columns = (known > 0 ? known : 80) - 1;
 	const int room = columns - (int)strlen(text) - (int)strlen("[] ");
 	const int width = room > BAR_COLUMNS_MAX ? BAR_COLUMNS_MAX : room;
 	char bar[BAR_COLUMNS_MAX + 1] = "";
@@ -145,6 +150,7 @@ job_progress_show(void)
 		add_totals(&totals, progress);
 	if (totals.size <= 0)
 		return;
+
 	const int len = snprintf(text, sizeof text, "%3d%% of %s  %s done  %s running  %s failed",
 	    (int)(100 * totals.ended / totals.size), number_grouped(totals.size, number[0]),
 	    number_grouped(totals.done, number[1]), number_grouped(totals.running, number[2]),
@@ -170,8 +176,9 @@ find_cause(const json_t *job, const struct totals *totals)
 		return reason && !has_string(job, "state", reason) ? reason : NULL;
 	if (get_count(json_object_get(summary, "counts"), "skipped") == 0)
 		return NULL;
-	return totals->failed > get_int(summary, "max_fails", INT64_MAX) ? "it was stopped after too many failures"
-									 : NULL;
+	if (totals->failed > get_int(summary, "max_fails", INT64_MAX))
+		return "it was stopped after too many failures";
+	return NULL;
 }
 
 /* Prints a line such as "default.4.p8f3k2m9q1za (gzip): FAILED: 1,990 done, 10 failed in 12s". */
@@ -181,7 +188,10 @@ print_counts(const json_t *job, const struct totals *totals)
 	const json_t *counts = json_object_get(json_object_get(job, "job"), "counts");
 	const char *reason = find_cause(job, totals);
 	char *name = task_name_with_date(job, "job");
-	char text[LINE_SIZE] = "", title[32], number[NUMBER_SIZE], time[DURATION_SIZE];
+	char text[LINE_SIZE] = "";
+	char title[32];
+	char number[NUMBER_SIZE];
+	char time[DURATION_SIZE];
 
 	for (size_t i = 0; i < END_STATES; i++) {
 		const int64_t count = get_count(counts, end_states[i].key);
@@ -190,6 +200,7 @@ print_counts(const json_t *job, const struct totals *totals)
 			append_format(text, sizeof text, ", ", "%s %s", number_grouped(count, number),
 			    end_states[i].label);
 	}
+
 	if (get_count(json_object_get(job, "job"), "kept"))
 		append_format(text, sizeof text, ", ", "%s kept",
 		    number_grouped(get_count(json_object_get(job, "job"), "kept"), number));
@@ -243,7 +254,8 @@ print_drained(const char *id)
 
 	EACH_ITEM (worker, workers) {
 		const json_t *drain = json_object_get(worker, "drain");
-		const char *name = get_string(worker, "name"), *task = get_string(drain, "task");
+		const char *name = get_string(worker, "name");
+		const char *task = get_string(drain, "task");
 
 		/* The token of a member begins with that of its job. */
 		if (task && strstr(task, strrchr(id, '.')) && drain_stays(drain))
@@ -253,6 +265,7 @@ print_drained(const char *id)
 	}
 }
 
+/* Returns the new command that retries a job, given the item of a dry run, or else NULL after setting *refusal. */
 static char *
 format_retry(const char *id, const json_t *item, bool writes_back, char **refusal)
 {
@@ -263,6 +276,7 @@ format_retry(const char *id, const json_t *item, bool writes_back, char **refusa
 		*refusal = xstrdup(get_string(error, "message"));
 		return NULL;
 	}
+
 	EACH_ITEM (stage, json_object_get(item, "from"))
 		add_value(words, json_sprintf("--from=%s", json_string_value(stage)));
 	if (writes_back)
@@ -283,12 +297,14 @@ static void
 print_retry_step(const char *id)
 {
 	json_auto_t *item = fetch_item("task.retry", id, true);
-	char *refusal = NULL, *command = format_retry(id, item, declared_has_patterns(item), &refusal);
+	char *refusal = NULL;
+	char *command = format_retry(id, item, declared_has_patterns(item), &refusal);
 
 	if (command)
 		cli_message("to run the members that are not done: %s", command);
 	else
 		cli_message("it cannot be retried as it is: %s", refusal);
+
 	/* The same options are needed then, such as --from for lost files. */
 	if (command && (get_string(item, "schedule") || reread_has_files(item)))
 		cli_message("to do so after you have corrected the %s: zkq retry --reread %s",
@@ -308,9 +324,12 @@ print_retry_advice(const char *id, const char *lost_workers)
 	for (const char *next = id; next && json_array_size(chain) < RETRIES_FOLLOWED;) {
 		json_t *item = fetch_item("task.get", next, false);
 
+		if (!item)
+			break;
 		next = get_string(item, "retried_as");
 		json_array_append_new(chain, item);
 	}
+
 	const json_t *latest = json_array_get(chain, json_array_size(chain) - 1);
 	const bool retried = json_array_size(chain) > 1;
 
@@ -337,12 +356,14 @@ job_report_end(const json_t *job, bool print)
 	job_progress_erase();
 	if (totals.failed)
 		causes_add_members(&failures, job);
+
 	const bool essential = json_object_size(failures.groups) || task_must_explain(job);
 	/* A job that is done has a reason only if it left out workers, which its exit status does not show. */
 	if (print || (settings.quiet && essential) || (done && get_string(job, "reason"))) {
 		print_counts(job, &totals);
 		causes_print(&failures, id);
 	}
+
 	if (print && !done) {
 		print_drained(id);
 		/* There is nothing to continue with if all other members are done. */

@@ -93,6 +93,7 @@ layer_fail(const struct layer *layer, const char *name, const char *format, ...)
 	va_list list;
 
 	va_start(list, format);
+
 	const int code = print_error(layer, name, format, list);
 	va_end(list);
 	return code;
@@ -104,6 +105,7 @@ layer_fatal(const struct layer *layer, const char *name, const char *format, ...
 	va_list list;
 
 	va_start(list, format);
+
 	const int code = print_error(layer, name, format, list);
 	va_end(list);
 	cli_exit(code);
@@ -188,6 +190,7 @@ apply_cleared(struct layer *weaker, const struct layer *stronger)
 
 	if (!is_same_file || json_object_size(stronger->cleared) == 0)
 		return weaker;
+
 	struct layer *copy = layer_copy(weaker);
 
 	json_object_foreach (stronger->cleared, name, value)

@@ -122,7 +122,8 @@ is_pipe(const char *path)
 json_t *
 origin_describe(const struct layer *layer, json_t *variables)
 {
-	json_t *local = json_object(), *value;
+	json_t *local = json_object();
+	json_t *value;
 	const char *name;
 
 	EACH_LOCAL_OPTION (option) {
@@ -133,6 +134,7 @@ origin_describe(const struct layer *layer, json_t *variables)
 		else if (text)
 			put_value(local, option->name, json_copy(layer_values(layer, option->name)));
 	}
+
 	if (job_input_is_stdin(origin_text(local, "env-file"))) {
 		json_t *lines = put_value(local, PIPED_VARIABLES, json_array());
 
@@ -223,6 +225,7 @@ is_available(const struct origin *origin, const struct local_option *option, con
 {
 	if (is_stored_pipe(option, path))
 		return option->contents && (option->reads != READS_ITEMS || origin->items);
+
 	/* The packing confines the paths that items are a part of. */
 	return (option->reads == READS_TREE && strchr(path, '{')) || local_is_permitted(path);
 }
@@ -291,7 +294,8 @@ origin_is_readable(const struct origin *origin)
 static void
 report_combination(const struct origin *origin, const struct layer *stored, const struct layer *given)
 {
-	const char *old_file = origin_text(origin->local, "env-file"), *new_file = layer_text(given, "env-file");
+	const char *old_file = origin_text(origin->local, "env-file");
+	const char *new_file = layer_text(given, "env-file");
 
 	if (old_file && new_file && !job_input_is_stdin(old_file) && strcmp(old_file, new_file) != 0)
 		cli_message_once("the variables of %s replace all of those from %s", new_file, old_file);
@@ -319,6 +323,7 @@ add_given(const struct origin *origin, struct layer *given, struct layer *layer)
 	/* A new --here replaces the whole environment of the earlier one. */
 	if (json_object_get(given->fields, "inherited_env"))
 		json_object_del(layer->fields, "inherited_env");
+
 	json_auto_t *fields = stack_merge(STACK(layer, given), ZKQ_MERGE_PARTIAL | ZKQ_MERGE_REPLACE);
 
 	replace_members(layer->fields, json_deep_copy(fields));

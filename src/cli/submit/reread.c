@@ -38,7 +38,8 @@ is_piped(const json_t *local, const char *name)
 static void
 omit_inherited(json_t *origin, const json_t *task)
 {
-	json_t *inherited = json_object_get(json_object_get(origin, "fields"), "inherited_env"), *value;
+	json_t *inherited = json_object_get(json_object_get(origin, "fields"), "inherited_env");
+	json_t *value;
 	const char *name;
 
 	json_object_foreach (json_object_get(task, "env"), name, value)
@@ -117,7 +118,8 @@ static struct origin
 parse_origin(const char *queue, const json_t *lineage, json_t *options)
 {
 	const json_t *stored = json_object_get(lineage, "origin");
-	json_t *local = json_object_get(stored, "local"), *fields = json_object_get(stored, "fields");
+	json_t *local = json_object_get(stored, "local");
+	json_t *fields = json_object_get(stored, "fields");
 	struct origin origin = { .kind = PERMIT_TASK, .queue = queue };
 
 	if (json_is_object(local)) {
@@ -289,6 +291,7 @@ build_definition(const struct origin *origin, bool dry_run)
 	    json_copy(origin->local), "items", origin->items, "is_own", origin_is_own(origin));
 
 	json_object_del(json_object_get(source, "local"), ORIGIN_TOKEN);
+
 	const bool is_same = json_equal(source, latest.source);
 
 	json_decref(latest.source);
@@ -386,7 +389,8 @@ void
 reread_check_changes(const json_t *old)
 {
 	const json_t *local = json_object_get(json_object_get(old, "lineage"), "local");
-	json_auto_t *missing = json_array(), *input = copy_stdin(json_object_get(old, "task"));
+	json_auto_t *missing = json_array();
+	json_auto_t *input = copy_stdin(json_object_get(old, "task"));
 
 	EACH_LOCAL_OPTION (option) {
 		const char *path = origin_text(local, option->name);
@@ -398,6 +402,7 @@ reread_check_changes(const json_t *old)
 		else
 			add_value(missing, json_sprintf("--%s=%s", option->name, path));
 	}
+
 	if (json_array_size(missing)) {
 		cli_exit(cli_fail(EXIT_NO_INPUT, "NoInput", TASK_ID(old), true,
 		    "%s: not retried: an earlier retry has added files that are read again only if you name them; if "

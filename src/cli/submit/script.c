@@ -52,6 +52,7 @@ static void
 warn_about_sbatch(const char *path, const char *text)
 {
 	text += strspn(text, BLANK "-");
+
 	char *name = xstrndup(text, strcspn(text, BLANK "="));
 	const struct option_row *same = options_find(cli_options(), name);
 	const char *hint = options_find_hint(cli_options(), name);
@@ -92,6 +93,7 @@ split_word(char *text)
 			*end++ = *text;
 		}
 	}
+
 	if (quote)
 		return NULL;
 
@@ -130,6 +132,7 @@ check_read(struct directives *directives, const char *name, const char *argument
 {
 	if (strcmp(argument, "-") == 0)
 		return "it reads your standard input";
+
 	const char *problem = path_check_confined(layer_directory(directives->layer, "."), argument);
 	char *path = layer_path(directives->layer, argument);
 
@@ -200,6 +203,7 @@ read_directive(struct directives *directives, int number, char *line)
 	} else {
 		operand = options_error(&options, "a quote is not closed");
 	}
+
 	if (operand > 0 && (operand < words.count || strcmp(words.items[operand - 1], "--") == 0))
 		operand = options_error(&options, "'%s' is not an option", words.items[MIN(operand, words.count - 1)]);
 	if (operand < 0)
@@ -217,7 +221,8 @@ read_directive(struct directives *directives, int number, char *line)
 static void
 scan_script(const char *path, const char *script, struct directives *directives)
 {
-	char *copy = xstrdup(script), *text = copy;
+	char *copy = xstrdup(script);
+	char *text = copy;
 	bool in_header = true;
 
 	for (int number = 1; text; number++) {
@@ -373,6 +378,7 @@ read_script(struct script *script, const char *written)
 
 	if (!in)
 		return local_fail(from_stdin ? "standard input" : script->path);
+
 	char *data = xmalloc(LOADED_BYTES);
 	script->len = fread(data, 1, LOADED_BYTES, in);
 	script->data = xrealloc(data, script->len + 1);
@@ -382,6 +388,7 @@ read_script(struct script *script, const char *written)
 		free(script->path);
 		script->path = xstrdup("standard input");
 	}
+
 	int code = 0;
 	if (!from_stdin && is_regular(script->path))
 		script->source = realpath(script->path, NULL);
@@ -572,6 +579,7 @@ add_script(struct script **end, char *path, int position)
 	struct script *script = *end = xcalloc(1, sizeof *script);
 
 	script->path = path;
+
 	const int code = read_script(script, path);
 	if (code)
 		return code;
@@ -579,6 +587,7 @@ add_script(struct script **end, char *path, int position)
 		scan_script(path, script->data, NULL);
 	else if (!options_given("ignore-directives"))
 		return refuse_directives(path);
+
 	/* Scripts from different directories may have the same base name. */
 	if (!path_is_below(path)) {
 		free(script->name);
@@ -597,6 +606,7 @@ use_script(json_t *task, const char *path, struct script **scripts)
 		scripts = &(*scripts)->next;
 		position++;
 	}
+
 	if (!*scripts) {
 		const int code = add_script(scripts, xstrdup(path), position);
 

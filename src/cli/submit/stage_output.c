@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * stage_output.c: assembles and labels the lines that the members of a pipeline write.
+ *
+ * Only whole lines are written, so the output of different members never mixes within a line.
  */
 #include "config.h"
 
@@ -65,13 +67,16 @@ static void
 add_byte(FILE *out, const char *label, struct line *line, char byte)
 {
 	const bool continues_character = (byte & 0xc0) == 0x80;
+	/* A long line is split a little early, so that a character stays whole. */
+	const size_t limit = continues_character ? LINE_BYTES_MAX : LINE_BYTES_MAX - MB_LEN_MAX;
 
-	if (byte == '\n' || line->len >= LINE_BYTES_MAX - (continues_character ? 0 : MB_LEN_MAX)) {
+	if (byte == '\n' || line->len >= limit) {
 		fprintf(out, "%s" SEPARATOR, label);
 		fwrite(line->text, 1, line->len, out);
 		fputc('\n', out);
 		line->len = 0;
 	}
+
 	if (byte != '\n' && byte != '\r') {
 		if (line->has_return)
 			line->len = 0;
@@ -116,7 +121,9 @@ stage_output_write(const json_t *member, const char *label, int stream, const ch
 {
 	struct writer *writer = find_writer(member);
 
-	write_data(writer ? writer : add_writer(member, label), stream, data, len);
+	if (!writer)
+		writer = add_writer(member, label);
+	write_data(writer, stream, data, len);
 }
 
 /* Removes escape sequences and tabs in place, because the width of an unfinished line must be known. */
@@ -128,7 +135,8 @@ make_plain(char *text)
 	for (const char *at = text; *at;) {
 		if (at[0] == '\x1b' && at[1] == '[') {
 			at += 2 + strspn(at + 2, "0123456789;:?");
-			at += *at != '\0';
+			if (*at)
+				at++;
 		} else {
 			*end++ = *at == '\t' ? ' ' : *at;
 			at++;
@@ -168,6 +176,7 @@ on_output(void *context, json_t *item)
 		stage_progress_erase();
 		cli_message("%s: started again, attempt %lld", writer->label, get_count(item, "attempt"));
 	}
+
 	if (data)
 		write_data(writer, has_string(item, "stream", "stderr"), data, len);
 	free(data);
@@ -191,6 +200,7 @@ stage_output_follow(const json_t *member, const char *label)
 	LL_COUNT(writers, writer, count);
 	if (count >= FOLLOWED_MAX || find_writer(member))
 		return;
+
 	json_t *request = json_pack("{ss sb sb}", "id", get_string(member, "id"), "follow", true, "raw", true);
 
 	writer = add_writer(member, label);
@@ -202,6 +212,7 @@ finish_writer(struct writer *writer)
 {
 	while (writer->call)
 		cli_poll(-1, -1);
+
 	json_t *reply = writer->reply;
 
 	end_lines(writer);

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * stage_progress.c: the cursor rests on an empty line above the table, so erasing everything below it removes the
- * table, even after the terminal has rewrapped its lines or echoed a key.
+ * stage_progress.c: counts the members of each stage by phase, and shows them as a table or in messages.
+ *
+ * The counts of a stage always add up to its size. The cursor rests on an empty line above the table, so erasing
+ * everything below it removes the table, even after the terminal has rewrapped its lines or echoed a key.
  */
 #include "config.h"
 
@@ -92,6 +94,7 @@ get_phase(const struct stage *stage)
 
 	while (phase < KEPT && stage->counts[phase] == 0)
 		phase++;
+
 	/* The members of an array may be too short to be seen running. */
 	return phase == WAITING && stage->started_ms ? RUNNING : phase;
 }
@@ -111,9 +114,11 @@ format_counts(const struct stage *stage, char text[TEXT_SIZE])
 	static const enum phase shown[] = { FAILED, RUNNING, CANCELLED, SKIPPED, KEPT };
 
 	*text = '\0';
-	if (stage->size > 1)
-		snprintf(text, TEXT_SIZE, "%lld/%lld done", stage->counts[DONE] + stage->counts[KEPT], stage->size);
-	for (size_t i = 0; *text && i < sizeof shown / sizeof *shown; i++)
+	if (stage->size <= 1)
+		return text;
+
+	snprintf(text, TEXT_SIZE, "%lld/%lld done", stage->counts[DONE] + stage->counts[KEPT], stage->size);
+	for (size_t i = 0; i < sizeof shown / sizeof *shown; i++)
 		if (stage->counts[shown[i]])
 			append_format(text, TEXT_SIZE, ", ", "%lld %s", stage->counts[shown[i]], phases[shown[i]].word);
 	return text;
@@ -125,7 +130,9 @@ format_time(const struct stage *stage, char text[DURATION_SIZE])
 	const int64_t start_ms = stage->started_ms ? stage->started_ms : stage->claimed_ms;
 	const int64_t end_ms = get_phase(stage) == RUNNING ? cli_wall() : stage->ended_ms;
 
-	return start_ms && end_ms ? duration_age(MAX(end_ms - start_ms, 0), text) : "";
+	if (!start_ms || !end_ms)
+		return "";
+	return duration_age(MAX(end_ms - start_ms, 0), text);
 }
 
 static void
@@ -143,6 +150,7 @@ report_if_ended(const struct stage *stage)
 
 	if (state.has_table || get_phase(stage) <= WAITING)
 		return;
+
 	const char *time = format_time(stage, buffer);
 
 	format_counts(stage, counts);
@@ -194,7 +202,8 @@ stage_progress_begin(const json_t *stages, json_t *repeated)
 
 		stage->name = get_string_or(given, "name", "(unnamed)");
 		stage->last = get_count(given, "last");
-		stage->counts[json_object_size(repeated) ? KEPT : WAITING] = stage->size = get_count(given, "size");
+		stage->size = get_count(given, "size");
+		stage->counts[json_object_size(repeated) ? KEPT : WAITING] = stage->size;
 		state.name_width = MAX(state.name_width, terminal_width(stage->name));
 	}
 	json_object_foreach (repeated, number, unused)
@@ -255,6 +264,7 @@ stage_progress_add_result(const json_t *member)
 	while (phase > FAILED && !has_string(member, "state", phases[phase].word))
 		phase--;
 	stage_progress_note_start(member);
+
 	/* In a busy array, another member takes the place of this one. */
 	move_members(stage, stage->counts[WAITING] ? WAITING : RUNNING, phase, 1);
 	if (started_ms) {
@@ -290,7 +300,8 @@ print_row(FILE *out, int color, const char *text)
 char *
 stage_progress_shorten(const char *name, int width)
 {
-	const int len = (int)strlen(name), tail = width / 2;
+	const int len = (int)strlen(name);
+	const int tail = width / 2;
 
 	if (len <= width || terminal_width(name) != len)
 		return terminal_cut(name, width);
@@ -302,7 +313,9 @@ print_stage(FILE *out, const struct stage *stage)
 {
 	const int room = terminal_columns(stderr) - STATE_COLUMNS - TIME_COLUMNS - COUNTS_COLUMNS;
 	const int width = MIN(state.name_width, MAX(room, NAME_COLUMNS_MIN));
-	char counts[TEXT_SIZE], time[DURATION_SIZE], *name = stage_progress_shorten(stage->name, width);
+	char counts[TEXT_SIZE];
+	char time[DURATION_SIZE];
+	char *name = stage_progress_shorten(stage->name, width);
 	char *text = xasprintf("%s%*s  %-*s%*s  %s", name, width - terminal_width(name), "", STATE_COLUMNS,
 	    phases[get_phase(stage)].word, TIME_COLUMNS, format_time(stage, time), format_counts(stage, counts));
 
@@ -315,18 +328,29 @@ print_stage(FILE *out, const struct stage *stage)
 static void
 print_table(FILE *out, int rows)
 {
-	int room = rows - (rows < state.count), quotas[RANKS] = { 0 }, hidden[PHASES] = { 0 };
+	int room = rows < state.count ? rows - 1 : rows;
+	int quotas[RANKS] = { 0 }; /* how many stages of each rank are shown */
+	int hidden[PHASES] = { 0 };
 	char text[TEXT_SIZE] = "";
 
-	for (int rank = 0; rank < RANKS; rank++)
-		EACH_STAGE (stage)
-			if (phases[get_phase(stage)].rank == rank && room-- > 0)
-				quotas[rank]++;
 	EACH_STAGE (stage)
-		if (quotas[phases[get_phase(stage)].rank]-- > 0)
+		quotas[phases[get_phase(stage)].rank]++;
+	for (int rank = 0; rank < RANKS; rank++) {
+		quotas[rank] = MIN(quotas[rank], room);
+		room -= quotas[rank];
+	}
+
+	EACH_STAGE (stage) {
+		const enum phase phase = get_phase(stage);
+
+		if (quotas[phases[phase].rank] > 0) {
+			quotas[phases[phase].rank]--;
 			print_stage(out, stage);
-		else
-			hidden[get_phase(stage)]++;
+		} else {
+			hidden[phase]++;
+		}
+	}
+
 	for (enum phase phase = 0; phase < PHASES; phase++)
 		if (hidden[phase])
 			append_format(text, sizeof text, ", ", "%s%d %s", *text ? "" : "other stages: ", hidden[phase],
@@ -340,8 +364,8 @@ static void
 draw_frame(const json_t *unfinished, bool is_final)
 {
 	struct winsize window = { 0 };
-	const int height =
-	    ioctl(STDERR_FILENO, TIOCGWINSZ, &window) == 0 && window.ws_row ? window.ws_row : DEFAULT_ROWS;
+	const bool has_height = ioctl(STDERR_FILENO, TIOCGWINSZ, &window) == 0 && window.ws_row > 0;
+	const int height = has_height ? window.ws_row : DEFAULT_ROWS;
 	const int lines = MIN((int)json_array_size(unfinished), height / 4);
 	const int rows = is_final ? state.count : MIN(state.count, MAX(height * 2 / 3, 1));
 	char *frame;

@@ -63,6 +63,7 @@ fill_buffer(struct stream_lines *lines)
 		lines->end -= lines->start;
 		lines->start = 0;
 	}
+
 	if (lines->end + 1 >= lines->size) {
 		lines->size = lines->size ? lines->size * 2 : FIRST_BUFFER_SIZE;
 		lines->data = xrealloc(lines->data, lines->size);

@@ -1,5 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq submit: puts tasks into a queue. */
+/*
+ * zkq submit: puts tasks into a queue. zkq run shares submit_command().
+ *
+ * Errors are fatal only before the call that submits. Once that has succeeded, the id is printed before anything else
+ * can fail or block.
+ */
 #include "config.h"
 
 #include "cli/returned/permit.h"
@@ -102,6 +107,7 @@ check_program(char **operands, enum submit_then then)
 
 	if (!name || !operands[1] || strchr(name, '/') || cli_in_path(name, path))
 		return;
+
 	/* The operands are the tail of argv, so operands[-1] is the last option. */
 	if (settings.quiet && ends_with_quiet(operands[-1]) &&
 	    (strcmp(operands[1], "--") == 0 || lists_name("queue.list", name)))
@@ -120,10 +126,11 @@ check_program(char **operands, enum submit_then then)
 static void
 warn_about_usage(const json_t *task, enum submit_then then)
 {
-	const bool terminal = isatty(STDERR_FILENO), waits = then == SUBMIT_WAIT || then == SUBMIT_FOLLOW;
+	const bool waits = then == SUBMIT_WAIT || then == SUBMIT_FOLLOW;
+	const bool has_idle_timeout = settings.timeout_given && (then == SUBMIT_ONLY || then == SUBMIT_DRY);
+	const bool may_mean_limit = isatty(STDERR_FILENO) || settings.timeout_ms >= LONG_TIMEOUT_MS;
 
-	if (!settings.quiet && settings.timeout_given && !json_object_get(task, "time_limit") &&
-	    (then == SUBMIT_ONLY || then == SUBMIT_DRY) && (terminal || settings.timeout_ms >= LONG_TIMEOUT_MS))
+	if (has_idle_timeout && may_mean_limit && !json_object_get(task, "time_limit") && !settings.quiet)
 		cli_message(
 		    "warning: --timeout only limits the wait for ZooKeeper; use --time-limit to limit the task");
 	if (then != SUBMIT_RUN)
@@ -143,7 +150,8 @@ static int
 report_failure(const struct definition *definition, json_t *reply)
 {
 	json_t *error = json_object_get(reply, "error");
-	const char *id = get_string(error, "id"), *hint = get_string(error, "hint");
+	const char *id = get_string(error, "id");
+	const char *hint = get_string(error, "hint");
 
 	/* For other commands, a missing queue is a negative answer. Here it is invalid input. */
 	if (has_string(error, "code", "NoQueue"))
@@ -164,7 +172,8 @@ report_failure(const struct definition *definition, json_t *reply)
 static void
 print_start_time(const json_t *task)
 {
-	const int64_t now_ms = cli_wall(), at_ms = get_time(task, "start_at");
+	const int64_t now_ms = cli_wall();
+	const int64_t at_ms = get_time(task, "start_at");
 	char time[32], left[DURATION_SIZE];
 
 	if (at_ms && !settings.quiet && isatty(STDERR_FILENO))
@@ -180,6 +189,7 @@ print_console_link(const char *view, const char *id)
 	if (settings.quiet || settings.json || !isatty(STDOUT_FILENO) || !isatty(STDERR_FILENO))
 		return;
 	cli_try("dispatcher.list", json_pack("{si}", "timeout_seconds", LINK_TIMEOUT_S), NULL, NULL, &reply);
+
 	const char *url = get_string(get_element(reply, "items", 0), "console_url");
 	if (url && *url)
 		cli_message("%s%s%s/%s", url, url[strlen(url) - 1] == '/' ? "" : "/", view, id);
@@ -192,9 +202,12 @@ warn_if_job_failed(const char *id)
 	json_t *reply;
 
 	cli_try("task.get", json_pack("{s[s] sb}", "ids", id, "literal_ids", true), NULL, NULL, &reply);
+
 	json_t *job = get_element(reply, "items", 0);
-	json_auto_t *item = json_pack("{ss sb ss* sO*}", "id", id, "existed", true, "state", get_string(job, "state"),
-	    "result", task_has_ended(job) && !has_string(job, "state", "done") ? job : NULL);
+	json_auto_t *item = json_pack("{ss sb ss*}", "id", id, "existed", true, "state", get_string(job, "state"));
+
+	if (task_has_ended(job) && !has_string(job, "state", "done"))
+		json_object_set(item, "result", job);
 	submit_warn_if_failed(item);
 }
 
@@ -217,8 +230,10 @@ continue_accepted(const struct definition *definition, json_t *borrowed_reply, c
     const struct follow_options *watch, enum submit_then then)
 {
 	json_auto_t *reply = json_incref(borrowed_reply);
-	const json_t *task = definition->merged, *item = view ? reply : get_element(reply, "items", 0);
-	const char *id = get_string(item, "id"), *noun = view ? "job" : "task";
+	const json_t *task = definition->merged;
+	const json_t *item = view ? reply : get_element(reply, "items", 0);
+	const char *id = get_string(item, "id");
+	const char *noun = view ? "job" : "task";
 	const bool existed = get_bool(item, "existed");
 
 	if (!view)
@@ -229,6 +244,7 @@ continue_accepted(const struct definition *definition, json_t *borrowed_reply, c
 		cli_print_json(reply);
 	else
 		follow_print_id(id, watch->output);
+
 	/* Without the id, the user could not find the task. */
 	if (fflush(stdout) != 0)
 		cli_message("accepted as %s", id);
@@ -237,6 +253,7 @@ continue_accepted(const struct definition *definition, json_t *borrowed_reply, c
 	last_id_save(settings.zk, settings.root, id);
 	if (!get_string(task, "idempotency_key"))
 		cli_accepted();
+
 	print_start_time(task);
 	if (!watch->output)
 		print_console_link(noun, id);
@@ -247,10 +264,13 @@ continue_accepted(const struct definition *definition, json_t *borrowed_reply, c
 		warn_if_job_failed(id);
 	if (then == SUBMIT_ONLY)
 		return EXIT_OK;
+
 	const int code = view ? follow_job(id, view, watch) : follow_task(id, task, watch);
 
 	/* Even if the cancellation came too late, output or returned files may be missing. */
-	return code == EXIT_OK && follow_interrupted() ? EXIT_SIGNAL + follow_interrupted() : code;
+	if (code == EXIT_OK && follow_interrupted())
+		return EXIT_SIGNAL + follow_interrupted();
+	return code;
 }
 
 static int
@@ -288,6 +308,7 @@ preview_job(const struct definition *definition, const json_t *view)
 	if (dot)
 		job_preview_dot(view);
 	fflush(stdout);
+
 	const int64_t size = get_count(reply, "size");
 	if (!settings.quiet)
 		cli_message("a job of %s task%s; nothing was sent", number_grouped(size, number), plural(size));
@@ -321,6 +342,7 @@ submit_job(const struct definition *definition, enum submit_then then)
 				 "submit, and then zkq logs -f");
 	if (watch.output && settings.url && follow_job_declare(definition->job, task_options_queue(), &reply) != ZKQ_OK)
 		return definition_report(definition, reply);
+
 	json_t *request = json_pack("{ss sO sb sb}", "queue", task_options_queue(), "job", definition->job, "hold",
 	    hold, "members", follow_job_prepare(job, &watch));
 	if (then == SUBMIT_RUN)
@@ -411,18 +433,18 @@ submit_command(char **operands, enum submit_then then, bool pass_stdin)
 static bool
 has_wait_option(char **argv)
 {
-	bool option = false;
+	bool follows_option = false;
 
 	for (; *argv && strcmp(*argv, "--") != 0; argv++) {
 		const char *word = *argv;
+		const bool is_option = word[0] == '-' && word[1];
 
-		if (word[0] != '-' || !word[1]) {
-			if (!option)
-				return false;
-			option = false;
+		if (!is_option && !follows_option)
+			return false;
+		follows_option = is_option;
+		if (!is_option)
 			continue;
-		}
-		option = true;
+
 		if (strspn(word + 1, "wfqv") == strlen(word + 1) && strpbrk(word, "wf"))
 			return true;
 		if (has_word("--wait --follow", word))
@@ -442,8 +464,11 @@ run_stream(char **operands)
 		other = follow ? "follow" : "wait";
 	if (other)
 		return cli_usage("--%s cannot be combined with --stream; use --file, which makes one job", other);
+
 	const int code = cli_check_queue(task_options_queue());
-	return code ? code : submit_stream(stream, task_options_queue(), hold, dry != NULL);
+	if (code)
+		return code;
+	return submit_stream(stream, task_options_queue(), hold, dry != NULL);
 }
 
 static int
@@ -459,6 +484,7 @@ cmd_submit(int argc, char **argv)
 		return cli_usage(DOT_USAGE);
 	if (stream)
 		return run_stream(argv);
+
 	enum submit_then then = dry ? SUBMIT_DRY : SUBMIT_ONLY;
 	if (waits)
 		then = follow ? SUBMIT_FOLLOW : SUBMIT_WAIT;

@@ -2,6 +2,9 @@
 /*
  * submit_stream.c: submits independent tasks, one JSON object per line. A regular file is validated completely before
  * anything is sent; a pipe is sent as it arrives. Ids are printed in the order of the lines.
+ *
+ * Earlier lines may have been accepted when an error occurs, so no error is fatal here: the open calls end first, and
+ * the user learns the outcome of every line that was sent.
  */
 #include "config.h"
 
@@ -82,15 +85,18 @@ free_batch(struct batch *batch)
 static int
 check_output_file(const json_t *task, const char *field, int64_t number)
 {
-	const char *file = get_string(task, field), *name = get_string(task, "name");
+	const char *file = get_string(task, field);
+	const char *name = get_string(task, "name");
 
 	/* A service appends, and a relative path without a cwd is in a scratch directory. */
 	if (!file || get_string(task, "restart") || (file[0] != '/' && !get_string(task, "cwd")))
 		return 0;
 	if (!name)
 		name = json_string_value(get_element(task, "argv", 0));
+
 	char *absolute = xasprintf("%s/%s", file[0] == '/' ? "" : get_string(task, "cwd"), file);
-	char *current = get_current_dir_name(), *path = output_path_canonical(absolute, current);
+	char *current = get_current_dir_name();
+	char *path = output_path_canonical(absolute, current);
 	char *key = xasprintf("%s\n%s", path, name && output_path_uses(path, "{name} %x") ? name : "");
 	int64_t writer = number;
 
@@ -98,6 +104,7 @@ check_output_file(const json_t *task, const char *field, int64_t number)
 		writer = get_int(state.writers, key, number);
 		put_int(state.writers, key, writer);
 	}
+
 	if (writer != number)
 		cli_fail(EXIT_DATA, "Invalid", NULL, false,
 		    "%s: lines %lld and %lld would overwrite the same file, %s; put {id} into its name", state.name,
@@ -117,6 +124,7 @@ send_script(json_t *task, const struct script *script)
 
 	if (json_object_get(task, "inputs") || stat(script->path, &file) != 0)
 		return files_send(task, script, NULL, NULL);
+
 	char *key = xasprintf("%lld.%ld %lld %s", (long long)file.st_ctime, file.st_ctim.tv_nsec,
 	    (long long)file.st_size, script->path);
 	json_t *fields = json_object_get(state.scripts, key);
@@ -124,7 +132,7 @@ send_script(json_t *task, const struct script *script)
 	if (!fields) {
 		if (json_object_size(state.scripts) == SCRIPTS_KEPT)
 			json_object_clear(state.scripts);
-		json_object_set_new_nocheck(state.scripts, key, fields = json_object());
+		fields = put_value(state.scripts, key, json_object());
 		code = files_send(fields, script, NULL, NULL);
 	}
 	json_object_update(task, fields);
@@ -147,8 +155,11 @@ add_line(struct batch *batch, const char *line, int64_t number)
 		code = send_script(task, script);
 	if (code == 0)
 		code = task_resolve_line_output(task, NULL);
-	for (int i = 0; code == 0 && i < 2; i++)
-		code = check_output_file(task, i ? "stderr" : "stdout", number);
+	if (code == 0)
+		code = check_output_file(task, "stdout", number);
+	if (code == 0)
+		code = check_output_file(task, "stderr", number);
+
 	/* The method reports a line that is not UTF-8, or not JSON. */
 	if (code == 0)
 		add_value(batch->tasks, script || redirects ? json_incref(task) : json_string_nocheck(line));
@@ -170,10 +181,15 @@ read_batch(struct stream_lines *lines, bool block, enum lines_result *result, in
 	batch->tasks = json_array();
 	for (int count = 0; count < BATCH_TASKS && bytes < BATCH_BYTES; count++) {
 		*result = stream_lines_next(lines, block && count == 0, &line, code);
-		if (*result == LINES_ONE && (*code = add_line(batch, line, lines->number)) != 0)
-			*result = LINES_BAD;
 		if (*result != LINES_ONE)
 			break;
+
+		*code = add_line(batch, line, lines->number);
+		if (*code) {
+			*result = LINES_BAD;
+			break;
+		}
+
 		batch->line[count] = lines->number;
 		bytes += strlen(line) +
 		    json_string_length(json_object_get(json_array_get(batch->tasks, count), "files_base64"));
@@ -198,6 +214,7 @@ check_batch(struct batch *batch)
 		submit_print_warnings(reply);
 		return 0;
 	}
+
 	json_t *error = json_object_get(reply, "error");
 	const size_t valid = (size_t)get_int(error, "index", 0);
 	if (has_string(error, "field", "queue"))
@@ -208,6 +225,7 @@ check_batch(struct batch *batch)
 	if (json_object_get(error, "index"))
 		put_format(error, "message", "%s, line %lld: %s", state.name, (long long)batch->line[valid],
 		    get_string(error, "message"));
+
 	/* The lines before this one are sent, so repeating the command is not safe. */
 	if (valid > 0 || state.first)
 		put_bool(error, "retry_safe", false);
@@ -240,6 +258,7 @@ report_failed(const struct batch *batch, size_t first, size_t count, const json_
 	/* The error of the call suggests a queue with a similar name. */
 	if (has_string(json_object_get(batch->reply, "error"), "code", "NoQueue"))
 		error = json_object_get(batch->reply, "error");
+
 	const char *hint = get_string(error, "hint");
 	format_lines(batch->line[first], batch->line[first + count - 1], lines);
 	if (unknown && get_string(item, "id"))
@@ -251,7 +270,10 @@ report_failed(const struct batch *batch, size_t first, size_t count, const json_
 		    hint ? cli_hint_separator(error) : "", hint ? hint : "");
 	if (!state.code || code == EXIT_TEMPORARY)
 		state.code = code;
-	*(unknown ? &state.unknown : &state.refused) += (int64_t)count;
+	if (unknown)
+		state.unknown += (int64_t)count;
+	else
+		state.refused += (int64_t)count;
 }
 
 /* Remembers accepted ids compactly, because there may be millions. */
@@ -284,6 +306,7 @@ print_item(json_t *item, int64_t line)
 		remember_id(get_string(item, "id"), line);
 		submit_warn_if_failed(item);
 	}
+
 	if (settings.json) {
 		/* The index counts the tasks of the whole input, not those of one call. */
 		put_int(item, "index", state.printed++);
@@ -307,11 +330,16 @@ print_batch(struct batch *batch)
 		state.cut = true;
 		return;
 	}
+
 	if (!items)
 		items = put_value(batch->reply, "items", json_array());
 	while (json_array_size(items) < count)
 		add_value(items, json_pack("{sO}", "error", json_object_get(batch->reply, "error")));
-	for (size_t i = 0, first = 0; i < count; i++) {
+
+	/* Consecutive lines with the same error share one message. */
+	size_t first = 0;
+
+	for (size_t i = 0; i < count; i++) {
 		json_t *error = json_object_get(json_array_get(items, i), "error");
 
 		print_item(json_array_get(items, i), batch->line[i]);
@@ -336,7 +364,10 @@ show_progress(bool last)
 	state.shown_ms = now;
 	snprintf(text, sizeof text, "%lld accepted  %.0f/s", (long long)state.accepted,
 	    seconds > 0 ? (double)state.accepted / seconds : 0.0);
-	fprintf(stderr, "\r%-40s%s", last ? "" : text, last ? "\r" : "");
+	if (last)
+		fprintf(stderr, "\r%40s\r", "");
+	else
+		fprintf(stderr, "\r%-40s", text);
 }
 
 /*
@@ -362,7 +393,10 @@ print_unread_ids(void)
 static void
 print_summary(int code)
 {
-	char number[3][NUMBER_SIZE], existed[64] = "", other[128] = "", cut[64] = "";
+	char number[3][NUMBER_SIZE];
+	char existed[64] = "";
+	char other[128] = "";
+	char cut[64] = "";
 
 	if (state.existed)
 		snprintf(existed, sizeof existed, ", %s of them earlier with the same idempotency key",
@@ -407,7 +441,10 @@ run_calls(int64_t limit_ms, int fd)
 static void
 send_batch(struct batch *batch)
 {
-	batch->alone |= !state.first && !state.last_line;
+	const bool must_connect = !state.first && !state.last_line;
+
+	if (must_connect)
+		batch->alone = true;
 	while (state.open >= BATCHES_OPEN || (state.first && (batch->alone || state.last->alone)))
 		run_calls(PROGRESS_MS, -1);
 	if (state.code) {
@@ -415,7 +452,11 @@ send_batch(struct batch *batch)
 		free_batch(batch);
 		return;
 	}
-	*(state.first ? &state.last->next : &state.first) = batch;
+
+	if (state.first)
+		state.last->next = batch;
+	else
+		state.first = batch;
 	state.last = batch;
 	state.open++;
 	cli_start("task.submit", make_request(batch, false), NULL, keep_reply, batch);
@@ -434,9 +475,14 @@ send_lines(struct stream_lines *lines, bool checked)
 	json_object_clear(state.scripts);
 	while (!code && !state.code && result != LINES_END) {
 		struct batch *batch = read_batch(lines, !state.first, &result, &code);
-		const int invalid = checked || json_array_size(batch->tasks) == 0 ? 0 : check_batch(batch);
 
-		code = invalid ? invalid : code;
+		if (!checked && json_array_size(batch->tasks) > 0) {
+			const int invalid = check_batch(batch);
+
+			if (invalid)
+				code = invalid;
+		}
+
 		if (json_array_size(batch->tasks))
 			send_batch(batch);
 		else
@@ -448,11 +494,13 @@ send_lines(struct stream_lines *lines, bool checked)
 	while (state.first)
 		run_calls(PROGRESS_MS, -1);
 	show_progress(true);
+
 	/* EXIT_TEMPORARY (unknown outcome) takes precedence. EXIT_UNAVAILABLE would promise that nothing was sent. */
 	if (!code || state.code == EXIT_TEMPORARY)
 		code = state.code;
 	if (code == EXIT_UNAVAILABLE && state.accepted)
 		code = EXIT_TEMPORARY;
+
 	print_unread_ids();
 	free(state.runs);
 	if (state.accepted)
@@ -491,6 +539,7 @@ submit_lines(struct stream_lines *lines, bool dry)
 
 	if (!dry && (fstat(lines->fd, &status) != 0 || !S_ISREG(status.st_mode)))
 		return send_lines(lines, false);
+
 	const int code = check_lines(lines, &count);
 	if (code == 0 && dry && !settings.quiet)
 		cli_message("%s: %s line%s, each a task; nothing was sent", lines->name, number_grouped(count, number),
@@ -519,6 +568,7 @@ submit_stream(const char *file, const char *queue, bool hold, bool dry)
 	state.name = lines.name;
 	state.queue = queue;
 	state.hold = hold;
+
 	/* If the ids go to the same terminal, they show the progress. */
 	state.terminal = isatty(STDERR_FILENO) && !isatty(STDOUT_FILENO) && !settings.quiet;
 	state.writers = json_object();

@@ -33,6 +33,7 @@ submit_warn_if_failed(const json_t *item)
 		    id);
 	if (!result)
 		return;
+
 	const char *outcome = task_outcome(result, buffer);
 	const char *advice =
 	    get_string(result, "retried_as") ? "nothing was added" : "to run it again, use zkq retry or a new key";
@@ -60,6 +61,7 @@ warn_about_workers(const char *id, const json_t *task)
 		if (!example && get_string(worker, "detail"))
 			example = worker;
 	}
+
 	/* The remedy is about the workers only if nothing else, such as a hold or a start time, delays the task. */
 	if (has_word("NoMatch NoWorker", reason) && remedy)
 		cli_message("warning: no worker can run %s: %s; see 'zkq explain %s'", id, remedy, id);
@@ -77,9 +79,11 @@ submit_warn_if_stuck(const char *id)
 
 	if (!isatty(STDERR_FILENO))
 		return;
+
 	json_t *request = json_pack("{s[s] sb}", "ids", id, "literal_ids", true);
 	put_ms(request, "timeout_seconds", EXPLAIN_MS);
 	cli_try("task.explain", request, NULL, NULL, &reply);
+
 	const json_t *task = get_element(reply, "items", 0);
 	if (json_object_get(task, "next_member"))
 		task = json_object_get(task, "next_member");

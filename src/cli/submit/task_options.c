@@ -88,7 +88,8 @@ add_named_number(const struct setting *setting, const char *text, size_t len, do
 static char *
 next_item(char **rest)
 {
-	char *item = *rest, *end = item + strcspn(item, ",[");
+	char *item = *rest;
+	char *end = item + strcspn(item, ",[");
 
 	if (*end == '[')
 		end += strcspn(end, "]");
@@ -127,7 +128,8 @@ parse_number(const char *text, double *number)
 void
 task_set_command(json_t *task, const char *const *argv)
 {
-	json_auto_t *plain = json_array(), *encoded = json_array();
+	json_auto_t *plain = json_array();
+	json_auto_t *encoded = json_array();
 	bool is_utf8 = true;
 
 	for (; *argv; argv++) {
@@ -224,6 +226,7 @@ add_variable(const struct setting *setting, const char *text)
 	if (!text[len] && local_is_confined())
 		reject(setting, text,
 		    "without a value, it copies your environment; use --env instead or, " CONFINE_HINT);
+
 	const char *value = text[len] ? text + len + 1 : getenv(text);
 	if (!value)
 		layer_fatal(setting->layer, setting->name, "%s is not in your environment", text);
@@ -253,7 +256,8 @@ add_own_environment(struct layer *layer)
 	static const char own[] =
 	    "_ DBUS_SESSION_BUS_ADDRESS DISPLAY HOME HOSTNAME LOGNAME OLDPWD PWD SHLVL TERM TMPDIR "
 	    "USER XDG_RUNTIME_DIR CUDA_VISIBLE_DEVICES HIP_VISIBLE_DEVICES NVIDIA_VISIBLE_DEVICES ROCR_VISIBLE_DEVICES";
-	json_t *fields = layer->fields, *target = ensure_object(fields, "inherited_env");
+	json_t *fields = layer->fields;
+	json_t *target = ensure_object(fields, "inherited_env");
 
 	warn_about_functions();
 	for (char **entry = environ; *entry; entry++) {
@@ -277,8 +281,11 @@ check_output_path(const struct setting *setting, const char *path)
 {
 	if (!local_is_confined())
 		return 0;
-	char *local = layer_path(setting->layer, path), *name = confine_resolve(local_roots(), local);
+
+	char *local = layer_path(setting->layer, path);
+	char *name = confine_resolve(local_roots(), local);
 	free(local);
+
 	const bool permitted = name && !confine_is_protected(name, true);
 	free(name);
 	if (permitted)
@@ -392,6 +399,7 @@ read_input(int fd, const char *name, bool implicit, json_t *task)
 			break;
 		size += (size_t)n;
 	}
+
 	/* A device such as /dev/zero would fill the store. */
 	if (size > INPUT_MAX && fstat(fd, &input) == 0 && S_ISCHR(input.st_mode) && !isatty(fd))
 		cli_exit(cli_fail(EXIT_DATA, "TooLarge", NULL, false,
@@ -469,6 +477,7 @@ has_input(bool pipes)
 		return false;
 	if (S_ISFIFO(input.st_mode))
 		return pipes && (poll(&poll_fd, 1, 0) == 0 || (poll_fd.revents & POLLIN));
+
 	/* Ignore a file that was partly read: it is probably the input of an enclosing "while read" loop. */
 	return S_ISREG(input.st_mode) && input.st_size > 0 && lseek(STDIN_FILENO, 0, SEEK_CUR) == 0;
 }
@@ -593,6 +602,7 @@ add_time(const struct setting *setting, const char *text)
 		put_value(setting->fields, setting->key, json_null());
 		return;
 	}
+
 	const char *why = timestamp_parse_next(text, settings.utc, cli_wall(), &wall_ms);
 	if (why)
 		reject(setting, text, why);
@@ -845,6 +855,7 @@ task_options_set(struct layer *layer, const struct option_row *row, const char *
 		add_own_environment(layer);
 		return;
 	}
+
 	if (!field) {
 		layer_add_local(layer, row->name, text ? text : "true", row->kind == OPTION_LIST);
 		return;
@@ -894,6 +905,7 @@ task_options_queue(void)
 
 	if (queue && (*queue || options_given("queue")))
 		return queue;
+
 	const bool found = credential_find_only_queue(settings.auth_file, options_directories(), of_key, sizeof of_key);
 
 	queue = found ? of_key : "default";

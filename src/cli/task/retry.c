@@ -96,7 +96,13 @@ static struct {
 	bool by_options; /* the tasks are selected by options instead of ids */
 	bool old_files;  /* a new task has the files of the old one */
 	bool returns;    /* a selected task returns files */
-	int items, dependents, before, refused, superseded;
+
+	int items;      /* all that were reported, which include the following */
+	int dependents; /* retried because they had been skipped */
+	int before;     /* already retried by an earlier command */
+	int refused;
+	int superseded; /* by a later run of their schedule */
+
 	json_t *created;     /* "id" and "retried_as" of each new task */
 	json_t *preview;     /* for --follow: the items of a dry run, by the old id */
 	json_t *old;         /* the items of a dry run without corrections, by id */
@@ -154,7 +160,10 @@ check_without_origin(const json_t *old, size_t count)
 	if (json_is_false(json_object_get(json_object_get(old, "lineage"), "origin")))
 		refuse_correction(old,
 		    "its files were not recorded, because its command line is not UTF-8; submit it again");
-	if (options_given("each") || (!find_file_option() && sends_files(old)) || has_string(old, "state", "done"))
+
+	const bool needs_old_paths = sends_files(old) && !find_file_option();
+
+	if (options_given("each") || needs_old_paths || has_string(old, "state", "done"))
 		refuse_correction(old,
 		    "it was not submitted by this command, so its files are unknown; give all of them with --send, or "
 		    "a pipeline with --file");
@@ -178,9 +187,11 @@ static bool
 needs_new_definition(const json_t *old)
 {
 	const struct origin origin = reread_get_origin(old);
+	const bool repeats_success = has_string(old, "state", "done") && (from.count || rerun_changed);
 
-	if (reread || find_file_option() || (has_string(old, "state", "done") && (from.count || rerun_changed)))
+	if (reread || find_file_option() || repeats_success)
 		return true;
+
 	/* A stored task does not show which of its variables these options would have to replace. */
 	if (options_given("env-file") && origin_text(origin.local, "env-file"))
 		return true;
@@ -347,6 +358,7 @@ print_proposal(const char *purpose, json_t *words)
 {
 	for (int i = 0; i < cli_command_line()->count; i++)
 		add_string(words, cli_command_line()->items[i]);
+
 	char *command = join_command(words);
 
 	cli_message("%s: zkq retry %s", purpose, command);
@@ -366,6 +378,7 @@ print_choices(const json_t *item)
 		add_value(words, json_sprintf("--from=%s", get_string_or(stage, "stage", "")));
 		is_partial |= get_string(stage, "indexes") != NULL;
 	}
+
 	if (is_partial) {
 		json_array_clear(words);
 		add_string(words, "--rerun-changed");
@@ -378,7 +391,8 @@ print_choices(const json_t *item)
 static void
 print_failure(const json_t *item)
 {
-	const char *id = TASK_ID(item), *message = get_string(json_object_get(item, "error"), "message");
+	const char *id = TASK_ID(item);
+	const char *message = get_string(json_object_get(item, "error"), "message");
 
 	if (get_string(item, "unconfirmed_id"))
 		cli_message("%s: %s%s; look for %s", id,
@@ -395,7 +409,8 @@ print_failure(const json_t *item)
 static void
 print_retry(const json_t *item)
 {
-	json_t *stages = json_object_get(item, "stages"), *count;
+	json_t *stages = json_object_get(item, "stages");
+	json_t *count;
 	char list[STAGES_TEXT_SIZE] = "";
 	const char *name;
 
@@ -407,11 +422,19 @@ print_retry(const json_t *item)
 	else if (!settings.json)
 		follow_print_id(get_string(item, "retried_as"), follow);
 	fflush(stdout);
-	if (!dry_run && !settings.quiet && !settings.json && json_object_size(stages) > 1)
+	if (settings.quiet || settings.json)
+		return;
+
+	if (!dry_run && json_object_size(stages) > 1)
 		cli_message("continuing with %s", list);
-	EACH_ITEM (kept, settings.quiet || settings.json ? NULL : json_object_get(item, "kept"))
+	EACH_ITEM (kept, json_object_get(item, "kept"))
 		cli_message("keeping %lld result%s of %s from the earlier definition", get_count(kept, "members"),
 		    plural(get_count(kept, "members")), get_string_or(kept, "stage", "the job"));
+}
+
+static void
+print_warnings(const json_t *item)
+{
 	if (get_string(item, "final"))
 		cli_message("warning: the final stage %s has run; if it has removed files that a successful stage left "
 			    "on a shared file system, repeat that stage with --from",
@@ -442,8 +465,8 @@ report_retry(const json_t *item)
 {
 	const json_t *error = json_object_get(item, "error");
 	const char *new_id = get_string(item, "retried_as");
-	const bool dependent = get_bool(item, "dependent"),
-		   impossible = request_has_error(item, "Invalid") || request_has_error(item, "Changed");
+	const bool dependent = get_bool(item, "dependent");
+	const bool impossible = request_has_error(item, "Invalid") || request_has_error(item, "Changed");
 
 	state.items++;
 	if (error && !settings.json)
@@ -452,6 +475,7 @@ report_retry(const json_t *item)
 		state.superseded++;
 		return EXIT_OK;
 	}
+
 	if (!error && !get_bool(item, "existed")) {
 		if (!dry_run) {
 			cli_accepted();
@@ -459,8 +483,10 @@ report_retry(const json_t *item)
 		}
 		state.dependents += dependent;
 		print_retry(item);
+		print_warnings(item);
 		return EXIT_OK;
 	}
+
 	/* A dependent task that another failure still blocks, or that was just retried, is no error of this command. */
 	if (dependent && (!error || impossible))
 		return EXIT_OK;
@@ -487,6 +513,7 @@ load_schedule_permit(const json_t *item)
 
 	if (!get_string(item, "schedule") || !declared_has_patterns(item))
 		return false;
+
 	json_t *request = json_pack("{ss si}", "name", get_string(item, "schedule"), "history", 0);
 
 	cli_try("schedule.list", copy_members(request, item, "queue"), NULL, NULL, &reply);
@@ -498,6 +525,7 @@ static bool
 load_permit(const json_t *item)
 {
 	permit_reset();
+
 	const bool has_own_schedule = load_schedule_permit(item);
 	const bool has_own_task = permit_load_task(get_string(item, "queue"), get_first_id(item));
 
@@ -518,6 +546,7 @@ inherit_permits(const char *old_id, const char *new_id)
 		permit_save_try(new_id, permit_has_own_items(old_id));
 	if (!json_object_get(state.own, old_id))
 		return;
+
 	const bool has_own_origin = origin_is_own(&origin);
 
 	if (has_own_origin && definition)
@@ -534,7 +563,8 @@ keep_new_ids(void)
 	const bool unread = count && output_unread();
 
 	EACH_ITEM (pair, state.created) {
-		const char *old_id = get_string(pair, "id"), *new_id = get_string(pair, "retried_as");
+		const char *old_id = get_string(pair, "id");
+		const char *new_id = get_string(pair, "retried_as");
 
 		inherit_permits(old_id, new_id);
 		if (unread)
@@ -566,6 +596,19 @@ print_summary(void)
 		cli_message("%d not retried", state.refused);
 }
 
+/* An error of zkq takes precedence, and failures with different codes become EXIT_NO. */
+static int
+combine_exit_codes(int earlier, int code)
+{
+	if (earlier == EXIT_ZKQ_ERROR || code == EXIT_ZKQ_ERROR)
+		return EXIT_ZKQ_ERROR;
+	if (earlier == EXIT_OK)
+		return code;
+	if (code == EXIT_OK || code == earlier)
+		return earlier;
+	return EXIT_NO;
+}
+
 /* Follows the new tasks one after the other, so that their output does not mix. Returns the exit code of zkq wait. */
 static int
 follow_new_tasks(void)
@@ -573,8 +616,10 @@ follow_new_tasks(void)
 	int result = EXIT_OK;
 
 	EACH_ITEM (created, state.created) {
-		const char *id = get_string(created, "retried_as"), *old_id = get_string(created, "id");
-		const json_t *item = json_object_get(state.preview, old_id), *job = json_object_get(item, "job");
+		const char *id = get_string(created, "retried_as");
+		const char *old_id = get_string(created, "id");
+		const json_t *item = json_object_get(state.preview, old_id);
+		const json_t *job = json_object_get(item, "job");
 		const bool trusts_items = !settings.url && permit_has_own_items(id);
 
 		load_permit(item);
@@ -587,10 +632,7 @@ follow_new_tasks(void)
 
 		if (follow_has_stopped())
 			return code;
-		if (code == EXIT_ZKQ_ERROR)
-			result = code;
-		else if (code != EXIT_OK && result != EXIT_ZKQ_ERROR)
-			result = result == EXIT_OK || result == code ? code : EXIT_NO;
+		result = combine_exit_codes(result, code);
 	}
 	return result;
 }
@@ -604,13 +646,16 @@ wait_for_new_tasks(int code)
 
 		return code == EXIT_OK ? result : EXIT_ZKQ_ERROR;
 	}
+
 	json_t *ids = json_array();
 
 	EACH_ITEM (pair, state.created)
 		add_string(ids, get_string(pair, "retried_as"));
+
 	/* As in zkq wait, a signal ends the command, and the tasks continue. */
 	cli_catch_signals(SIG_DFL);
 	fflush(stdout);
+
 	const int result = wait_for_ids(ids);
 
 	/* Unlike --follow, this leaves the files of the failed attempt in the user's directory. */
@@ -618,6 +663,53 @@ wait_for_new_tasks(int code)
 		cli_message("to download the returned files: zkq get %s",
 		    json_array_size(state.created) == 1 ? "last" : "ID");
 	return code == EXIT_OK ? result : EXIT_ZKQ_ERROR;
+}
+
+/* ---- the command ---- */
+
+static json_t *
+make_request(void)
+{
+	json_t *request = json_object();
+
+	put_bool(request, "again", again);
+	put_bool(request, "dry_run", dry_run);
+	for (int i = 0; i < from.count; i++)
+		add_string(ensure_array(request, "from"), from.items[i]);
+	put_bool(request, "keep_results", keep_results);
+	put_bool(request, "no_deps", no_deps);
+	put_bool(request, "rerun_changed", rerun_changed);
+	put_bool(request, "unsigned", allow_unsigned);
+	return request;
+}
+
+/* Prints what concerns the request as a whole. Takes the exit code of its items, and returns that of the retry. */
+static int
+report_outcome(int code)
+{
+	const bool needs_summary = state.items > 1 || (state.items == 1 && state.by_options);
+	const bool has_skipped_all = state.items == state.before + state.superseded;
+
+	if (needs_summary && !settings.json && !settings.quiet)
+		print_summary();
+
+	/* The user may mean a job that has succeeded, so repeating nothing is no success. */
+	if (code == EXIT_OK && from.count && state.by_options && !choice.failed && has_skipped_all) {
+		cli_message(
+		    "--from has repeated nothing, because options select only failed jobs; to repeat a stage of "
+		    "a successful job, give its id, which 'zkq status --all' lists");
+		code = EXIT_NO;
+	}
+
+	const bool has_retry = json_array_size(state.created) > 0 || (dry_run && code == EXIT_OK);
+
+	/* --quiet does not hide this, because the retry would seem to have the latest edits. */
+	if (state.old_files && has_retry)
+		cli_message("the retry uses the script and files as they were submitted; see --reread");
+	else if (state.dependents)
+		cli_message("the skipped tasks use their commands and files as they were submitted; --reread and other "
+			    "corrections apply only to the tasks that you select");
+	return code;
 }
 
 static int
@@ -640,42 +732,26 @@ cmd_retry(int argc, char **argv)
 	if (choice.failed && !choice.states)
 		choice.states = FAILED_STATES;
 	ids_latest_states = from.count || rerun_changed ? "done " UNSUCCESSFUL_STATES : UNSUCCESSFUL_STATES;
-	json_t *request = json_object();
-	put_bool(request, "again", again);
-	put_bool(request, "dry_run", dry_run);
-	for (int i = 0; i < from.count; i++)
-		add_string(ensure_array(request, "from"), from.items[i]);
-	put_bool(request, "keep_results", keep_results);
-	put_bool(request, "no_deps", no_deps);
-	put_bool(request, "rerun_changed", rerun_changed);
-	put_bool(request, "unsigned", allow_unsigned);
+
 	state.by_options = argc == 0;
 	state.created = json_array();
 	state.preview = json_object();
 	state.old = json_object();
 	state.own = json_object();
-	int code = request_run(&command, argv, request);
+
+	int code = request_run(&command, argv, make_request());
+
 	keep_new_ids();
 	name_followers();
-	if (!settings.json && !settings.quiet && state.items > (state.by_options ? 0 : 1))
-		print_summary();
-	/* The user may mean a job that has succeeded, so repeating nothing is no success. */
-	if (code == EXIT_OK && from.count && state.by_options && !choice.failed &&
-	    state.items == state.before + state.superseded) {
-		cli_message(
-		    "--from has repeated nothing, because options select only failed jobs; to repeat a stage of "
-		    "a successful job, give its id, which 'zkq status --all' lists");
-		code = EXIT_NO;
+	code = report_outcome(code);
+
+	if (!cli_signal) {
+		if (wait_for && json_array_size(state.created) > 0)
+			code = wait_for_new_tasks(code);
+		else
+			code = cli_error_exit_code(code);
 	}
-	/* --quiet does not hide this, because the retry would seem to have the latest edits. */
-	if (state.old_files && (json_array_size(state.created) || (dry_run && code == EXIT_OK)))
-		cli_message("the retry uses the script and files as they were submitted; see --reread");
-	else if (state.dependents)
-		cli_message("the skipped tasks use their commands and files as they were submitted; --reread and other "
-			    "corrections apply only to the tasks that you select");
-	if (!cli_signal)
-		code =
-		    wait_for && json_array_size(state.created) ? wait_for_new_tasks(code) : cli_error_exit_code(code);
+
 	json_decref(state.created);
 	json_decref(state.preview);
 	json_decref(state.old);

@@ -50,6 +50,7 @@ find_locations(const json_t *mapping)
 	if (!mappings)
 		mappings = json_object();
 	snprintf(address, sizeof address, "%p", (const void *)mapping);
+
 	json_t *entry = ensure_object(mappings, address);
 	json_object_set(entry, "mapping", (json_t *)mapping);
 	return ensure_object(entry, "keys");
@@ -68,6 +69,7 @@ document_fatal(const char *location, const char *key, const char *format, ...)
 
 	cli_set_location(location);
 	va_start(list, format);
+
 	const int code = cli_vusage(key, format, list);
 	va_end(list);
 	cli_exit(code);
@@ -213,6 +215,7 @@ static void
 read_pair(struct reader *reader, int depth, json_t *mapping)
 {
 	reader->in_key = true;
+
 	json_auto_t *key = read_value(reader, depth);
 	reader->in_key = false;
 
@@ -303,6 +306,7 @@ document_read(FILE *in, const char *name, const char *head)
 		next_event(&reader);
 		root = read_value(&reader, 0);
 	}
+
 	if (!json_is_object(root))
 		document_fatal(name, NULL, "expected fields such as 'stages:' or 'schedules:'; see zkq-yaml(5)");
 

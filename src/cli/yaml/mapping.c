@@ -304,7 +304,8 @@ find_row(const char *key, const char *location, const struct mapping_kind *kind)
 static void
 check_alternatives(const struct field *field)
 {
-	const char *name = field->row->name, *other;
+	const char *name = field->row->name;
+	const char *other;
 	json_t *values;
 
 	if (!layer_values(field->layer, name))
@@ -325,6 +326,7 @@ find_script(struct layer *layer)
 
 	if (!program || program[0] == '/')
 		return;
+
 	char *path = layer_path(layer, program);
 	const bool is_local = stat(path, &file) == 0 && S_ISREG(file.st_mode);
 

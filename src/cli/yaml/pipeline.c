@@ -218,6 +218,7 @@ order_list(struct pipeline *pipeline)
 		}
 		copy_members(stage->dependencies, stage->fields, "after");
 	}
+
 	/* No stage waits for the last ones, but users must be able to name them like the others. */
 	if (pipeline->has_generated_labels)
 		for (size_t i = 0; i < pipeline->count; i++)
@@ -271,8 +272,10 @@ check_local_file(const struct pipeline *pipeline, const struct stage *stage, con
 
 	if (!text)
 		return;
+
 	/* Files are downloaded to the current directory, which need not be that of the layer. */
-	char *path = layer_path(layer, text), *name = confine_resolve(NULL, path);
+	char *path = layer_path(layer, text);
+	char *name = confine_resolve(NULL, path);
 	mark_ancestors(pipeline, stage);
 	for (const struct stage *other = pipeline->stages; other < pipeline->stages + pipeline->count; other++) {
 		const bool is_earlier = other < stage || other->visitor;
@@ -309,6 +312,7 @@ has_only_text(json_t *value, int levels)
 				return false;
 		return true;
 	}
+
 	if (json_object_size(value) == 1)
 		value = json_object_get(value, "base64");
 
