@@ -435,8 +435,11 @@ follow_end(int error, json_t *reply)
 	if (error == ZKQ_EUNREACHABLE && settings.timeout_given)
 		return cli_fail_timeout(id, "%s: timed out, and the cluster is unreachable; the %s continues", id,
 		    state.noun);
-	/* Replace the standard message, "nothing was sent", because the task has been accepted. */
-	if (has_string(json_object_get(reply, "error"), "message", zkq_strerror(ZKQ_EUNREACHABLE)))
+	/*
+	 * The standard message says "nothing was sent", but the task has been accepted. An error with a hint or from a
+	 * URL has a message of its own.
+	 */
+	if (error == ZKQ_EUNREACHABLE && !settings.url && !get_string(json_object_get(reply, "error"), "hint"))
 		put_string(json_object_get(reply, "error"), "message", "cannot reach ZooKeeper");
 	put_string(json_object_get(reply, "error"), "id", id);
 	cli_report(reply);

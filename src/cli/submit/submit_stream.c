@@ -204,6 +204,17 @@ make_request(const struct batch *batch, bool dry)
 	    dry);
 }
 
+/* line is an element of the tasks of a batch. */
+static bool
+has_large_input(json_t *line)
+{
+	json_auto_t *task = json_is_string(line) ? parse_json(json_string_value(line), 0, NULL) : json_incref(line);
+	size_t len = 0;
+
+	free(get_bytes(task, "stdin", &len));
+	return len > TASK_INPUT_MAX;
+}
+
 /* Validates a batch, and removes its lines from the first invalid one on. Returns 0, or the exit code. */
 static int
 check_batch(struct batch *batch)
@@ -219,7 +230,7 @@ check_batch(struct batch *batch)
 	const size_t valid = (size_t)get_int(error, "index", 0);
 	if (has_string(error, "field", "queue"))
 		put_string(error, "message", "queue: all lines must go to one queue; use --queue=NAME");
-	if (has_prefix(get_string_or(error, "message", ""), "stdin: longer than"))
+	if (has_string(error, "field", "stdin") && has_large_input(json_array_get(batch->tasks, valid)))
 		put_format(error, "message", "%s; use --file, which uploads larger input",
 		    get_string(error, "message"));
 	if (json_object_get(error, "index"))

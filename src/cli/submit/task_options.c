@@ -34,7 +34,6 @@
 
 #define DIGITS "0123456789"
 #define FUNCTION_PREFIX "BASH_FUNC_" /* of the variables in which bash exports functions */
-#define INPUT_MAX (64 * 1024)        /* the maximum size of the standard input stored with a task */
 #define SILENT_MS 1000               /* after this time without data, the user is told that zkq waits for it */
 #define VARIABLE_MAX (128 * 1024)    /* no program can be started with a longer variable */
 #define NUMBER_MAX 1e18              /* beyond every limit of a task, but finite as JSON requires */
@@ -377,12 +376,12 @@ wait_for_input(int fd)
 static void
 read_input(int fd, const char *name, bool implicit, json_t *task)
 {
-	static char data[INPUT_MAX + 1];
+	static char data[TASK_INPUT_MAX + 1];
 	size_t size = 0;
 	struct stat input;
 	bool announced = !implicit;
 
-	while (size <= INPUT_MAX) {
+	while (size <= TASK_INPUT_MAX) {
 		if (!wait_for_input(fd)) {
 			if (!announced)
 				cli_message("waiting for the end of standard input; use --no-stdin to ignore it");
@@ -401,13 +400,13 @@ read_input(int fd, const char *name, bool implicit, json_t *task)
 	}
 
 	/* A device such as /dev/zero would fill the store. */
-	if (size > INPUT_MAX && fstat(fd, &input) == 0 && S_ISCHR(input.st_mode) && !isatty(fd))
+	if (size > TASK_INPUT_MAX && fstat(fd, &input) == 0 && S_ISCHR(input.st_mode) && !isatty(fd))
 		cli_exit(cli_fail(EXIT_DATA, "TooLarge", NULL, false,
 		    "%s: more than 64 KiB from a device that may never end; limit it with 'head -c'%s", name,
 		    implicit ? ", or use --no-stdin if it is not meant for the task" : ""));
 	if (size || !implicit)
 		task_set_input(task, data, size);
-	if (size > INPUT_MAX)
+	if (size > TASK_INPUT_MAX)
 		cli_exit_on_error(files_send_stdin(task, fd));
 }
 

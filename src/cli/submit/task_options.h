@@ -7,6 +7,8 @@
 
 #include "cli/submit/layer.h"
 
+#define TASK_INPUT_MAX (64 * 1024) /* the maximum size of the standard input stored with a task */
+
 extern const struct option_row task_options[];
 extern const struct option_row task_starts[]; /* the options that control when a single task starts */
 /* Former names, and the options of other tools. Commands without task_starts skip the first TASK_START_HINTS. */

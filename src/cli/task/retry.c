@@ -395,9 +395,7 @@ print_failure(const json_t *item)
 	const char *message = get_string(json_object_get(item, "error"), "message");
 
 	if (get_string(item, "unconfirmed_id"))
-		cli_message("%s: %s%s; look for %s", id,
-		    has_prefix(message, "outcome unknown") ? "" : "outcome unknown: ", message,
-		    get_string(item, "unconfirmed_id"));
+		cli_message("%s: %s; look for %s", id, message, get_string(item, "unconfirmed_id"));
 	else if (request_has_error(item, "NotFound"))
 		cli_message("%s: %s", id, message);
 	else
