@@ -97,7 +97,7 @@ cmd_admin_import(int argc, char **argv)
 	const int error = cli_try("admin.import", request, NULL, NULL, &reply);
 	if (error == ZKQ_EINVAL)
 		return cli_fail(EXIT_DATA, "Invalid", NULL, true, "%s: %s", name,
-		    get_string(json_object_get(reply, "error"), "message"));
+		    print_advice(get_string(json_object_get(reply, "error"), "message")));
 	if (error != ZKQ_OK)
 		return cli_report(reply);
 	if (settings.json)

@@ -115,7 +115,7 @@ print_finding(void *context, json_t *item)
 	    (settings.quiet && has_word("WaitingForDaemons WaitingForSessions", get_string(item, "code"))))
 		return;
 	if (!get_string(item, "path") || ++*named <= NAMED_MAX)
-		cli_message("%s", get_string(item, "message"));
+		cli_message("%s", print_advice(get_string(item, "message")));
 }
 
 /* Returns a new request for admin.secure. */
@@ -484,7 +484,7 @@ require_path(const struct key_file *file)
 	if (file->path)
 		return 0;
 	return cli_fail(EXIT_CONFIG, "Config", NULL, true, "ZKQ_AUTH is set: name the key file with %s",
-	    is_admin(file) ? "--auth-file" : "'zkq admin key NAME --new --file=FILE'");
+	    print_advice(is_admin(file) ? "--auth-file" : "'zkq admin key NAME --new --file=FILE'"));
 }
 
 /*

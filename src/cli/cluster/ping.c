@@ -56,7 +56,7 @@ static void
 on_waiting(void *context, json_t *item)
 {
 	if (!settings.quiet)
-		cli_message("waiting: %s", get_string(item, "message"));
+		cli_message("waiting: %s", print_advice(get_string(item, "message")));
 }
 
 static int
@@ -73,13 +73,13 @@ cmd_ping(int argc, char **argv)
 	const bool ready = get_bool(reply, "ready");
 	if (!ready && wait_ms)
 		return cli_fail_timeout(NULL, "not ready within %s: %s", duration_exact(wait_ms, time),
-		    get_string(reply, "message"));
+		    print_advice(get_string(reply, "message")));
 	if (settings.json)
 		cli_print_json(reply);
 	else if (!settings.quiet)
 		print_status(reply);
 	if (!ready)
-		cli_message("not ready: %s", get_string(reply, "message"));
+		cli_message("not ready: %s", print_advice(get_string(reply, "message")));
 	return ready ? EXIT_OK : EXIT_UNAVAILABLE;
 }
 

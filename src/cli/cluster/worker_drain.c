@@ -65,7 +65,7 @@ on_worker(void *context, json_t *item)
 
 	if (error) {
 		*exit_code = EXIT_NO;
-		cli_message("%s: %s", name, get_string(error, "message"));
+		cli_message("%s: %s", name, print_advice(get_string(error, "message")));
 		return;
 	}
 

@@ -86,9 +86,9 @@ cli_report(json_t *reply)
 	if (has_string(error, "code", "Usage"))
 		return cli_usage("%s", message);
 	if (hint)
-		cli_message("%s%s%s", message, cli_hint_separator(error), hint);
+		cli_message("%s%s%s", print_advice(message), cli_hint_separator(error), print_advice(hint));
 	else
-		cli_message("%s", message);
+		cli_message("%s", print_advice(message));
 	put_int(error, "exit", code);
 	if (cli_has_accepted())
 		put_bool(error, "retry_safe", false);
@@ -215,7 +215,7 @@ cli_change(const char *method, json_t *request, const char *format, ...)
 	if (code != EXIT_OK)
 		return code;
 	va_start(list, format);
-	char *message = xvasprintf(format, list);
+	char *message = print_compose(format, list);
 	va_end(list);
 	if (settings.json)
 		cli_print_json(last_reply);
@@ -256,7 +256,7 @@ void
 cli_print_warnings(const json_t *warnings)
 {
 	EACH_ITEM (warning, warnings)
-		cli_message_once("warning: %s", get_string(warning, "message"));
+		cli_message_once("warning: %s", print_advice(get_string(warning, "message")));
 }
 
 void
@@ -391,7 +391,7 @@ cli_list(const char *method, json_t *request, const struct item_table *layout)
 	if (code == EXIT_OK && settings.json)
 		cli_print_json(reply);
 	else if (code == EXIT_OK && json_array_size(items) == 0 && layout->empty && !settings.quiet)
-		cli_message("%s", layout->empty);
+		cli_message("%s", print_advice(layout->empty));
 	for (size_t i = 0; code == EXIT_OK && !settings.json && i < json_array_size(items); i++)
 		cli_table_add(table, layout, json_array_get(items, i));
 	cli_table_print(table);

@@ -116,7 +116,8 @@ causes_add_members(struct causes *causes, const json_t *job)
 		return;
 	}
 
-	cli_message("%s: cannot read all failures: %s", id, get_string(json_object_get(reply, "error"), "message"));
+	cli_message("%s: cannot read all failures: %s", id,
+	    print_advice(get_string(json_object_get(reply, "error"), "message")));
 	causes->code = EXIT_NO;
 }
 

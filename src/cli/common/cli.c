@@ -225,13 +225,23 @@ cli_set_location(const char *new_location)
 	return previous;
 }
 
+static char *__attribute__((format(printf, 1, 2))) escape_message(const char *format, ...)
+{
+	va_list list;
+
+	va_start(list, format);
+	char *text = terminal_message(format, list);
+	va_end(list);
+	return text;
+}
+
 /* Prints one line on standard error. Returns the text without the prefix; the caller frees it. */
 static char *__attribute__((format(printf, 1, 0))) print_message(const char *format, va_list list)
 {
-	char *bare = terminal_message(format, list);
-	char *text = print_add_connection(bare);
+	char *raw = print_compose(format, list);
+	char *text = escape_message("%s", raw);
 
-	free(bare);
+	free(raw);
 	if (location) {
 		char *prefix = terminal_cut(location, 0);
 		char *problem = text;
@@ -262,8 +272,9 @@ cli_message_once(const char *format, ...)
 
 	va_start(list, format);
 
-	char *text = terminal_message(format, list);
+	char *text = print_compose(format, list);
 	va_end(list);
+
 	if (!printed)
 		printed = json_object();
 	if (!json_object_get(printed, text))
@@ -415,7 +426,8 @@ report_configuration_error(const char *message)
 int
 cli_vusage(const char *option, const char *format, va_list list)
 {
-	char *text = xvasprintf(format, list);
+	/* The commands in a usage error only show the syntax. */
+	char *text = location ? print_compose(format, list) : xvasprintf(format, list);
 
 	if (option) {
 		char *problem = text;

@@ -96,7 +96,10 @@ const char *cli_program(void);
  * one. Usage errors then become errors in the data. location is borrowed; NULL stands for the command line.
  */
 const char *cli_set_location(const char *location);
-/* Prints a line on standard error, with the program name as a prefix and control characters escaped. */
+/*
+ * Prints a line on standard error, with the program name as a prefix and control characters escaped. Here and below, an
+ * argument that may propose a command needs print_advice().
+ */
 void cli_message(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Like cli_message(), unless this function has already printed the same text. */
 void cli_message_once(const char *format, ...) __attribute__((format(printf, 1, 2)));

@@ -12,15 +12,19 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/members.h"
 #include "base/terminal.h"
 #include "base/words.h"
 #include "core/util/alloc.h"
 
+#define PROGRAM "zkq " /* begins a proposed command */
 #define CONVERSIONS "%cdefgiopsuxEGX"
 #define ARGUMENTS_MAX 3 /* of one conversion: the width, the precision and the value */
 
 static const char *const *command_names;
 static const char *connection;
+
+/* ---- proposed commands ---- */
 
 void
 print_set_commands(const char *const *names)
@@ -40,13 +44,37 @@ measure_command(const char *text)
 {
 	size_t longest = 0;
 
-	for (const char *const *name = command_names; has_prefix(text, "zkq ") && *name; name++) {
-		const size_t len = strlen("zkq ") + strlen(*name);
+	if (!has_prefix(text, PROGRAM))
+		return 0;
 
-		if (has_prefix(text + strlen("zkq "), *name) && strchr(" ',;)\n", text[len]) && len > longest)
+	for (const char *const *name = command_names; *name; name++) {
+		const size_t len = strlen(PROGRAM) + strlen(*name);
+
+		if (has_prefix(text + strlen(PROGRAM), *name) && strchr(" ',;)\n", text[len]) && len > longest)
 			longest = len;
 	}
 	return longest;
+}
+
+/* Writes the text up to proposal. If a command begins there, also writes its name and the options. Returns the rest. */
+static const char *
+write_proposal(FILE *out, const char *text, const char *proposal)
+{
+	const char *rest = proposal + measure_command(proposal);
+	/* Some proposals repeat the user's command line, or name the ensemble themselves. */
+	const bool has_options =
+	    has_prefix(rest, " --zk ") || memmem(rest, strcspn(rest, "\n"), connection, strlen(connection));
+
+	fwrite(text, 1, (size_t)(rest - text), out);
+	if (rest > proposal && !has_options)
+		terminal_write(out, connection, strlen(connection), false);
+	return rest;
+}
+
+static bool
+may_need_connection(const char *text)
+{
+	return connection && command_names && strstr(text, PROGRAM);
 }
 
 char *
@@ -55,23 +83,77 @@ print_add_connection(const char *text)
 	char *result;
 	size_t size;
 
-	if (!connection || !command_names)
+	if (!may_need_connection(text))
 		return xstrdup(text);
-	FILE *out = xcheck(open_memstream(&result, &size));
-	while (*text) {
-		const size_t len = measure_command(text);
 
-		fwrite(text, 1, len ? len : 1, out);
-		text += len ? len : 1;
-		/* Some proposals repeat the user's command line, or name the ensemble themselves. */
-		if (len && !has_prefix(text, " --zk ") &&
-		    !memmem(text, strcspn(text, "\n"), connection, strlen(connection)))
-			terminal_write(out, connection, strlen(connection), false);
-	}
+	FILE *out = xcheck(open_memstream(&result, &size));
+	for (const char *at = strstr(text, PROGRAM); at; at = strstr(at + 1, PROGRAM))
+		text = write_proposal(out, text, at);
+	fwrite(text, 1, strlen(text), out);
 	if (fclose(out) != 0)
 		out_of_memory();
 	return result;
 }
+
+const char *
+print_advice(const char *text)
+{
+	static json_t *results; /* by text; they are kept until the command ends */
+
+	if (!text || !may_need_connection(text))
+		return text;
+
+	if (!results)
+		results = json_object();
+	if (!json_object_get(results, text)) {
+		char *complete = print_add_connection(text);
+
+		json_object_set_new_nocheck(results, text, json_string_nocheck(complete));
+		free(complete);
+	}
+	return json_string_value(json_object_get(results, text));
+}
+
+/* Returns the new text of the first len bytes of a format. Does not consume the arguments. */
+static char *__attribute__((format(printf, 1, 0))) format_part(const char *format, size_t len, va_list list)
+{
+	char *part = xstrndup(format, len);
+	va_list arguments;
+
+	va_copy(arguments, list);
+	char *text = xvasprintf(part, arguments);
+	va_end(arguments);
+	free(part);
+	return text;
+}
+
+char *
+print_compose(const char *format, va_list list)
+{
+	char *text = format_part(format, strlen(format), list);
+	const char *rest = text;
+	char *result;
+	size_t size;
+
+	if (!may_need_connection(format))
+		return text;
+
+	/* An argument may have the name or the options of a command, so each is examined in the formatted text. */
+	FILE *out = xcheck(open_memstream(&result, &size));
+	for (const char *at = strstr(format, PROGRAM); at; at = strstr(at + 1, PROGRAM)) {
+		char *before = format_part(format, (size_t)(at - format), list);
+
+		rest = write_proposal(out, rest, text + strlen(before));
+		free(before);
+	}
+	fwrite(rest, 1, strlen(rest), out);
+	if (fclose(out) != 0)
+		out_of_memory();
+	free(text);
+	return result;
+}
+
+/* ---- escaping ---- */
 
 static void
 write_constant(FILE *out, const char *text)
@@ -145,6 +227,7 @@ print_vformat(FILE *out, const char *format, va_list list)
 
 	if (out != stdout && out != stderr)
 		return vfprintf(out, format, list);
+
 	FILE *buffer = xcheck(open_memstream(&text, &size));
 	va_copy(rest, list);
 	for (size_t len; *format; format += len) {
@@ -160,6 +243,7 @@ print_vformat(FILE *out, const char *format, va_list list)
 	va_end(rest);
 	if (fclose(buffer) != 0)
 		out_of_memory();
+
 	/* A single write, so that the lines of parallel commands do not mix on standard error. */
 	const bool written = fwrite(text, 1, size, out) == size;
 	free(text);
@@ -173,6 +257,17 @@ print_format(FILE *out, const char *format, ...)
 
 	va_start(list, format);
 	const int len = print_vformat(out, format, list);
+	va_end(list);
+	return len;
+}
+
+int
+print_out(const char *format, ...)
+{
+	va_list list;
+
+	va_start(list, format);
+	const int len = print_vformat(stdout, format, list);
 	va_end(list);
 	return len;
 }

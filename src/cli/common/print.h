@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * print.h: makes printf(), fprintf(), puts() and fputs() safe for text from the tree, from files and from peers.
+ * print.h: prints text from the tree, from files and from peers safely.
  *
- * On standard output and standard error, only the program's own string constants are written unchanged. Any other
- * string is escaped as in base/terminal.h, so it can neither forge a line nor control a terminal, whether or not the
- * caller has thought of that. Other streams are not affected. Use fwrite() for data that must stay exact.
+ * Only a format is trusted. On standard output and standard error, every argument is escaped as in base/terminal.h, so
+ * it can neither forge a line nor control a terminal. Newlines and control sequences therefore belong in the format.
+ * Other streams are not affected. Use fwrite() for data that must stay exact.
  *
- * cli.h includes this header, and tests/lint/calls checks that no command reaches the functions of the C library.
+ * tests/lint/calls checks that no command uses printf(), puts() or their variants in the C library.
  */
 #pragma once
 
@@ -16,6 +16,8 @@
 /* Like vfprintf() and fprintf(), without numbered arguments. Returns the number of bytes, or -1 on a write error. */
 int print_vformat(FILE *out, const char *format, va_list list) __attribute__((format(printf, 2, 0)));
 int print_format(FILE *out, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Like print_format() for standard output. */
+int print_out(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 /*
  * A command that zkq proposes must reach the same cluster as the running one. names are those of the commands that
@@ -26,9 +28,16 @@ void print_set_commands(const char *const *names);
 void print_set_connection(const char *options);
 /*
  * Returns a copy of text, which the caller frees, with those options after the name of each command that it mentions.
- * The functions above do this for formats and constants, but never for other strings, which may be data.
+ * The functions above and the messages of cli.h do this for formats, but never for arguments, which may be data.
  */
 char *print_add_connection(const char *text);
+/*
+ * Does the same for an argument that zkq itself has worded, such as the message or hint of an error. The result is
+ * valid as long as text, which may be NULL.
+ */
+const char *print_advice(const char *text);
+/* Returns a new formatted string, unescaped, with those options in each command that begins in the format. */
+char *print_compose(const char *format, va_list list) __attribute__((format(printf, 1, 0)));
 
 #undef printf
 #undef fprintf

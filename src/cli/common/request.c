@@ -82,7 +82,7 @@ request_report(const json_t *item)
 	} else if (request_has_error(item, "Ended") && !settings.json) {
 		cli_message("%s: already %s", id, request_result_text(item));
 	} else if (!settings.json) {
-		cli_message("%s: %s", id, error ? message : warning);
+		cli_message("%s: %s", id, print_advice(error ? message : warning));
 	}
 
 	if (error)
@@ -239,7 +239,7 @@ request_run(const struct request_command *command, char **operands, json_t *requ
 	if (cli_signal)
 		return EXIT_SIGNAL + cli_signal;
 	if (error != ZKQ_OK) {
-		cli_message("%s", get_string(json_object_get(reply, "error"), "message"));
+		cli_message("%s", print_advice(get_string(json_object_get(reply, "error"), "message")));
 		state.code = cli_exit_code(json_object_get(reply, "error"));
 	}
 

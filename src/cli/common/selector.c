@@ -211,6 +211,6 @@ selector_report_item(const json_t *item)
 {
 	const json_t *error = json_object_get(item, "error");
 
-	cli_message("%s: %s", TASK_ID(item), get_string(error, "message"));
+	cli_message("%s: %s", TASK_ID(item), print_advice(get_string(error, "message")));
 	return cli_exit_code(error);
 }

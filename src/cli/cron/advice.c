@@ -289,7 +289,7 @@ report_old_runs(const json_t *reply, bool dry_run)
 
 	cli_message("%s: %zu unfinished %s the old definition; %s", name, count,
 	    count == 1 ? "run still has" : "runs still have",
-	    json_array_size(commands) ? "to start again with the new one:" : "see 'zkq cron show'");
+	    print_advice(json_array_size(commands) ? "to start again with the new one:" : "see 'zkq cron show'"));
 	advice_print_commands(commands);
 }
 
@@ -310,7 +310,7 @@ report_lost_day(const json_t *reply, const json_t *day, bool dry_run)
 
 	char *command = join_command(words);
 
-	cli_message("%s: the new times leave %s without a run; to run it: %s", name, date, command);
+	cli_message("%s: the new times leave %s without a run; to run it: %s", name, date, print_advice(command));
 	free(command);
 }
 

@@ -315,7 +315,8 @@ execute_step(json_t *step, bool check_workers)
 	}
 
 	if (get_string(reply, "no_worker"))
-		cli_message("warning: no worker can run the tasks of %s now: %s", name, get_string(reply, "no_worker"));
+		cli_message("warning: no worker can run the tasks of %s now: %s", name,
+		    print_advice(get_string(reply, "no_worker")));
 	cron_warn_of_missing(name, reply);
 	if (!removes && get_bool(reply, "paused") && !settings.quiet)
 		cli_message("%s: the schedule is paused; 'zkq cron resume' resumes it", name);

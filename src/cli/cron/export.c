@@ -220,7 +220,7 @@ describe_schedules(json_t *existing, json_t *schedules)
 		if (get_string(item, "invalid_reason"))
 			return cli_fail(EXIT_DATA, "Invalid", NULL, true,
 			    "%s: invalid schedule (%s); replace or remove it first", name,
-			    get_string(item, "invalid_reason"));
+			    print_advice(get_string(item, "invalid_reason")));
 
 		const json_t *mapping = put_value(schedules, name, describe_listed_schedule(item));
 		json_auto_t *copy = json_deep_copy(mapping); /* visiting the files removes them */

@@ -86,7 +86,7 @@ static void __attribute__((format(printf, 3, 4))) report_line(int number, bool r
 	va_list list;
 
 	va_start(list, format);
-	char *text = xvasprintf(format, list);
+	char *text = print_compose(format, list);
 	va_end(list);
 
 	if (rejected)
@@ -184,7 +184,7 @@ keep_line(int number, const struct crontab_entry *entry)
 	if (has_string(json_object_get(reply, "error"), "code", "NoSuchDate"))
 		report_line(number, false, "'%s' never matches a date, so the line needs no schedule", entry->times);
 	else
-		report_line(number, true, "%s", message);
+		report_line(number, true, "%s", print_advice(message));
 	return 0;
 }
 

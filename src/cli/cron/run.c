@@ -171,7 +171,7 @@ check_cancelled(const json_t *reply, const char *ignored)
 
 		if (!error || has_any(error, "code", ignored))
 			continue;
-		cli_message("%s: %s", get_string(item, "id"), get_string(error, "message"));
+		cli_message("%s: %s", get_string(item, "id"), print_advice(get_string(error, "message")));
 		code = cli_exit_code(error);
 	}
 	return code;
@@ -217,7 +217,7 @@ print_failures(const json_t *reply)
 		char *command = advice_format_run(reply, at, NULL);
 
 		cli_message("%s: this does not make up for %s; to run that time: %s", name, cron_clock(at, time),
-		    command);
+		    print_advice(command));
 		free(command);
 	}
 
@@ -253,7 +253,8 @@ print_wait(const char *name, const json_t *run)
 {
 	char time[CRON_TEXT];
 
-	cli_message("%s: %s %s", name, cron_clock(get_string(run, "scheduled_time"), time), get_string(run, "detail"));
+	cli_message("%s: %s %s", name, cron_clock(get_string(run, "scheduled_time"), time),
+	    print_advice(get_string(run, "detail")));
 	cli_message_once("%s: to run without waiting, repeat the command with --ignore-follows", name);
 }
 

@@ -149,7 +149,8 @@ report_change(const struct change *change, const json_t *reply)
 	}
 
 	if (get_string(reply, "no_worker"))
-		cli_message("warning: no worker can run the tasks of %s now: %s", name, get_string(reply, "no_worker"));
+		cli_message("warning: no worker can run the tasks of %s now: %s", name,
+		    print_advice(get_string(reply, "no_worker")));
 	cron_warn_of_missing(name, reply);
 
 	advice_report_change(reply, dry_run);

@@ -111,10 +111,10 @@ fetch_returned(const json_t *ended, struct manifest *returned, bool is_silent)
 		return EXIT_NO;
 	if (has_any(error, "code", "Busy StoreDown"))
 		return cli_fail(EXIT_UNAVAILABLE, "WorkerUnreachable", id, !cli_has_accepted(),
-		    "%s, then run 'zkq get %s'", get_string(error, "message"), id);
+		    "%s, then run 'zkq get %s'", print_advice(get_string(error, "message")), id);
 	if (has_string(error, "code", "Damaged"))
 		return cli_fail(EXIT_NO, "OutputIncomplete", id, !cli_has_accepted(), "%s",
-		    get_string(error, "message"));
+		    print_advice(get_string(error, "message")));
 	return cli_report(reply);
 }
 
@@ -160,5 +160,6 @@ fetch_check_reply(const char *id, json_t *reply)
 	if (!problem)
 		return 0;
 	return cli_fail(has_string(problem, "code", "WorkerUnreachable") ? EXIT_UNAVAILABLE : EXIT_NO,
-	    get_string(problem, "code"), id, !cli_has_accepted(), "%s: %s", id, get_string(problem, "message"));
+	    get_string(problem, "code"), id, !cli_has_accepted(), "%s: %s", id,
+	    print_advice(get_string(problem, "message")));
 }

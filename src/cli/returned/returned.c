@@ -245,7 +245,7 @@ report_left_out(const struct delivery *delivery, const char *place, bool is_done
 	const int code = !found ? 0
 				: cli_fail(found & 1U << DECISION_OBSTACLE ? EXIT_IO : EXIT_NO, "OutputIncomplete", id,
 				      !cli_has_accepted(), "%s: %zu change%s left out%s", TASK_ID(delivery->ended),
-				      count, count == 1 ? " was" : "s were", advice);
+				      count, count == 1 ? " was" : "s were", print_advice(advice));
 
 	free(advice);
 	free(quoted);
@@ -318,7 +318,7 @@ warn_about_deletions(const struct delivery *delivery)
 			    "so use %s to get exactly its files",
 		    TASK_ID(delivery->ended), count, plural((long long)count), first,
 		    delivery->is_foreign ? "a task that you have not submitted from this directory" : "zkq get",
-		    delivery->is_foreign ? "'zkq get --directory=DIR'" : "a new --directory");
+		    print_advice(delivery->is_foreign ? "'zkq get --directory=DIR'" : "a new --directory"));
 }
 
 /* ---- delivering ---- */

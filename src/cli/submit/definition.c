@@ -489,9 +489,10 @@ definition_report(const struct definition *definition, json_t *reply)
 
 	if (has_any(error, "code", "Invalid NoSuchDate TooLarge Usage")) {
 		if (culprit.layer)
-			return layer_fail(culprit.layer, culprit.option, "%s", skip_field(message, field));
+			return layer_fail(culprit.layer, culprit.option, "%s",
+			    print_advice(skip_field(message, field)));
 		if (culprit.mapping)
-			return layer_fail(culprit.mapping, "", "%s", message);
+			return layer_fail(culprit.mapping, "", "%s", print_advice(message));
 	}
 
 	if (culprit.line) {

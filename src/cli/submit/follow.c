@@ -524,10 +524,11 @@ check_output(const json_t *reply, int code)
 	char *missing = find_missing_output(reply);
 
 	if (missing && state.interrupted)
-		cli_message("%s: the output is incomplete: %s", id, missing);
+		cli_message("%s: the output is incomplete: %s", id, print_advice(missing));
 	else if (missing)
 		code = cli_fail(EXIT_ZKQ_ERROR, "OutputIncomplete", id, false,
-		    "%s: the task ended with exit status %d, but its output is incomplete: %s", id, code, missing);
+		    "%s: the task ended with exit status %d, but its output is incomplete: %s", id, code,
+		    print_advice(missing));
 	else if (state.mixed && !state.interrupted)
 		code = cli_fail(EXIT_ZKQ_ERROR, "OutputMixed", id, false,
 		    "%s: standard output also holds the output of an earlier attempt; 'zkq logs %s' prints only the "
@@ -547,7 +548,7 @@ report_result(const json_t *task)
 
 	if (error)
 		return cli_fail(EXIT_ZKQ_ERROR, get_string(error, "code"), state.id, true, "%s: %s", state.id,
-		    get_string(error, "message"));
+		    print_advice(get_string(error, "message")));
 	if (settings.json)
 		cli_print_item("task.wait", task);
 	follow_warn_of_orphans(task);

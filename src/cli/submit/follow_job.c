@@ -201,7 +201,8 @@ report_incomplete(const json_t *member, const json_t *problem)
 	job_progress_erase();
 	state.lacks_output = true;
 	if (++state.incomplete <= WARNINGS_SHOWN)
-		cli_message("%s: the output is incomplete: %s", TASK_ID(member), get_string(problem, "message"));
+		cli_message("%s: the output is incomplete: %s", TASK_ID(member),
+		    print_advice(get_string(problem, "message")));
 }
 
 /* reply is that of task.output. */
@@ -654,7 +655,7 @@ report_job(void)
 
 	if (error)
 		return cli_fail(EXIT_ZKQ_ERROR, get_string(error, "code"), state.id, false, "%s: %s", state.id,
-		    get_string(error, "message"));
+		    print_advice(get_string(error, "message")));
 	if (settings.json)
 		cli_print_item("task.wait", state.job);
 	if (!state.options->output)

@@ -301,9 +301,9 @@ print_retry_step(const char *id)
 	char *command = format_retry(id, item, declared_has_patterns(item), &refusal);
 
 	if (command)
-		cli_message("to run the members that are not done: %s", command);
+		cli_message("to run the members that are not done: %s", print_advice(command));
 	else
-		cli_message("it cannot be retried as it is: %s", refusal);
+		cli_message("it cannot be retried as it is: %s", print_advice(refusal));
 
 	/* The same options are needed then, such as --from for lost files. */
 	if (command && (get_string(item, "schedule") || reread_has_files(item)))

@@ -60,7 +60,7 @@ warn_about_sbatch(const char *path, const char *text)
 	if (!hint && same)
 		hint = "zkq has an option of the same name";
 	cli_message_once("warning: %s: #SBATCH lines are ignored; %s%s: %s", path, strlen(name) > 1 ? "--" : "-", name,
-	    hint ? hint : "see the equivalent options in 'zkq help cookbook'");
+	    print_advice(hint ? hint : "see the equivalent options in 'zkq help cookbook'"));
 	free(name);
 }
 

@@ -155,8 +155,8 @@ report_failure(const struct definition *definition, json_t *reply)
 
 	/* For other commands, a missing queue is a negative answer. Here it is invalid input. */
 	if (has_string(error, "code", "NoQueue"))
-		return cli_fail(EXIT_DATA, "NoQueue", NULL, true, "%s%s%s", get_string(error, "message"),
-		    hint ? "; " : "", hint ? hint : "");
+		return cli_fail(EXIT_DATA, "NoQueue", NULL, true, "%s%s%s", print_advice(get_string(error, "message")),
+		    hint ? "; " : "", print_advice(hint ? hint : ""));
 	if (has_string(error, "code", "OutcomeUnknown") && get_string(definition->merged, "idempotency_key"))
 		put_string(error, "hint", "submit it again with the same --idempotency-key: it cannot be added twice");
 	else if (has_string(error, "code", "OutcomeUnknown") && id)

@@ -273,12 +273,12 @@ report_failed(const struct batch *batch, size_t first, size_t count, const json_
 	const char *hint = get_string(error, "hint");
 	format_lines(batch->line[first], batch->line[first + count - 1], lines);
 	if (unknown && get_string(item, "id"))
-		cli_message("%s, %s: %s (the first would be %s)", state.name, lines, get_string(error, "message"),
-		    get_string(item, "id"));
+		cli_message("%s, %s: %s (the first would be %s)", state.name, lines,
+		    print_advice(get_string(error, "message")), get_string(item, "id"));
 	else
 		cli_message("%s, %s: %s%s%s%s", state.name, lines,
-		    unknown ? "" : "not accepted: ", get_string(error, "message"),
-		    hint ? cli_hint_separator(error) : "", hint ? hint : "");
+		    unknown ? "" : "not accepted: ", print_advice(get_string(error, "message")),
+		    hint ? cli_hint_separator(error) : "", print_advice(hint ? hint : ""));
 	if (!state.code || code == EXIT_TEMPORARY)
 		state.code = code;
 	if (unknown)

@@ -40,7 +40,7 @@ submit_warn_if_failed(const json_t *item)
 
 	cli_message("%s: the %s with this idempotency key has already ended as %s%s%s%s; %s", id,
 	    json_object_get(result, "job") ? "job" : "task", task_state_title(result, state), *outcome ? " (" : "",
-	    outcome, *outcome ? ")" : "", advice);
+	    outcome, *outcome ? ")" : "", print_advice(advice));
 }
 
 static void
@@ -55,7 +55,7 @@ warn_about_workers(const char *id, const json_t *task)
 		if (!has_any(worker, "reason", "NoMatch WorkerLost")) {
 			if (has_word("NoLeader QueuePaused Draining", reason) && remedy)
 				cli_message("warning: %s cannot start yet, because %s: %s", id, task_reason(task, text),
-				    remedy);
+				    print_advice(remedy));
 			return;
 		}
 		if (!example && get_string(worker, "detail"))
@@ -64,7 +64,7 @@ warn_about_workers(const char *id, const json_t *task)
 
 	/* The remedy is about the workers only if nothing else, such as a hold or a start time, delays the task. */
 	if (has_word("NoMatch NoWorker", reason) && remedy)
-		cli_message("warning: no worker can run %s: %s; see 'zkq explain %s'", id, remedy, id);
+		cli_message("warning: no worker can run %s: %s; see 'zkq explain %s'", id, print_advice(remedy), id);
 	else if (example)
 		cli_message("warning: no worker can run %s (%s: %s); see 'zkq explain %s'", id,
 		    get_string(example, "worker"), get_string(example, "detail"), id);

@@ -634,7 +634,7 @@ add_selected(json_t *ids, json_t *request)
 
 		if (json_object_get(item, "error"))
 			cli_exit(cli_fail(EXIT_NO, "NotFound", id, true, "%s: %s", TASK_ID(item),
-			    get_string(json_object_get(item, "error"), "message")));
+			    print_advice(get_string(json_object_get(item, "error"), "message"))));
 		add_string(ids, id);
 	}
 }

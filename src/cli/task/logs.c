@@ -175,7 +175,7 @@ show_output(const json_t *task)
 	if (!problem)
 		return code;
 	return cli_fail(has_string(problem, "code", "WorkerUnreachable") ? EXIT_UNAVAILABLE : EXIT_NO,
-	    get_string(problem, "code"), id, true, "%s: %s", id, get_string(problem, "message"));
+	    get_string(problem, "code"), id, true, "%s: %s", id, print_advice(get_string(problem, "message")));
 }
 
 static int

@@ -354,7 +354,7 @@ complete_request(json_t *request)
 
 /* Prints this command line with further options, of which it takes ownership. */
 static void
-print_proposal(const char *purpose, json_t *words)
+propose_options(const char *purpose, json_t *words)
 {
 	for (int i = 0; i < cli_command_line()->count; i++)
 		add_string(words, cli_command_line()->items[i]);
@@ -383,9 +383,9 @@ print_choices(const json_t *item)
 		json_array_clear(words);
 		add_string(words, "--rerun-changed");
 	}
-	print_proposal("to run that work again", words);
+	propose_options("to run that work again", words);
 	if (json_object_get(item, "changed"))
-		print_proposal("to keep its old results", json_pack("[s]", "--keep-results"));
+		propose_options("to keep its old results", json_pack("[s]", "--keep-results"));
 }
 
 static void
@@ -395,11 +395,11 @@ print_failure(const json_t *item)
 	const char *message = get_string(json_object_get(item, "error"), "message");
 
 	if (get_string(item, "unconfirmed_id"))
-		cli_message("%s: %s; look for %s", id, message, get_string(item, "unconfirmed_id"));
+		cli_message("%s: %s; look for %s", id, print_advice(message), get_string(item, "unconfirmed_id"));
 	else if (request_has_error(item, "NotFound"))
-		cli_message("%s: %s", id, message);
+		cli_message("%s: %s", id, print_advice(message));
 	else
-		cli_message("%s: not retried: %s", id, message);
+		cli_message("%s: not retried: %s", id, print_advice(message));
 	if (json_object_get(item, "changed") || json_object_get(item, "from"))
 		print_choices(item);
 }

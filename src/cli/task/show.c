@@ -280,7 +280,7 @@ print_stages(const char *id)
 
 	if (cli_try("job.get", json_pack("{ss sb}", "id", id, "exact", true), NULL, NULL, &reply) != ZKQ_OK)
 		cli_message("%s: cannot read the stages: %s", id,
-		    get_string(json_object_get(reply, "error"), "message"));
+		    print_advice(get_string(json_object_get(reply, "error"), "message")));
 
 	json_t *stages = json_object_get(reply, "stages");
 	if (json_array_size(stages) > 1) {

@@ -274,7 +274,7 @@ reject_key(const struct options *options, const char *key, const char *location)
 	struct nearest nearest = { .wanted = key };
 
 	if (options_find(options, key) || options_find(&(struct options){ .tables = { task_starts } }, key))
-		document_fatal(location, key, "not allowed here; %s", advice);
+		document_fatal(location, key, "not allowed here; %s", print_advice(advice));
 	if (of_json_name)
 		document_fatal(location, key, "unknown field; did you mean '%s'?", of_json_name->name);
 
@@ -283,7 +283,7 @@ reject_key(const struct options *options, const char *key, const char *location)
 			nearest_consider(&nearest, row->name);
 	if (!hint && nearest.name[0])
 		document_fatal(location, key, "unknown field; did you mean '%s'?", nearest.name);
-	document_fatal(location, key, "unknown field; %s", advice);
+	document_fatal(location, key, "unknown field; %s", print_advice(advice));
 }
 
 /* Returns the option of a key. Ends the command if this kind of mapping has none. */
