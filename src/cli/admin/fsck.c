@@ -36,7 +36,7 @@ print_remedy(const char *next)
 	bool first = has_prefix(next, own), last = !first && has_prefix(next, any);
 
 	if (first)
-		printf("%s%s ", own, cli_daemon_options(tree));
+		printf("zkq admin fsck %s ", cli_daemon_options(tree));
 	next += first ? strlen(own) : 0;
 	terminal_print(next);
 	if (last)
@@ -52,7 +52,10 @@ print_finding(void *context, json_t *item)
 	terminal_print(get_string(item, "path"));
 	fputs(": ", stdout);
 	terminal_print(get_string(item, "value"));
-	fputs(has_string(item, "level", "repaired") ? ": " : "\n         -> ", stdout);
+	if (has_string(item, "level", "repaired"))
+		printf(": ");
+	else
+		printf("\n         -> ");
 	print_remedy(get_string(item, "next"));
 	putchar('\n');
 }

@@ -574,9 +574,9 @@ revoke_other_keys(const json_t *keys, struct key_file *file)
 	if (!code && rewrite && file->credential.count > 1)
 		code = key_file_write(file, false, 1);
 	if (!code)
-		admin_key_print("Only the newest key grants access to the tree.%s%s%s\n",
-		    rewrite ? "\nNext: copy " : "", rewrite ? file->path : "",
-		    rewrite ? " to the other machines: it now contains only that key" : "");
+		admin_key_print("Only the newest key grants access to the tree.\n");
+	if (!code && rewrite)
+		admin_key_print("Next: copy %s to the other machines: it now contains only that key\n", file->path);
 	free(newest);
 	return code;
 }

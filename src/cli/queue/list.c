@@ -172,7 +172,8 @@ print_queue(const json_t *queue)
 	if (get_count(queue, "held"))
 		printf(", %lld held", get_count(queue, "held"));
 	printf(", %lld running, %lld in the inbox\n", get_count(queue, "running"), get_count(queue, "inbox"));
-	print_between("          and possibly more: not allowed to read ", get_string(queue, "unreadable"), "\n");
+	if (get_string(queue, "unreadable"))
+		printf("          and possibly more: not allowed to read %s\n", get_string(queue, "unreadable"));
 	if (json_object_get(queue, "oldest_seconds"))
 		printf("%-10s%s\n", "Oldest", duration_age(get_ms(queue, "oldest_seconds", 0), time));
 
@@ -192,7 +193,8 @@ print_queue(const json_t *queue)
 	if (get_count(queue, "max_running"))
 		printf("at most %lld at once, ", get_count(queue, "max_running"));
 	puts(get_string(queue, "policy"));
-	print_between("Settings  ", get_string(queue, "config"), "\n"); /* a string if it is not valid JSON */
+	if (get_string(queue, "config")) /* a string if it is not valid JSON */
+		printf("Settings  %s\n", get_string(queue, "config"));
 	print_settings(json_object_get(queue, "config"));
 }
 

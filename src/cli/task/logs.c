@@ -85,7 +85,9 @@ print_heading(const json_t *task)
 		const char *space = item ? " " : "", *shown = item ? item : "";
 		char *label = name ? xasprintf(" (%s%s%s)", name, space, shown) : xstrdup("");
 
-		printf("%s==> %s", state.headings++ ? "\n" : "", TASK_ID(task));
+		if (state.headings++ > 0)
+			putchar('\n');
+		printf("==> %s", TASK_ID(task));
 		terminal_print(label);
 		puts(" <==");
 		free(label);

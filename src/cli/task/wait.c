@@ -251,8 +251,9 @@ show_progress(bool last)
 	state.shown_ms = now_ms;
 	state.shown_tenth = tenth;
 
-	fprintf(stderr, "%s%6d/%d  %3d %%", state.terminal ? "\r" : "", state.ended, state.selected,
-	    (int)(100LL * state.ended / state.selected));
+	if (state.terminal)
+		fputs("\r", stderr);
+	fprintf(stderr, "%6d/%d  %3d %%", state.ended, state.selected, (int)(100LL * state.ended / state.selected));
 	if (last)
 		print_counts(stderr, seconds);
 	else
