@@ -59,45 +59,44 @@ static const struct command *const commands[] = { EACH_COMMAND(LIST) };
 static void
 print_help(FILE *out)
 {
-	fputs("Usage: zkq COMMAND [OPTIONS] [ARGUMENTS]\n"
-	      "Run commands on many machines, with Apache ZooKeeper as the only service.\n"
-	      "\n"
-	      "Run:      run       run a command or pipeline.yaml, and show its output\n"
-	      "          submit    submit a task or job, and print its id\n"
-	      "          cron      run commands on a schedule\n"
-	      "Inspect:  status    list tasks\n"
-	      "          logs      show the output of a task\n"
-	      "          explain   explain why a task is waiting, and what to do\n"
-	      "          web       serve the web console and the HTTP API\n"
-	      "Control:  cancel    cancel waiting or running tasks\n"
-	      "          retry     submit failed tasks again\n"
-	      "Operate:  worker    list, drain and resume workers\n"
-	      "          queue     list, create, pause and configure queues\n"
-	      "          doctor    diagnose problems of the cluster and suggest fixes\n"
-	      "Also:     show wait get results update hold release migrate dismiss\n"
-	      "          limit prune notify ping admin dev\n"
-	      "\n"
-	      "Examples:\n"
-	      "  zkq dev -- zkq run -- uname -a     (starts a private cluster to try zkq)\n"
-	      "  zkq submit ./job.sh && zkq logs -f last\n"
-	      "\n"
-	      "Recipes and guides: zkq help cookbook, zkq help pipelines\n"
-	      "More: zkq help COMMAND, zkq --help-all. Manual: zkq(1), zkq(7)\n",
-	    out);
+	print_format(out,
+	    "Usage: zkq COMMAND [OPTIONS] [ARGUMENTS]\n"
+	    "Run commands on many machines, with Apache ZooKeeper as the only service.\n"
+	    "\n"
+	    "Run:      run       run a command or pipeline.yaml, and show its output\n"
+	    "          submit    submit a task or job, and print its id\n"
+	    "          cron      run commands on a schedule\n"
+	    "Inspect:  status    list tasks\n"
+	    "          logs      show the output of a task\n"
+	    "          explain   explain why a task is waiting, and what to do\n"
+	    "          web       serve the web console and the HTTP API\n"
+	    "Control:  cancel    cancel waiting or running tasks\n"
+	    "          retry     submit failed tasks again\n"
+	    "Operate:  worker    list, drain and resume workers\n"
+	    "          queue     list, create, pause and configure queues\n"
+	    "          doctor    diagnose problems of the cluster and suggest fixes\n"
+	    "Also:     show wait get results update hold release migrate dismiss\n"
+	    "          limit prune notify ping admin dev\n"
+	    "\n"
+	    "Examples:\n"
+	    "  zkq dev -- zkq run -- uname -a     (starts a private cluster to try zkq)\n"
+	    "  zkq submit ./job.sh && zkq logs -f last\n"
+	    "\n"
+	    "Recipes and guides: zkq help cookbook, zkq help pipelines\n"
+	    "More: zkq help COMMAND, zkq --help-all. Manual: zkq(1), zkq(7)\n");
 }
 
 static void
 print_all_commands(void)
 {
-	fputs("Usage: zkq COMMAND [OPTIONS] [ARGUMENTS]\n"
-	      "       zkq --check-config [-c FILE]\n"
-	      "       zkq help COMMAND | TOPIC\n"
-	      "\n"
-	      "Commands:\n",
-	    stdout);
+	print_out("Usage: zkq COMMAND [OPTIONS] [ARGUMENTS]\n"
+		  "       zkq --check-config [-c FILE]\n"
+		  "       zkq help COMMAND | TOPIC\n"
+		  "\n"
+		  "Commands:\n");
 	for (int i = 0; i < COMMANDS; i++)
-		printf("  %-17s  %s\n", commands[i]->name, commands[i]->about);
-	fputs("\nTopics: " GUIDE_TOPICS "\n        " PROGRAMMING_TOPICS "\nManual: zkq(1), zkq(7)\n", stdout);
+		print_out("  %-17s  %s\n", commands[i]->name, commands[i]->about);
+	print_out("\nTopics: " GUIDE_TOPICS "\n        " PROGRAMMING_TOPICS "\nManual: zkq(1), zkq(7)\n");
 }
 
 /* Returns whether word is the command name, or its first word, as "queue" is for "queue pause". */
@@ -169,11 +168,11 @@ has_subcommands(const char *group)
 static void
 print_group_help(const char *word)
 {
-	printf("Usage: zkq %s COMMAND [OPTIONS] [ARGUMENTS]\n\nCommands:\n", word);
+	print_out("Usage: zkq %s COMMAND [OPTIONS] [ARGUMENTS]\n\nCommands:\n", word);
 	for (int i = 0; i < COMMANDS; i++)
 		if (begins_with(commands[i]->name, word))
-			printf("  %-17s  %s\n", commands[i]->name, commands[i]->about);
-	printf("\nMore: zkq help %s COMMAND. Manual: zkq-%s(1)\n", word, word);
+			print_out("  %-17s  %s\n", commands[i]->name, commands[i]->about);
+	print_out("\nMore: zkq help %s COMMAND. Manual: zkq-%s(1)\n", word, word);
 }
 
 /* The names that other tools use for our commands. */
@@ -311,26 +310,27 @@ report_unknown_command(const char *word, const char *next, bool group)
 	terminal_safe(text, strlen(text), safe, sizeof safe);
 	group_words(word, words, sizeof words);
 	if (word[0] == '-')
-		fprintf(stderr,
+		print_format(stderr,
 		    "zkq: '%s': only --help, --version and connection options may precede the command; put "
 		    "other options after it\n",
 		    safe);
 	else if (strcmp(text, "cron next") == 0)
-		fputs("zkq: no command 'cron next'; 'zkq cron list' shows the next run of each schedule, and "
-		      "'zkq cron show --count=N NAME' the next runs of one\n",
-		    stderr);
+		print_format(stderr,
+		    "zkq: no command 'cron next'; 'zkq cron list' shows the next run of each schedule, and "
+		    "'zkq cron show --count=N NAME' the next runs of one\n");
 	else if (group && strcmp(word, "cron") == 0 && next && has_word("log logs", next))
-		fprintf(stderr, "zkq: no command '%s'; 'zkq logs NAME' shows the latest run of a schedule\n", safe);
+		print_format(stderr, "zkq: no command '%s'; 'zkq logs NAME' shows the latest run of a schedule\n",
+		    safe);
 	else if (*meant && group)
-		fprintf(stderr, "zkq: no command '%s'; did you mean 'zkq %s %s'? See zkq %s --help\n", safe, word,
+		print_format(stderr, "zkq: no command '%s'; did you mean 'zkq %s %s'? See zkq %s --help\n", safe, word,
 		    meant, word);
 	else if (*meant)
-		fprintf(stderr, "zkq: no command '%s'; did you mean 'zkq %s'? See zkq --help\n", safe, meant);
+		print_format(stderr, "zkq: no command '%s'; did you mean 'zkq %s'? See zkq --help\n", safe, meant);
 	else if (group)
-		fprintf(stderr, "zkq: no command '%s'; the subcommands are %s; try 'zkq %s --help'\n", safe, words,
+		print_format(stderr, "zkq: no command '%s'; the subcommands are %s; try 'zkq %s --help'\n", safe, words,
 		    word);
 	else
-		fprintf(stderr, "zkq: no command '%s'; try 'zkq --help'\n", safe);
+		print_format(stderr, "zkq: no command '%s'; try 'zkq --help'\n", safe);
 	return EXIT_USAGE;
 }
 
@@ -349,7 +349,7 @@ hint_group(const char *word)
 	group_words(word, words, sizeof words);
 	fflush(stdout);
 	if (has_subcommands(word) && isatty(STDOUT_FILENO) && isatty(STDERR_FILENO))
-		fprintf(stderr, "zkq: subcommands of '%s': %s; see 'zkq %s --help'\n", word, words, word);
+		print_format(stderr, "zkq: subcommands of '%s': %s; see 'zkq %s --help'\n", word, words, word);
 }
 
 /* zkq --check-config is parsed like a command, so that it validates every key of the configuration files. */
@@ -410,7 +410,7 @@ show_topic(const char *topic)
 	snprintf(page, sizeof page, "zkq-%s", topic);
 	signal(SIGPIPE, SIG_DFL);
 	execlp("man", "man", page, (char *)NULL);
-	fprintf(stderr, "zkq: cannot show the manual page %s: man: %s; install the package man-db\n", page,
+	print_format(stderr, "zkq: cannot show the manual page %s: man: %s; install the package man-db\n", page,
 	    strerror(errno));
 	return EXIT_NO;
 }
@@ -625,7 +625,7 @@ dispatch_command(int argc, char **argv)
 	}
 
 	if (has_word("--version -V", argv[0])) {
-		printf("zkq (zkq) %s\nLicence: Apache-2.0\n", zkq_version());
+		print_out("zkq (zkq) %s\nLicence: Apache-2.0\n", zkq_version());
 		return EXIT_OK;
 	}
 

@@ -47,12 +47,12 @@ read_text(const char *path)
 static void
 write_value(FILE *out, const char *key, const char *text)
 {
-	int column = fprintf(out, "%s = ", key);
+	int column = print_format(out, "%s = ", key);
 
 	for (; *text; text++) {
 		putc(*text, out);
 		if (*text == ',' && ++column > WRAP_COLUMN)
-			column = fprintf(out, "\n  ");
+			column = print_format(out, "\n  ");
 		column++;
 	}
 	putc('\n', out);
@@ -88,13 +88,13 @@ write_text(FILE *out, const char *text)
 		at = section + strlen(SECTION);
 	fwrite(text, 1, (size_t)(at - text), out);
 	if (!sample && !section)
-		fprintf(out, "%s" SECTION, *text ? "\n" : "");
+		print_format(out, "%s" SECTION, *text ? "\n" : "");
 	write_value(out, "zk", settings.zk);
 	if (strcmp(settings.root, ROOT) != 0)
 		write_value(out, "root", settings.root);
 	if (sample)
 		at += strcspn(at, "\n") + (strchr(at, '\n') != NULL);
-	fputs(at, out);
+	print_format(out, "%s", at);
 }
 
 static int
@@ -138,7 +138,7 @@ conf_file_set_servers(const char *path)
 	else if (!there)
 		code = replace_file(path, text);
 	if (!code && !settings.quiet && !settings.json)
-		printf("Conf  %s, %s\n", path, there ? "unchanged" : "updated with the servers");
+		print_out("Conf  %s, %s\n", path, there ? "unchanged" : "updated with the servers");
 	free(text);
 	conf_free(&conf);
 	return code;

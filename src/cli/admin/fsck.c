@@ -36,11 +36,11 @@ print_remedy(const char *next)
 	bool first = has_prefix(next, own), last = !first && has_prefix(next, any);
 
 	if (first)
-		printf("zkq admin fsck %s ", cli_daemon_options(tree));
+		print_out("zkq admin fsck %s ", cli_daemon_options(tree));
 	next += first ? strlen(own) : 0;
 	terminal_print(next);
 	if (last)
-		printf(" %s", cli_daemon_options(tree));
+		print_out(" %s", cli_daemon_options(tree));
 }
 
 static void
@@ -48,14 +48,14 @@ print_finding(void *context, json_t *item)
 {
 	if (progress_show(item) || (settings.quiet && !has_string(item, "level", "error")))
 		return;
-	printf("%-9s", get_string(item, "level"));
+	print_out("%-9s", get_string(item, "level"));
 	terminal_print(get_string(item, "path"));
-	fputs(": ", stdout);
+	print_out(": ");
 	terminal_print(get_string(item, "value"));
 	if (has_string(item, "level", "repaired"))
-		printf(": ");
+		print_out(": ");
 	else
-		printf("\n         -> ");
+		print_out("\n         -> ");
 	print_remedy(get_string(item, "next"));
 	putchar('\n');
 }
@@ -65,11 +65,11 @@ print_summary(const json_t *reply)
 {
 	const long long errors = get_count(reply, "errors"), notes = get_count(reply, "notes");
 
-	printf("%lld znodes, %lld live tasks, %lld claims, %lld results: ", get_count(reply, "znodes"),
+	print_out("%lld znodes, %lld live tasks, %lld claims, %lld results: ", get_count(reply, "znodes"),
 	    get_count(reply, "tasks"), get_count(reply, "claims"), get_count(reply, "results"));
 	if (get_count(reply, "repaired"))
-		printf("%lld repaired, ", get_count(reply, "repaired"));
-	printf("%lld error%s, %lld note%s\n", errors, plural(errors), notes, plural(notes));
+		print_out("%lld repaired, ", get_count(reply, "repaired"));
+	print_out("%lld error%s, %lld note%s\n", errors, plural(errors), notes, plural(notes));
 }
 
 static int

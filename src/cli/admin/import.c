@@ -57,7 +57,7 @@ static void
 print_count(const json_t *reply, const char *key, const char *text)
 {
 	if (get_count(reply, key))
-		printf("%lld %s\n", get_count(reply, key), text);
+		print_out("%lld %s\n", get_count(reply, key), text);
 }
 
 static void
@@ -65,7 +65,7 @@ print_summary(const json_t *reply)
 {
 	const long long tasks = get_count(reply, "tasks");
 
-	printf("%lld znodes created: %lld %s, %lld in inboxes, %lld results\n", get_count(reply, "created"), tasks,
+	print_out("%lld znodes created: %lld %s, %lld in inboxes, %lld results\n", get_count(reply, "created"), tasks,
 	    tasks == 1 ? "task waiting" : "tasks waiting", get_count(reply, "inbox"), get_count(reply, "results"));
 	print_count(reply, "existed", "already existed");
 	print_count(reply, "claimed", "of the tasks had been assigned to a worker; they will run again from the start");

@@ -251,9 +251,9 @@ write_secret(FILE *out, const char *name)
 
 	while (getrandom(secret, sizeof secret, 0) != (ssize_t)sizeof secret)
 		;
-	fprintf(out, "digest:%s:%s", name, is_admin(name) ? "" : CREDENTIAL_LIMITED);
+	print_format(out, "digest:%s:%s", name, is_admin(name) ? "" : CREDENTIAL_LIMITED);
 	for (int i = 0; i < SECRET_BYTES; i++)
-		fprintf(out, "%02x", secret[i]);
+		print_format(out, "%02x", secret[i]);
 	fputc('\n', out);
 }
 
@@ -267,7 +267,7 @@ write_keys(FILE *out, const struct key_file *file, bool new_key, int keep)
 	for (; keep > 0 && *key; keep--) {
 		size_t len = strcspn(key, "\n");
 
-		fprintf(out, "%.*s\n", (int)len, key);
+		print_format(out, "%.*s\n", (int)len, key);
 		key += len + (key[len] != '\0');
 	}
 	return fflush(out) == 0 && fsync(fileno(out)) == 0;

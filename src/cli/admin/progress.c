@@ -21,14 +21,14 @@ progress_show(const json_t *item)
 	const json_t *progress = json_object_get(item, "progress");
 
 	if (drawn)
-		fputs("\r\033[K", stderr);
+		print_format(stderr, "\r\033[K");
 	drawn = progress != NULL;
 	if (json_object_get(progress, "total"))
-		fprintf(stderr, "%lld of %lld results searched", get_count(progress, "znodes"),
+		print_format(stderr, "%lld of %lld results searched", get_count(progress, "znodes"),
 		    get_count(progress, "total"));
 	else if (progress)
-		fprintf(stderr, "%lld znodes read", get_count(progress, "znodes"));
+		print_format(stderr, "%lld znodes read", get_count(progress, "znodes"));
 	if (json_object_get(progress, "changed"))
-		fprintf(stderr, ", %lld changed", get_count(progress, "changed"));
+		print_format(stderr, ", %lld changed", get_count(progress, "changed"));
 	return drawn;
 }

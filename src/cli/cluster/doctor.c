@@ -106,18 +106,18 @@ print_finding(const json_t *finding, int others)
 
 	wrap_begin(9);
 	if (terminal_color(stdout, settings.color))
-		printf("\033[%dm%-9s\033[0m", color_of(level), level);
+		print_out("\033[%dm%-9s\033[0m", color_of(level), level);
 	else
-		printf("%-9s", level);
+		print_out("%-9s", level);
 	terminal_print(get_string(finding, "object"));
 	if (others)
-		printf(" and %d more", others);
-	fputs(": ", stdout);
+		print_out(" and %d more", others);
+	print_out(": ");
 	terminal_print(get_string(finding, "value"));
 	if (get_string(finding, "next")) {
 		char *next = print_add_connection(get_string(finding, "next"));
 
-		fputs("\n         -> ", stdout);
+		print_out("\n         -> ");
 		terminal_print(next);
 		free(next);
 	}
@@ -173,7 +173,7 @@ cmd_doctor(int argc, char **argv)
 	if (settings.json)
 		cli_print_json(reply);
 	else if (!settings.quiet)
-		printf("%lld error%s, %lld warning%s, %lld note%s%s\n", errors, plural(errors), warnings,
+		print_out("%lld error%s, %lld warning%s, %lld note%s%s\n", errors, plural(errors), warnings,
 		    plural(warnings), notes, plural(notes), settings.verbose ? "" : "; --verbose shows all checks");
 	return choose_exit_code(reply);
 }

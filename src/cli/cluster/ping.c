@@ -35,21 +35,21 @@ print_status(const json_t *reply)
 	const int64_t count = get_count(reply, "candidates");
 	char time[DURATION_SIZE];
 
-	printf("ZooKeeper %s: %.1f ms, session timeout %s\n", server ? server : settings.zk,
+	print_out("ZooKeeper %s: %.1f ms, session timeout %s\n", server ? server : settings.zk,
 	    get_real(reply, "round_trip_ms"), duration_exact(get_ms(reply, "session_timeout_seconds", 0), time));
 	if (count == 0)
 		return;
-	fputs("leader ", stdout);
+	print_out("leader ");
 	terminal_print(get_string_or(reply, "leader", "?"));
 	if (host) {
-		fputs(" on ", stdout);
+		print_out(" on ");
 		terminal_print(host);
 	}
 
-	printf(", connected for %s; %lld dispatcher%s\n", duration_short(MAX(age_ms, 0), time), (long long)count,
+	print_out(", connected for %s; %lld dispatcher%s\n", duration_short(MAX(age_ms, 0), time), (long long)count,
 	    plural(count));
 	if (wait_ms && isatty(STDOUT_FILENO))
-		puts("Next: zkq run -- uname -a");
+		print_out("Next: zkq run -- uname -a\n");
 }
 
 static void

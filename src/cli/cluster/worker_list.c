@@ -254,7 +254,7 @@ print_worker(const json_t *worker)
 
 		if (!value || !*value)
 			continue;
-		printf("%-10s", lines[i].label);
+		print_out("%-10s", lines[i].label);
 		terminal_print(value);
 		putchar('\n');
 	}

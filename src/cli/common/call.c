@@ -291,14 +291,14 @@ json_stream_print(struct json_stream *stream, json_t *reply)
 	if (reply) {
 		putchar('{');
 		json_object_foreach (reply, key, value) {
-			printf("\"%s\":", key);
+			print_out("\"%s\":", key);
 			output_json(stdout, value);
 			putchar(',');
 		}
-		fputs("\"items\":[", stdout);
+		print_out("\"items\":[");
 		for (size_t len; items && (len = fread(buffer, 1, sizeof buffer, items)) > 0;)
 			fwrite(buffer, 1, len, stdout);
-		puts("]}");
+		print_out("]}\n");
 	}
 	spill_free(&stream->items);
 }

@@ -1,14 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * print.c: formats one conversion at a time, and escapes its text unless that is a constant of the program.
+ * print.c: formats one conversion at a time, so that its text can be escaped apart from that of the format.
  */
 #include "config.h"
 
 #include "cli/common/print.h"
 
-#include <link.h>
 #include <printf.h>
-#include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -156,7 +154,7 @@ print_compose(const char *format, va_list list)
 /* ---- escaping ---- */
 
 static void
-write_constant(FILE *out, const char *text)
+write_trusted(FILE *out, const char *text)
 {
 	char *complete = print_add_connection(text);
 
@@ -164,25 +162,8 @@ write_constant(FILE *out, const char *text)
 	free(complete);
 }
 
-static int
-find_in_read_only_segment(struct dl_phdr_info *object, size_t size, void *address)
-{
-	for (const ElfW(Phdr) *segment = object->dlpi_phdr; segment < object->dlpi_phdr + object->dlpi_phnum; segment++)
-		if (segment->p_type == PT_LOAD && !(segment->p_flags & PF_W) &&
-		    (uintptr_t)address - object->dlpi_addr - segment->p_vaddr < segment->p_memsz)
-			return 1;
-	return 0;
-}
-
-/* Text that has been read or computed is never in a read-only segment of the program or its libraries. */
-static bool
-is_constant(const void *text)
-{
-	return text && dl_iterate_phdr(find_in_read_only_segment, (void *)text) != 0;
-}
-
-/* Consumes the arguments of one conversion. Returns its value if that is a pointer, and otherwise NULL. */
-static const void *
+/* Consumes the arguments of one conversion. */
+static void
 skip_arguments(const char *conversion, va_list *list)
 {
 	int types[ARGUMENTS_MAX];
@@ -190,8 +171,8 @@ skip_arguments(const char *conversion, va_list *list)
 
 	for (size_t i = 0; i < count; i++) {
 		if (types[i] == PA_STRING || types[i] == PA_POINTER)
-			return va_arg(*list, const void *);
-		if (types[i] == PA_DOUBLE)
+			(void)va_arg(*list, const void *);
+		else if (types[i] == PA_DOUBLE)
 			(void)va_arg(*list, double);
 		else if (types[i] & PA_FLAG_LONG_LONG)
 			(void)va_arg(*list, long long);
@@ -200,7 +181,6 @@ skip_arguments(const char *conversion, va_list *list)
 		else
 			(void)va_arg(*list, int);
 	}
-	return NULL;
 }
 
 static void
@@ -211,10 +191,8 @@ write_conversion(FILE *out, const char *conversion, va_list *list)
 	va_copy(arguments, *list);
 	char *text = xvasprintf(conversion, arguments);
 	va_end(arguments);
-	if (is_constant(skip_arguments(conversion, list)))
-		write_constant(out, text);
-	else
-		terminal_write(out, text, strlen(text), false);
+	skip_arguments(conversion, list);
+	terminal_write(out, text, strlen(text), false);
 	free(text);
 }
 
@@ -237,7 +215,7 @@ print_vformat(FILE *out, const char *format, va_list list)
 		if (*format == '%')
 			write_conversion(buffer, piece, &rest);
 		else
-			write_constant(buffer, piece);
+			write_trusted(buffer, piece);
 		free(piece);
 	}
 	va_end(rest);

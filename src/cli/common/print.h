@@ -38,10 +38,3 @@ char *print_add_connection(const char *text);
 const char *print_advice(const char *text);
 /* Returns a new formatted string, unescaped, with those options in each command that begins in the format. */
 char *print_compose(const char *format, va_list list) __attribute__((format(printf, 1, 0)));
-
-#undef printf
-#undef fprintf
-#define printf(...) print_format(stdout, __VA_ARGS__)
-#define fprintf(...) print_format(__VA_ARGS__)
-#define puts(text) print_format(stdout, "%s\n", text)
-#define fputs(text, out) print_format(out, "%s", text)

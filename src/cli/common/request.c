@@ -45,7 +45,7 @@ request_print(const json_t *item, const char *format, ...)
 	char *text = terminal_message(format, list);
 	va_end(list);
 	wrap_begin(2);
-	printf("%s  %s\n", TASK_ID(item), text);
+	print_out("%s  %s\n", TASK_ID(item), text);
 	wrap_end();
 	free(text);
 }
@@ -118,14 +118,14 @@ static void
 show_progress(void)
 {
 	if (!settings.quiet && isatty(STDERR_FILENO) && !isatty(STDOUT_FILENO))
-		state.progress_shown = fprintf(stderr, "\r%d tasks processed", state.items) > 0;
+		state.progress_shown = print_format(stderr, "\r%d tasks processed", state.items) > 0;
 }
 
 static void
 clear_progress(void)
 {
 	if (state.progress_shown)
-		fputs("\r\x1b[K", stderr);
+		print_format(stderr, "\r\x1b[K");
 	state.progress_shown = false;
 }
 

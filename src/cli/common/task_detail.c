@@ -23,7 +23,7 @@ print_labelled(const char *label, const char *format, ...)
 {
 	va_list list;
 
-	printf("%-*s", LABEL_WIDTH, label);
+	print_out("%-*s", LABEL_WIDTH, label);
 	va_start(list, format);
 	print_vformat(stdout, format, list);
 	va_end(list);
@@ -33,7 +33,7 @@ void
 print_optional(const char *prefix, const char *text)
 {
 	if (text)
-		printf("%s%s", prefix, text);
+		print_out("%s%s", prefix, text);
 }
 
 void
@@ -55,11 +55,11 @@ print_value(const json_t *value)
 	if (json_is_string(value)) {
 		terminal_print(json_string_value(value));
 	} else if (json_is_number(value)) {
-		printf("%.15g", json_number_value(value));
+		print_out("%.15g", json_number_value(value));
 	} else if (json_is_array(value)) {
 		EACH_ITEM (element, value) {
 			if (element_index > 0)
-				fputs(", ", stdout);
+				print_out(", ");
 			print_value(element);
 		}
 	} else if (json_is_object(value)) {
@@ -68,7 +68,7 @@ print_value(const json_t *value)
 		const json_t *member;
 
 		json_object_foreach ((json_t *)value, key, member) {
-			printf("%s%s=", separator, key);
+			print_out("%s%s=", separator, key);
 			print_value(member);
 			separator = ", ";
 		}
@@ -168,12 +168,12 @@ print_field(const json_t *definition, const struct definition_row *row)
 	if (!value || json_is_null(value) || (json_is_object(value) && json_object_size(value) == 0))
 		return;
 
-	printf("%-*s", LABEL_WIDTH, row->label);
+	print_out("%-*s", LABEL_WIDTH, row->label);
 	if (strcmp(row->key, "argv") == 0 && json_is_array(value))
 		print_command(value);
 	else
 		print_value(value);
-	puts(json_is_number(value) ? row->unit : "");
+	print_out("%s\n", json_is_number(value) ? row->unit : "");
 }
 
 static void
@@ -185,7 +185,7 @@ print_kept(const json_t *kept)
 	print_labelled("Kept", "the results of %lld member%s", members, plural(members));
 	print_optional(" of stage ", get_string(kept, "stage"));
 	print_optional(" from an earlier definition; chosen by ", get_string_or(kept, "by", "a user"));
-	printf(", %s\n", cli_format_time(get_time(kept, "at"), time));
+	print_out(", %s\n", cli_format_time(get_time(kept, "at"), time));
 }
 
 void
@@ -199,7 +199,7 @@ task_print_definition(const json_t *definition)
 
 	json_auto_t *sent = files_list_sent(definition);
 	if (json_array_size(sent)) {
-		printf("%-*s", LABEL_WIDTH, "Sends");
+		print_out("%-*s", LABEL_WIDTH, "Sends");
 		print_value(sent);
 		putchar('\n');
 	}
@@ -235,13 +235,13 @@ task_print_job(const json_t *task)
 	if (!job)
 		return;
 	if (*task_member_counts(task, counts))
-		printf("Members   %s\n", counts);
+		print_out("Members   %s\n", counts);
 	if (!json_object_get(job, "stages"))
 		print_unsuccessful(json_object_get(job, "members"));
 	if (json_object_get(job, "max_running"))
-		printf("Running   at most %lld at a time\n", get_count(job, "max_running"));
+		print_out("Running   at most %lld at a time\n", get_count(job, "max_running"));
 	if (json_object_get(job, "max_fails"))
-		printf("Stops     when more than %lld have failed\n", get_count(job, "max_fails"));
+		print_out("Stops     when more than %lld have failed\n", get_count(job, "max_fails"));
 }
 
 /* ---- conditions ---- */
@@ -255,7 +255,7 @@ print_hold(const json_t *hold, bool running)
 	print_labelled("Held", "since %s", since_ms ? cli_format_time(since_ms, time) : "an unknown time");
 	print_optional(" by ", get_string(hold, "by"));
 	print_optional(": ", get_string(hold, "reason"));
-	puts(running ? "; it is running, and will be held if it is requeued" : "");
+	print_out("%s\n", running ? "; it is running, and will be held if it is requeued" : "");
 }
 
 static void
@@ -269,16 +269,16 @@ print_start_times(const json_t *task)
 	char time[32], left[DURATION_SIZE];
 
 	if (waits && get_int(task, "attempt", 0))
-		printf("Delayed   until %s, %s from now\n", cli_format_time(until_ms, time),
+		print_out("Delayed   until %s, %s from now\n", cli_format_time(until_ms, time),
 		    duration_age(until_ms - now_ms, left));
 	else if (waits)
-		printf("Starts    %s %s, in %s\n", delayed ? "at" : "not before", cli_format_time(until_ms, time),
+		print_out("Starts    %s %s, in %s\n", delayed ? "at" : "not before", cli_format_time(until_ms, time),
 		    duration_age(until_ms - now_ms, left));
 	if (deadline_ms > now_ms)
-		printf("Start by  %s, in %s, or it expires\n", cli_format_time(deadline_ms, time),
+		print_out("Start by  %s, in %s, or it expires\n", cli_format_time(deadline_ms, time),
 		    duration_age(deadline_ms - now_ms, left));
 	else if (deadline_ms)
-		printf("Start by  %s (passed; the task will expire)\n", cli_format_time(deadline_ms, time));
+		print_out("Start by  %s (passed; the task will expire)\n", cli_format_time(deadline_ms, time));
 }
 
 static void
@@ -299,7 +299,7 @@ task_print_conditions(const json_t *task)
 		print_hold(json_object_get(task, "held"), running);
 	if (get_string(task, "to")) {
 		print_labelled("Moves", "to %s", get_string(task, "to"));
-		puts(running ? ", when that worker has enough free capacity" : " and nowhere else");
+		print_out("%s\n", running ? ", when that worker has enough free capacity" : " and nowhere else");
 	}
 
 	print_start_times(task);

@@ -234,25 +234,25 @@ task_print_line(const json_t *task)
 	char *line = task_last_line(task);
 
 	terminal_print(TASK_ID(task));
-	fputs("  ", stdout);
+	print_out("  ");
 	terminal_print(name ? name : "-");
-	printf("  %s", task_state_title(task, state));
+	print_out("  %s", task_state_title(task, state));
 	if (*task_outcome(task, outcome)) {
-		fputs("  ", stdout);
+		print_out("  ");
 		terminal_print(outcome);
 	}
 
 	if (*task_member_counts(task, outcome))
-		printf("  %s", outcome);
+		print_out("  %s", outcome);
 	if (task_has_ended(task) && get_string(task, "started"))
-		printf("  %.3f s", get_real(task, "run_seconds"));
+		print_out("  %.3f s", get_real(task, "run_seconds"));
 	if (worker) {
-		fputs(" on ", stdout);
+		print_out(" on ");
 		terminal_print(worker);
 	}
 
 	if (*line)
-		printf("    \"%s\"", line);
+		print_out("    \"%s\"", line);
 	putchar('\n');
 	free(line);
 }

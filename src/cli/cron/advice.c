@@ -265,7 +265,7 @@ void
 advice_print_commands(const json_t *commands)
 {
 	EACH_ITEM (command, commands)
-		fprintf(stderr, "  %s\n", print_advice(json_string_value(command)));
+		print_format(stderr, "  %s\n", print_advice(json_string_value(command)));
 }
 
 /* ---- changes ---- */

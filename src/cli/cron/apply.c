@@ -275,9 +275,9 @@ print_side(const json_t *difference, const char *side, char sign)
 {
 	if (!get_string(difference, side))
 		return;
-	printf("  %c ", sign);
+	print_out("  %c ", sign);
 	terminal_print(get_string(difference, "field"));
-	fputs(": ", stdout);
+	print_out(": ");
 	terminal_print(get_string(difference, side));
 	putchar('\n');
 }
@@ -285,7 +285,7 @@ print_side(const json_t *difference, const char *side, char sign)
 static void
 print_step(const json_t *step)
 {
-	printf("%s: %s%s\n", get_string(step, "name"), dry ? "would be " : "", get_string(step, "change"));
+	print_out("%s: %s%s\n", get_string(step, "name"), dry ? "would be " : "", get_string(step, "change"));
 	EACH_ITEM (difference, json_object_get(step, "differences")) {
 		print_side(difference, "old", '-');
 		print_side(difference, "new", '+');

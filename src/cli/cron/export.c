@@ -178,7 +178,7 @@ write_document(const char *text)
 		    errno == ELOOP ? "it is a symbolic link; name its target, or add --trust-file" : strerror(errno));
 
 	FILE *out = xcheck(fdopen(fd, "w"));
-	const bool written = fputs(text, out) >= 0;
+	const bool written = print_format(out, "%s", text) >= 0;
 	if (fclose(out) != 0 || !written)
 		return cli_fail_file(EXIT_IO, "write", path);
 	return 0;

@@ -183,10 +183,10 @@ print_settings(const json_t *schedule)
 
 	print_optional("Times     ", get_string(schedule, "times"));
 	print_optional("  in ", get_string(schedule, "zone"));
-	printf(", like all times shown\nPolicy    overlap %s, catch up %s", get_string(schedule, "overlap"),
+	print_out(", like all times shown\nPolicy    overlap %s, catch up %s", get_string(schedule, "overlap"),
 	    get_string(schedule, "catch_up"));
 	if (within_ms)
-		printf(", start within %s", duration_exact(within_ms, text));
+		print_out(", start within %s", duration_exact(within_ms, text));
 	print_optional(", follows ", get_string(schedule, "follows"));
 	putchar('\n');
 }
@@ -197,9 +197,9 @@ print_upcoming(const json_t *runs)
 	char there[CRON_TEXT], here[CRON_TEXT];
 
 	EACH_ITEM (run, runs) {
-		printf("%-10s%s", run_index == 0 ? "Next" : "", cron_clock(get_string(run, "at"), there));
+		print_out("%-10s%s", run_index == 0 ? "Next" : "", cron_clock(get_string(run, "at"), there));
 		if (strcmp(there, cron_clock_here(get_time(run, "at"), here)) != 0)
-			printf("  (here: %s)", here);
+			print_out("  (here: %s)", here);
 		print_optional("  ", get_string(run, "note"));
 		putchar('\n');
 	}
@@ -227,15 +227,15 @@ print_rows(const json_t *runs, size_t index, size_t count)
 	const char *reason_code = get_string(run, "reason_code");
 	char text[CRON_TEXT];
 
-	printf("%-10s%s", index == 0 ? "Last" : "", cron_clock(get_string(run, "at"), text) ? text : "-");
+	print_out("%-10s%s", index == 0 ? "Last" : "", cron_clock(get_string(run, "at"), text) ? text : "-");
 	if (count > 1)
-		printf(" back to %s (%zu times)", cron_clock(get_string(oldest, "at"), text), count);
+		print_out(" back to %s (%zu times)", cron_clock(get_string(oldest, "at"), text), count);
 
 	print_optional("  ", get_string(run, "id"));
 	print_optional("  ", reason_code ? "no task" : task_state_title(run, text));
 	print_optional(": ", get_string_or(run, "detail", reason_code));
 	if (has_string(run, "trigger", "manual"))
-		fputs(", manual", stdout);
+		print_out(", manual");
 	putchar('\n');
 }
 
@@ -290,7 +290,7 @@ print_missing(const json_t *schedule)
 
 		char *command = advice_format_run(schedule, first, last);
 
-		printf("Missing   %d time%s: %s\n", count, plural(count), command);
+		print_out("Missing   %d time%s: %s\n", count, plural(count), command);
 		free(command);
 		count = 0;
 	}
@@ -310,7 +310,7 @@ print_waiting(const json_t *schedule)
 
 	char *command = advice_format_run(schedule, oldest, NULL);
 
-	printf("Waiting   to run without %s: %s --ignore-follows\n", get_string(schedule, "follows"), command);
+	print_out("Waiting   to run without %s: %s --ignore-follows\n", get_string(schedule, "follows"), command);
 	free(command);
 }
 
@@ -319,7 +319,7 @@ static void
 print_yaml(const char *text)
 {
 	for (const char *end; (end = strchr(text, '\n')); text = end + 1)
-		printf("%.*s\n", (int)(end - text), text);
+		print_out("%.*s\n", (int)(end - text), text);
 }
 
 static void
@@ -327,7 +327,7 @@ print_schedule(const json_t *schedule)
 {
 	char time[CRON_TEXT], note[NOTE_SIZE];
 
-	printf("Schedule  %s\nQueue     %s\n", get_string(schedule, "name"), get_string(schedule, "queue"));
+	print_out("Schedule  %s\nQueue     %s\n", get_string(schedule, "name"), get_string(schedule, "queue"));
 	if (get_string(schedule, "times"))
 		print_settings(schedule);
 	print_optional("State     ", describe_problem(schedule, note) ? note : "active");
@@ -336,19 +336,20 @@ print_schedule(const json_t *schedule)
 	putchar('\n');
 
 	print_upcoming(json_object_get(schedule, "upcoming"));
-	printf("Set       %s", cron_clock(get_string(schedule, "set"), time) ? time : "-");
+	print_out("Set       %s", cron_clock(get_string(schedule, "set"), time) ? time : "-");
 	print_optional(" by ", get_string(schedule, "by"));
-	printf("\nTasks     %lld created, %lld skipped, %lld missed (scheduled runs only)\n",
+	print_out("\nTasks     %lld created, %lld skipped, %lld missed (scheduled runs only)\n",
 	    get_count(schedule, "created"), get_count(schedule, "skipped"), get_count(schedule, "missed"));
 	print_table(json_object_get(schedule, "last"));
 	if (cron_clock(get_string(schedule, "forgotten"), time))
-		printf("          other times up to %s are no longer remembered\n", time);
+		print_out("          other times up to %s are no longer remembered\n", time);
 	if (cron_clock(get_string(schedule, "zone_changed"), time))
-		printf("          the time zone was changed on %s; earlier times may have run for other dates\n", time);
+		print_out("          the time zone was changed on %s; earlier times may have run for other dates\n",
+		    time);
 
 	print_missing(schedule);
 	print_waiting(schedule);
-	printf("See also  'zkq status -Q %s --schedule %s', which lists its runs\n", get_string(schedule, "queue"),
+	print_out("See also  'zkq status -Q %s --schedule %s', which lists its runs\n", get_string(schedule, "queue"),
 	    get_string(schedule, "name"));
 	if (get_string(schedule, "yaml")) {
 		putchar('\n');

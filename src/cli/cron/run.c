@@ -286,7 +286,7 @@ finish_runs(const char *name, json_t *reply)
 		if (!dry_run)
 			add_string(ids, get_string(run, "id"));
 		if (!settings.json)
-			puts(dry_run ? time : get_string(run, "id"));
+			print_out("%s\n", dry_run ? time : get_string(run, "id"));
 		if (get_string(run, "detail") && !settings.quiet && !settings.json)
 			print_wait(name, run);
 	}

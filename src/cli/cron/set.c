@@ -73,7 +73,7 @@ print_fields(FILE *out, const char *prefix, const json_t *fields)
 	EACH_ITEM (item, fields) {
 		const char *field = json_string_value(item);
 
-		fprintf(out, "%s%s", item_index ? ", " : prefix, strcmp(field, "argv") == 0 ? "command" : field);
+		print_format(out, "%s%s", item_index ? ", " : prefix, strcmp(field, "argv") == 0 ? "command" : field);
 	}
 }
 
@@ -87,17 +87,17 @@ print_outcome(const struct change *change, const json_t *reply)
 	FILE *out = xcheck(open_memstream(&text, &size));
 
 	if (get_bool(reply, "changed"))
-		fprintf(out, "%s%s", dry_run ? "would be " : "", get_bool(reply, "existed") ? "changed" : "set");
+		print_format(out, "%s%s", dry_run ? "would be " : "", get_bool(reply, "existed") ? "changed" : "set");
 	else
-		fputs("unchanged", out);
+		print_format(out, "unchanged");
 	print_fields(out, ": ", json_object_get(reply, "changes"));
 	print_fields(out, "; removed: ", json_object_get(reply, "removed_fields"));
 	if (change->has_command)
 		print_fields(out, "; kept: ", json_object_get(reply, "kept_fields"));
 
-	fprintf(out, "; next in %s", get_string(reply, "zone"));
+	print_format(out, "; next in %s", get_string(reply, "zone"));
 	EACH_ITEM (run, runs)
-		fprintf(out, "%s%s", run_index ? ", " : ": ", cron_clock(get_string(run, "at"), time));
+		print_format(out, "%s%s", run_index ? ", " : ": ", cron_clock(get_string(run, "at"), time));
 	fclose(out);
 
 	cli_message("%s: %s", change->name, text);

@@ -81,7 +81,7 @@ children_start(const char *name, const char *directory, char *const *argv)
 		dup2(log, STDERR_FILENO);
 		set_up_child(parent);
 		execv(argv[0], argv);
-		fprintf(stderr, "cannot run %s: %s\n", argv[0], strerror(errno));
+		print_format(stderr, "cannot run %s: %s\n", argv[0], strerror(errno));
 		_exit(errno == ENOENT ? EXIT_NOT_FOUND : EXIT_NOT_EXECUTABLE);
 	}
 	close(log);
@@ -187,7 +187,7 @@ children_show_log(const struct child_process *child)
 	fclose(in);
 	if (len == 0)
 		return;
-	fprintf(stderr, "---- end of the log of %s\n", child->name);
+	print_format(stderr, "---- end of the log of %s\n", child->name);
 	terminal_write(stderr, text, len, true);
 	if (text[len - 1] != '\n')
 		putc('\n', stderr);
@@ -204,7 +204,7 @@ children_write(const char *file)
 	FILE *out = fopen(file, "wxe");
 	bool good = out != NULL;
 	for (int i = 0; good && i < daemon_count; i++)
-		good = fprintf(out, "%s %ld\n", daemons[i].name, (long)daemons[i].pid) > 0;
+		good = print_format(out, "%s %ld\n", daemons[i].name, (long)daemons[i].pid) > 0;
 	if (out && fclose(out) != 0)
 		good = false;
 	if (!good)

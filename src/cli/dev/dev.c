@@ -632,12 +632,12 @@ wait_until_ready(void)
 static void
 print_names(const char *one, const char *many, char letter, int count, const char *marked)
 {
-	printf("%s ", count == 1 ? one : many);
+	print_out("%s ", count == 1 ? one : many);
 	for (int i = 1; i <= count; i++) {
 		char name[16];
 
 		snprintf(name, sizeof name, "%c%d", letter, i);
-		printf("%s%s%s", i > 1 ? ", " : "", name, marked && strcmp(marked, name) == 0 ? " (leads)" : "");
+		print_out("%s%s%s", i > 1 ? ", " : "", name, marked && strcmp(marked, name) == 0 ? " (leads)" : "");
 	}
 }
 
@@ -646,32 +646,32 @@ print_introduction(void)
 {
 	const char *auth = getenv("ZKQ_AUTH");
 
-	printf("zkq dev: ZooKeeper %s on 127.0.0.1:%d", dev.version, dev.port);
+	print_out("zkq dev: ZooKeeper %s on 127.0.0.1:%d", dev.version, dev.port);
 	if (dispatcher_count > 0) {
-		printf("; ");
+		print_out("; ");
 		print_names("dispatcher", "dispatchers", 'd', dispatcher_count, dev.leader);
 	}
 	if (worker_count > 0) {
-		printf("; ");
+		print_out("; ");
 		print_names("worker", "workers", 'w', worker_count, NULL);
 		if (slots > 0)
-			printf(", %d slot%s%s", slots, plural(slots), worker_count > 1 ? " each" : "");
+			print_out(", %d slot%s%s", slots, plural(slots), worker_count > 1 ? " each" : "");
 	}
 	if (!dev.store && dispatcher_count > 0)
-		printf("\n         tasks can carry only small files, because zkq-store is not installed");
+		print_out("\n         tasks can carry only small files, because zkq-store is not installed");
 	if (dev.in_memory)
-		printf("\n         %s is on tmpfs, so ZooKeeper runs with forceSync=no", dev.directory);
+		print_out("\n         %s is on tmpfs, so ZooKeeper runs with forceSync=no", dev.directory);
 	if (geteuid() == 0)
-		printf("\n         tasks run as root, because you are root");
+		print_out("\n         tasks run as root, because you are root");
 	if (getenv("ZKQ_WEB_LINK"))
-		printf("\n\nWeb console:\n  %s", getenv("ZKQ_WEB_LINK"));
+		print_out("\n\nWeb console:\n  %s", getenv("ZKQ_WEB_LINK"));
 	else if (!dev.console)
-		printf("\n         there is no web console, because zkq-web is not installed");
-	printf("\n\nIn another terminal:\n  export ZKQ_ZK=127.0.0.1:%d%s%s PATH=%s:$PATH\n", dev.port,
+		print_out("\n         there is no web console, because zkq-web is not installed");
+	print_out("\n\nIn another terminal:\n  export ZKQ_ZK=127.0.0.1:%d%s%s PATH=%s:$PATH\n", dev.port,
 	    auth ? " ZKQ_AUTH=" : "", auth ? auth : "", dev.bin);
-	printf("  zkq run -- uname -a\n  zkq submit -w -- sh -c 'exit 3'; echo $?\n"
-	       "  zkq status         zkq worker list         zkq run -- sh -c 'seq 5; sleep 5'\n");
-	printf("\nLogs: %s/*.log         Ctrl-C: stop and remove everything\n", dev.directory);
+	print_out("  zkq run -- uname -a\n  zkq submit -w -- sh -c 'exit 3'; echo $?\n"
+		  "  zkq status         zkq worker list         zkq run -- sh -c 'seq 5; sleep 5'\n");
+	print_out("\nLogs: %s/*.log         Ctrl-C: stop and remove everything\n", dev.directory);
 	fflush(stdout);
 }
 
@@ -787,7 +787,7 @@ cmd_dev(int argc, char **argv)
 		return code;
 	code = start_and_run(argv);
 	if (!argv[0] && !settings.quiet)
-		fputs("\nzkq dev: stopping\n", stderr);
+		print_format(stderr, "\nzkq dev: stopping\n");
 	children_stop("cwsdz");
 	if (pids_file)
 		unlink(pids_file);

@@ -110,17 +110,17 @@ write_subject(FILE *out, const char *subject)
 
 	/* A mail reader would decode "=?" in a plain subject. */
 	if (!*at && !strstr(subject, "=?")) {
-		fprintf(out, "Subject: %s\n", subject);
+		print_format(out, "Subject: %s\n", subject);
 		return;
 	}
 
 	/* An encoded word must not end before a continuation byte of UTF-8. */
-	fputs("Subject:", out);
+	print_format(out, "Subject:");
 	for (at = (const unsigned char *)subject; *at;) {
-		fputs(" =?utf-8?q?", out);
+		print_format(out, " =?utf-8?q?");
 		for (int i = 0; *at && (i < ENCODED_WORD_BYTES || (*at & 0xc0) == 0x80); i++)
-			fprintf(out, "=%02X", *at++);
-		fputs("?=\n", out);
+			print_format(out, "=%02X", *at++);
+		print_format(out, "?=\n");
 	}
 }
 
@@ -131,9 +131,9 @@ send_mail(const char *address, const char *id, const char *subject, const char *
 	const char *const argv[] = { "sendmail", "-i", "-odi", "--", address, NULL };
 	FILE *mail = dry_run ? stdout : open_memory_file();
 
-	fprintf(mail, "To: %s\n", address);
+	print_format(mail, "To: %s\n", address);
 	write_subject(mail, subject);
-	fprintf(mail,
+	print_format(mail,
 	    "Message-ID: <%s@zkq>\nAuto-Submitted: auto-generated\nMIME-Version: 1.0\n"
 	    "Content-Type: text/plain; charset=utf-8\nContent-Transfer-Encoding: 8bit\n\n",
 	    id);
@@ -181,10 +181,10 @@ post_json(const char *url, const char *id, FILE *body)
 	 * Pass the URL to curl in a configuration file: it is the webhook's credential, and every user can read a
 	 * command line.
 	 */
-	fputs("url = \"", config);
+	print_format(config, "url = \"");
 	for (const char *at = url; *at; at++)
-		fprintf(config, "%s%c", *at == '"' || *at == '\\' ? "\\" : "", *at);
-	fprintf(config, "\"\nheader = \"Idempotency-Key: %s\"\n", id);
+		print_format(config, "%s%c", *at == '"' || *at == '\\' ? "\\" : "", *at);
+	print_format(config, "\"\nheader = \"Idempotency-Key: %s\"\n", id);
 	fflush(config);
 	snprintf(config_path, sizeof config_path, "/dev/fd/%d", fileno(config));
 	int code = run_program(argv, body, answer, "curl");

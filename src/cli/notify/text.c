@@ -46,7 +46,7 @@ static void __attribute__((format(printf, 2, 3))) print_line(FILE *out, const ch
 	char *text = xvasprintf(format, list);
 	char *line = sanitize(text, strlen(text));
 	va_end(list);
-	fprintf(out, "%s\n", line);
+	print_format(out, "%s\n", line);
 	free(line);
 	free(text);
 }
@@ -105,11 +105,11 @@ format_title(const json_t *event)
 	size_t len;
 	FILE *out = xcheck(open_memstream(&title, &len));
 
-	fprintf(out, "%s %s", name_of(event), what);
+	print_format(out, "%s %s", name_of(event), what);
 	if (stage)
-		fprintf(out, "; stage %s", stage);
+		print_format(out, "; stage %s", stage);
 	if (time)
-		fprintf(out, "; scheduled for %s", time);
+		print_format(out, "; scheduled for %s", time);
 	fclose(out);
 	free(what);
 	return xcheck(title);
@@ -179,7 +179,7 @@ print_output(FILE *out, const char *heading, const json_t *event, int lines)
 	while (len > 0 && tail[len - 1] == '\n')
 		len--;
 	if (len > 0)
-		fputs(heading, out);
+		print_format(out, "%s", heading);
 
 	size_t start = find_last_lines(tail, len, lines);
 	while (start < len) {
@@ -205,16 +205,16 @@ print_summary(FILE *out, const json_t *event)
 	size_t len;
 	FILE *line = xcheck(open_memstream(&text, &len));
 
-	fprintf(line, "  %s  %s", name_of(event), get_string_or(event, "id", ""));
+	print_format(line, "  %s  %s", name_of(event), get_string_or(event, "id", ""));
 	for (size_t i = 0; i < sizeof parts / sizeof *parts; i++)
 		if (get_string(cause, parts[i].key))
-			fprintf(line, "  %s%s", parts[i].label, get_string(cause, parts[i].key));
+			print_format(line, "  %s%s", parts[i].label, get_string(cause, parts[i].key));
 	if (!get_string(cause, "stderr_file") && get_string(cause, "stdout_file"))
-		fprintf(line, "  %s", get_string(cause, "stdout_file"));
+		print_format(line, "  %s", get_string(cause, "stdout_file"));
 	if (get_count(cause, "exit"))
-		fprintf(line, "  exit %lld", get_count(cause, "exit"));
+		print_format(line, "  exit %lld", get_count(cause, "exit"));
 	if (get_string(cause, "error_line"))
-		fprintf(line, "  %s", get_string(cause, "error_line"));
+		print_format(line, "  %s", get_string(cause, "error_line"));
 	fclose(line);
 	print_line(out, "%s", (char *)xcheck(text));
 	free(text);
@@ -292,9 +292,9 @@ print_next_steps(FILE *out, const json_t *event)
 	const char *schedule = get_word(event, "schedule", NULL);
 
 	if (id && has_string(event, "state", "expired") && !get_string(event, "worker")) {
-		fputs("The task never started. Probably the suitable workers were down or busy,\n"
-		      "no worker meets its requirements (such as --where), or its queue was paused.\n\n",
-		    out);
+		print_format(out,
+		    "The task never started. Probably the suitable workers were down or busy,\n"
+		    "no worker meets its requirements (such as --where), or its queue was paused.\n\n");
 		print_line(out, "Requirements: zkq show %s", id);
 		print_line(out, "Workers:      zkq worker list --all -o name,state,queues,labels");
 	} else if (has_string(event, "event", "problem") && !get_string(event, "worker")) {
@@ -340,7 +340,7 @@ print_event(FILE *out, const json_t *event)
 	if (has_string(event, "event", "problem") && get_count(event, "exit"))
 		print_line(out, "Exit code  %lld", get_count(event, "exit"));
 	if (find_cause(event) != event)
-		fputs("\nFirst failed tasks:\n", out);
+		print_format(out, "\nFirst failed tasks:\n");
 
 	EACH_ITEM (member, json_object_get(event, "failed_members"))
 		print_summary(out, member);
@@ -428,7 +428,7 @@ print_digest(FILE *out, const json_t *events)
 	}
 
 	if (left > 0)
-		fprintf(out, "%lld more tasks have failed.\n\n", left);
+		print_format(out, "%lld more tasks have failed.\n\n", left);
 	print_line(out, "All failures: zkq status --failed -Q %s",
 	    get_word(json_array_get(events, 0), "queue", "default"));
 	json_decref(groups);

@@ -117,9 +117,9 @@ print_between(const char *before, const char *text, const char *after)
 {
 	if (!text)
 		return;
-	fputs(before, stdout);
+	print_out("%s", before);
 	terminal_print(text);
-	fputs(after, stdout);
+	print_out("%s", after);
 }
 
 static void
@@ -128,7 +128,7 @@ print_setting(const json_t *value)
 	if (json_is_string(value)) {
 		terminal_print(json_string_value(value));
 	} else if (json_is_number(value)) {
-		printf("%.15g", json_number_value(value));
+		print_out("%.15g", json_number_value(value));
 	} else {
 		char *text = xcheck(json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY));
 
@@ -161,40 +161,40 @@ print_queue(const json_t *queue)
 	const long long results = get_count(queue, "results");
 	char time[DURATION_SIZE], until[32], size[2][SIZE_TEXT];
 
-	printf("%-10s%s\n%-10s%s", "Queue", get_string(queue, "name"), "State", state_of(queue));
+	print_out("%-10s%s\n%-10s%s", "Queue", get_string(queue, "name"), "State", state_of(queue));
 	print_between("  \"", get_string(queue, "paused_reason"), "\"");
 	print_between("  by ", get_string(queue, "paused_by"), "");
 	if (get_time(queue, "paused_until"))
-		printf("\n%-10s%s (%s left)", "Until", cli_format_time(get_time(queue, "paused_until"), until),
+		print_out("\n%-10s%s (%s left)", "Until", cli_format_time(get_time(queue, "paused_until"), until),
 		    duration_short(get_ms(queue, "paused_left_seconds", 0), time));
 
-	printf("\n%-10s%lld waiting", "Tasks", get_count(queue, "waiting"));
+	print_out("\n%-10s%lld waiting", "Tasks", get_count(queue, "waiting"));
 	if (get_count(queue, "held"))
-		printf(", %lld held", get_count(queue, "held"));
-	printf(", %lld running, %lld in the inbox\n", get_count(queue, "running"), get_count(queue, "inbox"));
+		print_out(", %lld held", get_count(queue, "held"));
+	print_out(", %lld running, %lld in the inbox\n", get_count(queue, "running"), get_count(queue, "inbox"));
 	if (get_string(queue, "unreadable"))
-		printf("          and possibly more: not allowed to read %s\n", get_string(queue, "unreadable"));
+		print_out("          and possibly more: not allowed to read %s\n", get_string(queue, "unreadable"));
 	if (json_object_get(queue, "oldest_seconds"))
-		printf("%-10s%s\n", "Oldest", duration_age(get_ms(queue, "oldest_seconds", 0), time));
+		print_out("%-10s%s\n", "Oldest", duration_age(get_ms(queue, "oldest_seconds", 0), time));
 
-	printf("%-10s%lld with %lld slots, %lld free", "Workers", get_count(queue, "workers"),
+	print_out("%-10s%lld with %lld slots, %lld free", "Workers", get_count(queue, "workers"),
 	    get_count(queue, "slots"), get_count(queue, "free_slots"));
 	if (get_count(queue, "slots_wanted"))
-		printf(", %lld more wanted", get_count(queue, "slots_wanted"));
+		print_out(", %lld more wanted", get_count(queue, "slots_wanted"));
 	if (!get_bool(queue, "paused"))
 		print_between(": ", format_reason(queue), "");
 
-	printf("\n%-10s%lld result%s\n", "Ended", results, plural(results));
+	print_out("\n%-10s%lld result%s\n", "Ended", results, plural(results));
 	if (get_count(queue, "stored_bytes"))
-		printf("%-10s%s of %s\n", "Stored", size_short(get_count(queue, "stored_bytes"), size[0]),
+		print_out("%-10s%s of %s\n", "Stored", size_short(get_count(queue, "stored_bytes"), size[0]),
 		    size_short(get_count(queue, "max_stored_bytes"), size[1]));
 
-	printf("%-10sweight %lld, ", "Shares", get_count(queue, "weight"));
+	print_out("%-10sweight %lld, ", "Shares", get_count(queue, "weight"));
 	if (get_count(queue, "max_running"))
-		printf("at most %lld at once, ", get_count(queue, "max_running"));
-	puts(get_string(queue, "policy"));
+		print_out("at most %lld at once, ", get_count(queue, "max_running"));
+	print_out("%s\n", get_string(queue, "policy"));
 	if (get_string(queue, "config")) /* a string if it is not valid JSON */
-		printf("Settings  %s\n", get_string(queue, "config"));
+		print_out("Settings  %s\n", get_string(queue, "config"));
 	print_settings(json_object_get(queue, "config"));
 }
 

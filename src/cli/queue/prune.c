@@ -28,10 +28,10 @@ print_queue(const json_t *item)
 
 	if (settings.quiet)
 		return;
-	printf("%s: %s %s", get_string(item, "queue"), dry_run ? "would delete" : "deleted",
+	print_out("%s: %s %s", get_string(item, "queue"), dry_run ? "would delete" : "deleted",
 	    size_short(get_count(item, "deleted_bytes"), size));
 	if (get_count(item, "recent_bytes"))
-		printf("; kept %s that no task refers to, but that is recent (see --unused-for)",
+		print_out("; kept %s that no task refers to, but that is recent (see --unused-for)",
 		    size_short(get_count(item, "recent_bytes"), size));
 	putchar('\n');
 }

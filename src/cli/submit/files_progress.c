@@ -23,7 +23,7 @@ void
 files_reset_progress(void)
 {
 	if (progress.width)
-		fprintf(stderr, "\r%*s\r", progress.width, "");
+		print_format(stderr, "\r%*s\r", progress.width, "");
 	progress.width = 0;
 	progress.shown_ms = cli_now();
 }
@@ -42,7 +42,8 @@ files_show_progress(const char *verb, const char *name, int64_t bytes, int64_t e
 	if (expected_bytes >= bytes)
 		size_short((uint64_t)expected_bytes, total);
 	if (terminal)
-		progress.width = fprintf(stderr, "%s %.40s: %s%s%s", verb, name, size, *total ? " of " : "", total);
+		progress.width =
+		    print_format(stderr, "%s %.40s: %s%s%s", verb, name, size, *total ? " of " : "", total);
 	else
 		cli_message("%s %s: %s%s%s", verb, name, size, *total ? " of " : "", total);
 }

@@ -179,7 +179,7 @@ void
 follow_print_id(const char *id, bool output)
 {
 	if (!output)
-		puts(id);
+		print_out("%s\n", id);
 	else if (!settings.quiet)
 		cli_message("%s", id);
 }
@@ -268,7 +268,7 @@ on_explained(void *context, int error, json_t *reply)
 		put_bool(state.notices, notice, true);
 		job_progress_erase();
 		if (state.has_progress_line && isatty(STDERR_FILENO))
-			fputs("\r\x1b[K", stderr);
+			print_format(stderr, "\r\x1b[K");
 		cli_message("%s: %s", get_string(task, "id"),
 		    task_format_reason(notice, get_string(task, "reason_code"), text));
 	}

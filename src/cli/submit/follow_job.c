@@ -170,7 +170,7 @@ show_data(struct shown *shown, int stream, const char *data, size_t len)
 
 		next = newline ? newline + 1 : end;
 		if (shown->tag && !shown->in_line[stream])
-			fprintf(out, "%s\t", shown->tag);
+			print_format(out, "%s\t", shown->tag);
 		fwrite(data, 1, (size_t)(next - data), out);
 		shown->in_line[stream] = !newline;
 	}

@@ -16,7 +16,7 @@ print_field(const char *title, const json_t *object, const char *key)
 {
 	if (!get_string(object, key))
 		return;
-	fputs(title, stdout);
+	print_out("%s", title);
 	terminal_print(get_string(object, key));
 }
 
@@ -29,12 +29,12 @@ job_preview_member(void *context, json_t *member)
 		cli_print_item("job.submit", member);
 		return;
 	}
-	fputs(get_string_or(member, "member_name", "(unnamed)"), stdout);
+	print_out("%s", get_string_or(member, "member_name", "(unnamed)"));
 	print_field(" on ", task, "on");
 	print_field(" after ", member, "needs");
 	print_field(" after any of ", member, "needs_any");
 	if (get_bool(task, "final"))
-		fputs(" final", stdout);
+		print_out(" final");
 	print_field("  ", member, "command");
 	putchar('\n');
 }
@@ -59,18 +59,18 @@ print_node(const json_t *task, const char *node)
 	const char *program = json_string_value(get_element(task, "argv", 0));
 	const char *title = get_string(task, get_string(task, "label") ? "label" : "name");
 
-	printf("\t\"%s\" [label=\"", node);
+	print_out("\t\"%s\" [label=\"", node);
 	if (title)
 		print_escaped(title);
 	else
 		print_escaped(program ? program : node);
 	print_field("\\n", task, "array");
 	if (json_object_get(task, "items"))
-		printf("\\n%zu items", json_array_size(json_object_get(task, "items")));
+		print_out("\\n%zu items", json_array_size(json_object_get(task, "items")));
 	if (get_bool(task, "final"))
-		puts("\\nfinal\", peripheries=2];");
+		print_out("\\nfinal\", peripheries=2];\n");
 	else
-		puts("\"];");
+		print_out("\"];\n");
 }
 
 /* Labels and ids contain no character that needs an escape. */
@@ -78,13 +78,13 @@ static void
 print_edges(const json_t *task, const char *node, const char *key, const char *attributes)
 {
 	EACH_ITEM (source, json_object_get(task, key))
-		printf("\t\"%s\" -> \"%s\"%s;\n", json_string_value(source), node, attributes);
+		print_out("\t\"%s\" -> \"%s\"%s;\n", json_string_value(source), node, attributes);
 }
 
 void
 job_preview_dot(const json_t *job)
 {
-	puts("digraph job {\n\trankdir=LR;\n\tnode [shape=box];");
+	print_out("digraph job {\n\trankdir=LR;\n\tnode [shape=box];\n");
 	EACH_ITEM (task, json_object_get(job, "tasks")) {
 		const char *label = get_string(task, "label");
 		char *node = label ? xstrdup(label) : xasprintf("task %zu", task_index + 1);
@@ -95,5 +95,5 @@ job_preview_dot(const json_t *job)
 		print_edges(task, node, "after_fail", " [style=dotted]");
 		free(node);
 	}
-	puts("}");
+	print_out("}\n");
 }

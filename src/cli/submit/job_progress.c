@@ -92,7 +92,7 @@ job_progress_erase(void)
 {
 	stage_progress_erase();
 	if (state.drawn)
-		fputs("\r\x1b[K", stderr);
+		print_format(stderr, "\r\x1b[K");
 	state.drawn = false;
 }
 
@@ -129,9 +129,9 @@ draw_bar(const struct totals *totals, const char *text)
 	for (int i = 0; i < width; i++)
 		bar[i] = i < width * totals->ended / totals->size ? '#' : '-';
 	if (width >= BAR_COLUMNS_MIN)
-		fprintf(stderr, "\r[%s] %s\x1b[K", bar, text);
+		print_format(stderr, "\r[%s] %s\x1b[K", bar, text);
 	else
-		fprintf(stderr, "\r%.*s\x1b[K", columns, text);
+		print_format(stderr, "\r%.*s\x1b[K", columns, text);
 	state.drawn = true;
 }
 
@@ -159,7 +159,7 @@ job_progress_show(void)
 	if (isatty(STDERR_FILENO))
 		draw_bar(&totals, text);
 	else if (10 * totals.ended / totals.size > state.shown_tenth)
-		fprintf(stderr, "%s\n", text);
+		print_format(stderr, "%s\n", text);
 	state.shown_tenth = 10 * totals.ended / totals.size;
 }
 

@@ -71,7 +71,7 @@ add_byte(FILE *out, const char *label, struct line *line, char byte)
 	const size_t limit = continues_character ? LINE_BYTES_MAX : LINE_BYTES_MAX - MB_LEN_MAX;
 
 	if (byte == '\n' || line->len >= limit) {
-		fprintf(out, "%s" SEPARATOR, label);
+		print_format(out, "%s" SEPARATOR, label);
 		fwrite(line->text, 1, line->len, out);
 		fputc('\n', out);
 		line->len = 0;

@@ -291,9 +291,9 @@ print_row(FILE *out, int color, const char *text)
 	char *cut = terminal_cut(text, MAX(terminal_columns(stderr) - 1, 1));
 
 	if (color && terminal_color(stderr, settings.color))
-		fprintf(out, "\n\x1b[%dm%s\x1b[m", color, cut);
+		print_format(out, "\n\x1b[%dm%s\x1b[m", color, cut);
 	else
-		fprintf(out, "\n%s", cut);
+		print_format(out, "\n%s", cut);
 	free(cut);
 }
 
@@ -372,14 +372,14 @@ draw_frame(const json_t *unfinished, bool is_final)
 	size_t len;
 	FILE *out = xcheck(open_memstream(&frame, &len));
 
-	fputs(ERASE_BELOW, out);
+	print_format(out, ERASE_BELOW);
 	for (int i = 0; i < lines; i++)
 		print_row(out, 0, json_string_value(json_array_get(unfinished, (size_t)i)));
 	print_table(out, rows);
 	if (is_final)
-		fputs("\n", out);
+		print_format(out, "\n");
 	else
-		fprintf(out, "\r\x1b[%dA", lines + rows);
+		print_format(out, "\r\x1b[%dA", lines + rows);
 	if (fclose(out) != 0)
 		out_of_memory();
 	if (!state.is_drawn || strcmp(frame, state.frame) != 0) {

@@ -324,7 +324,7 @@ print_item(json_t *item, int64_t line)
 		put_int(item, "line", line);
 		cli_print_item("task.submit", item);
 	} else if (accepted) {
-		puts(state.last_id);
+		print_out("%s\n", state.last_id);
 	}
 	state.last_line = line;
 }
@@ -376,9 +376,9 @@ show_progress(bool last)
 	snprintf(text, sizeof text, "%lld accepted  %.0f/s", (long long)state.accepted,
 	    seconds > 0 ? (double)state.accepted / seconds : 0.0);
 	if (last)
-		fprintf(stderr, "\r%40s\r", "");
+		print_format(stderr, "\r%40s\r", "");
 	else
-		fprintf(stderr, "\r%-40s", text);
+		print_format(stderr, "\r%-40s", text);
 }
 
 /*

@@ -31,7 +31,7 @@ print_age(const char *prefix, const json_t *object, const char *key)
 	char age[32];
 
 	if (get_time(object, key))
-		printf("%s%s", prefix, cli_format_age(get_time(object, key), age));
+		print_out("%s%s", prefix, cli_format_age(get_time(object, key), age));
 }
 
 /* Formats the time remaining until the timestamp in the member 'key', e.g. "4m". Returns NULL if it has passed. */
@@ -59,21 +59,22 @@ print_position(const json_t *task)
 	const long long before = get_count(task, "before");
 	const long long behind = get_count(task, "behind");
 
-	fputs("Position  ", stdout);
+	print_out("Position  ");
 	if (has_any(task, "reason", "NoMatch NoWorker")) {
-		puts("irrelevant: no available worker can run it");
+		print_out("irrelevant: no available worker can run it\n");
 		return;
 	}
 
 	if (is_first(task))
-		fputs("first", stdout);
+		print_out("first");
 	else if (get_string(task, "to"))
-		printf("%lld other task%s for that worker come%s first", before, plural(before), verb_ending(before));
+		print_out("%lld other task%s for that worker come%s first", before, plural(before),
+		    verb_ending(before));
 	else
-		printf("%lld of higher priority and %lld of the same%s come first", get_count(task, "higher"), before,
-		    get_string(task, "group") ? " group" : "");
+		print_out("%lld of higher priority and %lld of the same%s come first", get_count(task, "higher"),
+		    before, get_string(task, "group") ? " group" : "");
 	if (behind > 0)
-		printf(", %lld come%s after it", behind, verb_ending(behind));
+		print_out(", %lld come%s after it", behind, verb_ending(behind));
 	putchar('\n');
 }
 
@@ -87,7 +88,7 @@ print_limits(const json_t *limits)
 		const char *name = get_string(limit, "name");
 
 		print_labelled(limit_index ? "" : "Limits", "%s", name ? name : "its queue");
-		printf("  %lld of %lld running\n", get_count(limit, "running"), get_count(limit, "max"));
+		print_out("  %lld of %lld running\n", get_count(limit, "running"), get_count(limit, "max"));
 		reached |= get_count(limit, "running") >= get_count(limit, "max");
 	}
 	return reached;
@@ -98,7 +99,7 @@ print_policy(const json_t *task)
 {
 	print_labelled("Policy", "%s", get_string(task, "policy"));
 	if (get_count(task, "weight") > 1)
-		printf(", its queue has weight %lld", get_count(task, "weight"));
+		print_out(", its queue has weight %lld", get_count(task, "weight"));
 	print_optional(", alternating with groups other than ", get_string(task, "group"));
 	putchar('\n');
 }
@@ -112,7 +113,7 @@ print_workers(const json_t *workers, const char *room)
 	EACH_ITEM (worker, workers)
 		width = MAX(width, terminal_width(get_string(worker, "worker")));
 	if (json_array_size(workers) == 0)
-		puts("Workers   none is registered");
+		print_out("Workers   none is registered\n");
 
 	EACH_ITEM (worker, workers) {
 		char text[TASK_TEXT_SIZE];
@@ -124,7 +125,7 @@ print_workers(const json_t *workers, const char *room)
 		    code ? task_format_reason(reason_text_of_worker(code), code, text) : room);
 		print_optional(": ", get_string(worker, "detail"));
 		print_age(", since ", worker, "since");
-		printf("  (%lld slot%s, %lld claim%s)\n", slots, plural(slots), claims, plural(claims));
+		print_out("  (%lld slot%s, %lld claim%s)\n", slots, plural(slots), claims, plural(claims));
 	}
 }
 
@@ -135,12 +136,12 @@ print_room(const json_t *task)
 	char left[DURATION_SIZE];
 
 	if (time_until(task, "reserve_at", left))
-		printf("Reserve   in %s, a worker will reserve capacity for it\n", left);
+		print_out("Reserve   in %s, a worker will reserve capacity for it\n", left);
 	else if (get_time(task, "reserve_at"))
-		puts("Reserve   a worker is reserving capacity for it, or for a task that has waited longer");
+		print_out("Reserve   a worker is reserving capacity for it, or for a task that has waited longer\n");
 	if (preemptible == 0)
 		return;
-	printf("Preempt   %lld running task%s of lower priority can be preempted for it", preemptible,
+	print_out("Preempt   %lld running task%s of lower priority can be preempted for it", preemptible,
 	    plural(preemptible));
 	print_optional(" in ", time_until(task, "preempt_at", left));
 	putchar('\n');
@@ -154,7 +155,8 @@ print_waiting(const json_t *task)
 
 	print_position(task);
 	if (in_other_queues > 0)
-		printf("Shares    %lld of its priority wait%s in other queues: its own queue gets %lld of %lld slots\n",
+		print_out(
+		    "Shares    %lld of its priority wait%s in other queues: its own queue gets %lld of %lld slots\n",
 		    in_other_queues, verb_ending(in_other_queues), get_count(task, "weight"),
 		    get_count(task, "total_weight"));
 
@@ -174,17 +176,17 @@ print_loss(const json_t *task)
 {
 	char after[DURATION_SIZE];
 
-	fputs("If lost   ", stdout);
+	print_out("If lost   ");
 	if (has_string(task, "if_lost", "waiting"))
-		fputs("it is requeued ", stdout);
+		print_out("it is requeued ");
 	else if (has_string(task, "if_lost", "held"))
-		fputs("it is held ", stdout);
+		print_out("it is held ");
 	else
-		printf("it ends as %s ", get_string(task, "if_lost"));
+		print_out("it ends as %s ", get_string(task, "if_lost"));
 	if (get_bool(task, "lost_at_once"))
-		puts("at once; the old copy may still be running");
+		print_out("at once; the old copy may still be running\n");
 	else
-		printf("%s after the leader detects the loss\n",
+		print_out("%s after the leader detects the loss\n",
 		    duration_short(get_ms(task, "lost_after_seconds", 0), after));
 }
 
@@ -199,12 +201,12 @@ print_heading(const json_t *task)
 
 	terminal_print(TASK_ID(task));
 	print_optional("  ", name ? name : "-");
-	printf("  %s", task_state_title(task, state));
+	print_out("  %s", task_state_title(task, state));
 	print_optional("  ", task_reason(task, reason));
 	if (get_string(task, "worker")) {
 		print_optional("  on ", get_string(task, "worker"));
 		print_age(" since ", task, "claimed");
-		printf("  attempt %lld", get_count(task, "attempt"));
+		print_out("  attempt %lld", get_count(task, "attempt"));
 		if (settings.verbose)
 			print_optional("  fence ", get_string(task, "fence"));
 	} else {
@@ -246,7 +248,7 @@ print_live(const json_t *task)
 	if (has_position)
 		print_waiting(task);
 	if (get_bool(task, "preemptible"))
-		puts("Preempt   may be stopped for a long-waiting task of higher priority");
+		print_out("Preempt   may be stopped for a long-waiting task of higher priority\n");
 	if (get_bool(task, "lost_at_once") || json_object_get(task, "lost_after_seconds"))
 		print_loss(task);
 	if (get_string(task, "remedy")) {
@@ -258,7 +260,7 @@ print_live(const json_t *task)
 	}
 
 	if (!get_bool(task, "has_leader") && get_string(task, "worker"))
-		puts("Leader    none: if its worker is lost, the task is not requeued until there is a leader");
+		print_out("Leader    none: if its worker is lost, the task is not requeued until there is a leader\n");
 }
 
 static void
@@ -302,7 +304,7 @@ print_explanation(const json_t *task, bool first)
 		task_print_line(task);
 		print_labelled("More", "zkq show %s", id);
 		if (get_time(task, "started"))
-			printf("; zkq logs %s", id);
+			print_out("; zkq logs %s", id);
 		putchar('\n');
 	} else {
 		print_live(task);
@@ -311,7 +313,7 @@ print_explanation(const json_t *task, bool first)
 	if (settings.verbose)
 		print_znode_paths(json_object_get(task, "paths"));
 	if (json_object_get(task, "next_member")) {
-		puts("\nA waiting member:");
+		print_out("\nA waiting member:\n");
 		print_explanation(json_object_get(task, "next_member"), true);
 	}
 }

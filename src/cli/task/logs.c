@@ -87,9 +87,9 @@ print_heading(const json_t *task)
 
 		if (state.headings++ > 0)
 			putchar('\n');
-		printf("==> %s", TASK_ID(task));
+		print_out("==> %s", TASK_ID(task));
 		terminal_print(label);
-		puts(" <==");
+		print_out(" <==\n");
 		free(label);
 	}
 	fflush(stdout);

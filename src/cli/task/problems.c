@@ -27,22 +27,22 @@ problems_print(json_t *problems, size_t max)
 	if (count == 0)
 		return;
 	wrap_begin(0);
-	printf("%zu %s attention:\n", count, count == 1 ? "problem needs" : "problems need");
+	print_out("%zu %s attention:\n", count, count == 1 ? "problem needs" : "problems need");
 	for (size_t i = 0; i < count && i < max; i++) {
 		const json_t *problem = json_array_get(problems, i);
 		char *bare = join_command(json_object_get(problem, "command"));
 		char *command = print_add_connection(bare);
 
 		print_line("  %s: %s", get_string(problem, "title"), get_string(problem, "detail"));
-		printf("%s%s\n", *command ? "    -> " : "", command);
+		print_out("%s%s\n", *command ? "    -> " : "", command);
 		free(command);
 		free(bare);
 	}
 
 	if (count > max)
-		printf("  ... and %zu more ('zkq doctor' lists all)\n", count - max);
+		print_out("  ... and %zu more ('zkq doctor' lists all)\n", count - max);
 	if (proposes_retry(problems))
-		puts("To dismiss a failure, write 'dismiss' in place of 'retry'.");
+		print_out("To dismiss a failure, write 'dismiss' in place of 'retry'.\n");
 	putchar('\n');
 	wrap_end();
 }

@@ -183,9 +183,9 @@ write_exit(FILE *out, const json_t *task)
 	const int64_t code = get_int(task, "exit", -1);
 
 	if (signal > 0)
-		fprintf(out, "%d", (int)(EXIT_SIGNAL + signal));
+		print_format(out, "%d", (int)(EXIT_SIGNAL + signal));
 	else if (code >= 0)
-		fprintf(out, "%d", (int)code);
+		print_format(out, "%d", (int)code);
 }
 
 static void
@@ -194,7 +194,7 @@ write_age(FILE *out, const json_t *task)
 	const int64_t since_ms = get_time(task, task_has_ended(task) ? "ended" : "submitted");
 
 	if (since_ms)
-		fprintf(out, "%.3f", (double)(cli_wall() - since_ms) / 1000);
+		print_format(out, "%.3f", (double)(cli_wall() - since_ms) / 1000);
 }
 
 static bool
@@ -221,23 +221,23 @@ write_value(FILE *out, const struct column *column, const json_t *task, const ch
 		break;
 	case FORMAT_RUN_TIME:
 		if (has_run(task))
-			fprintf(out, "%.3f", get_real(task, "run_seconds"));
+			print_format(out, "%.3f", get_real(task, "run_seconds"));
 		break;
 	case FORMAT_CPU:
 		if (has_run(task))
-			fprintf(out, "%.3f", get_real(task, "cpu_seconds"));
+			print_format(out, "%.3f", get_real(task, "cpu_seconds"));
 		break;
 	case FORMAT_MEMORY:
 		if (has_run(task))
-			fprintf(out, "%lld", get_count(task, "max_rss_bytes"));
+			print_format(out, "%lld", get_count(task, "max_rss_bytes"));
 		break;
 	case FORMAT_STORED:
 		if (has_run(task))
-			fprintf(out, "%lld", get_count(task, "files_bytes"));
+			print_format(out, "%lld", get_count(task, "files_bytes"));
 		break;
 	case FORMAT_WAIT:
 		if (task_wait_ms(task) >= 0)
-			fprintf(out, "%.3f", (double)task_wait_ms(task) / 1000);
+			print_format(out, "%.3f", (double)task_wait_ms(task) / 1000);
 		break;
 	case FORMAT_AGE:
 		write_age(out, task);
@@ -248,7 +248,7 @@ write_value(FILE *out, const struct column *column, const json_t *task, const ch
 		break;
 	case FORMAT_ORPHANS:
 		if (get_bool(task, "orphans_killed"))
-			fputs("true", out);
+			print_format(out, "true");
 		break;
 	}
 }
@@ -301,6 +301,6 @@ void
 csv_print_header(const struct csv *csv)
 {
 	for (int i = 0; i < csv->count; i++)
-		printf("%s%s", i > 0 ? "," : "", csv->columns[i].field);
+		print_out("%s%s", i > 0 ? "," : "", csv->columns[i].field);
 	putchar('\n');
 }

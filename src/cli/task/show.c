@@ -39,7 +39,7 @@ print_time(const char *label, const json_t *task, const char *key)
 	char time[32];
 
 	if (get_time(task, key))
-		printf("%-*s%s\n", LABEL_WIDTH, label, cli_format_time(get_time(task, key), time));
+		print_out("%-*s%s\n", LABEL_WIDTH, label, cli_format_time(get_time(task, key), time));
 }
 
 static void
@@ -54,7 +54,7 @@ print_date(const json_t *task)
 		return;
 	print_labelled("Date", "%s", date);
 	if (get_string(task, "scheduled_time"))
-		printf("  (%s)", get_string(task, "scheduled_time"));
+		print_out("  (%s)", get_string(task, "scheduled_time"));
 	putchar('\n');
 }
 
@@ -62,7 +62,7 @@ static void
 print_number(const char *prefix, const json_t *object, const char *key)
 {
 	if (json_is_integer(json_object_get(object, key)))
-		printf("%s%lld", prefix, get_count(object, key));
+		print_out("%s%lld", prefix, get_count(object, key));
 }
 
 static void
@@ -87,7 +87,7 @@ print_payload(const json_t *task)
 	if (!payload || json_is_string(payload)) {
 		print_text("Payload", "", task, "task");
 	} else if (!json_object_get(payload, "argv") && !json_object_get(payload, "shell")) {
-		printf("%-*s", LABEL_WIDTH, "Payload");
+		print_out("%-*s", LABEL_WIDTH, "Payload");
 		cli_print_json(payload);
 	}
 }
@@ -100,13 +100,13 @@ print_state(const json_t *task)
 
 	task_state_title(task, state);
 	if (color)
-		printf("State     \x1b[%dm%s\x1b[0m", color, state);
+		print_out("State     \x1b[%dm%s\x1b[0m", color, state);
 	else
-		printf("State     %s", state);
+		print_out("State     %s", state);
 	if (*task_outcome(task, outcome))
 		print_optional("  ", outcome);
 	if (task_has_ended(task) && get_time(task, "started"))
-		printf("  after %.3f s", get_real(task, "run_seconds"));
+		print_out("  after %.3f s", get_real(task, "run_seconds"));
 	print_optional("  on ", get_string(task, "worker"));
 	print_number("  attempt ", task, "attempt");
 	if (settings.verbose)
@@ -126,13 +126,13 @@ print_attempt(const json_t *attempt, const char *label)
 	print_optional("  ", task_reason(attempt, reason));
 	print_optional("  on ", get_string(attempt, "worker"));
 	if (get_time(attempt, "started"))
-		printf("  %.3f s", get_real(attempt, "run_seconds"));
+		print_out("  %.3f s", get_real(attempt, "run_seconds"));
 	if (get_real(attempt, "paused_seconds") > 0)
-		printf("  paused %.3f s", get_real(attempt, "paused_seconds"));
+		print_out("  paused %.3f s", get_real(attempt, "paused_seconds"));
 	if (get_bool(attempt, "orphans_killed"))
-		fputs("  orphaned processes killed", stdout);
+		print_out("  orphaned processes killed");
 	if (get_time(attempt, "ended"))
-		printf("  ended %s", cli_format_time(get_time(attempt, "ended"), time));
+		print_out("  ended %s", cli_format_time(get_time(attempt, "ended"), time));
 	putchar('\n');
 	if (!get_string(attempt, "reason_code"))
 		print_text("", "   ", attempt, "error_line");
@@ -148,11 +148,11 @@ print_attempts(const json_t *attempts)
 		const long long count = get_int(attempt, "count", 1);
 
 		if (attempt_index > 0 && number > previous + count)
-			printf("%-*s%lld more, whose details are not kept\n", LABEL_WIDTH, "",
+			print_out("%-*s%lld more, whose details are not kept\n", LABEL_WIDTH, "",
 			    number - previous - count);
 		print_attempt(attempt, attempt_index ? "" : "Attempts");
 		if (count > 1)
-			printf("%-*sit has waited for its files %lld times in a row\n", LABEL_WIDTH, "", count);
+			print_out("%-*sit has waited for its files %lld times in a row\n", LABEL_WIDTH, "", count);
 		previous = number;
 	}
 }
@@ -171,14 +171,14 @@ print_usage(const json_t *task)
 	char size[3][SIZE_TEXT];
 
 	if (started)
-		printf("Used      %.3f s cpu, %s peak memory, %s stdout, %s stderr\n", get_real(task, "cpu_seconds"),
+		print_out("Used      %.3f s cpu, %s peak memory, %s stdout, %s stderr\n", get_real(task, "cpu_seconds"),
 		    format_size(task, "max_rss_bytes", size[0]), format_size(task, "stdout_bytes", size[1]),
 		    format_size(task, "stderr_bytes", size[2]));
 	if (get_count(task, "dropped_bytes") > 0 || (started && !complete))
-		printf("Output    %s dropped%s\n", format_size(task, "dropped_bytes", size[0]),
+		print_out("Output    %s dropped%s\n", format_size(task, "dropped_bytes", size[0]),
 		    complete ? "" : ", incomplete");
 	if (get_count(task, "files_bytes") > 0)
-		printf("Files     %s returned; 'zkq get' fetches them\n", format_size(task, "files_bytes", size[0]));
+		print_out("Files     %s returned; 'zkq get' fetches them\n", format_size(task, "files_bytes", size[0]));
 }
 
 static void
@@ -190,13 +190,14 @@ print_totals(const char *id, const json_t *job)
 	char memory[SIZE_TEXT];
 
 	if (!totals)
-		printf("Used      see 'zkq status -o cpu,mem %s'\n", id);
+		print_out("Used      see 'zkq status -o cpu,mem %s'\n", id);
 	if (members == 0)
 		return;
-	printf("Used      %.3f s cpu and %.3f s run time in total, %s peak memory\n", get_real(totals, "cpu_seconds"),
-	    get_real(totals, "run_seconds"), format_size(totals, "max_rss_bytes", memory));
+	print_out("Used      %.3f s cpu and %.3f s run time in total, %s peak memory\n",
+	    get_real(totals, "cpu_seconds"), get_real(totals, "run_seconds"),
+	    format_size(totals, "max_rss_bytes", memory));
 	if (members < size)
-		printf("%*sby the %lld of %lld members that have a result\n", LABEL_WIDTH, "", members, size);
+		print_out("%*sby the %lld of %lld members that have a result\n", LABEL_WIDTH, "", members, size);
 }
 
 static void
@@ -207,7 +208,7 @@ print_block(const char *heading, const json_t *task, const char *key)
 	char *text = get_bytes(task, key, &len);
 
 	if (text && len > 0) {
-		puts(heading);
+		print_out("%s\n", heading);
 		terminal_stream_write(&out, text, len);
 		terminal_stream_write(&out, NULL, 0);
 		if (text[len - 1] != '\n')
@@ -248,10 +249,10 @@ print_stage(const char *label, const json_t *job, const json_t *stage)
 
 		if (count == 0)
 			continue;
-		printf(", %lld %s", count, states[i]);
+		print_out(", %lld %s", count, states[i]);
 		/* A stage has one count for both states. */
 		if (has_cancelled && strcmp(states[i], "skipped") == 0)
-			fputs(" or cancelled", stdout);
+			print_out(" or cancelled");
 	}
 
 	print_dependencies(json_object_get(job, "stages"), stage);
@@ -268,7 +269,7 @@ print_try(const char *label, const json_t *job)
 	print_labelled(label, "%lld  %s  %s", (long long)get_int(json_object_get(job, "job"), "try", 1),
 	    get_string(job, "id"), task_state_title(job, state));
 	if (get_time(job, "ended"))
-		printf("  ended %s", cli_format_time(get_time(job, "ended"), time));
+		print_out("  ended %s", cli_format_time(get_time(job, "ended"), time));
 	putchar('\n');
 	print_text("", "   ", job, "error_line");
 }
@@ -289,7 +290,7 @@ print_stages(const char *id)
 	}
 
 	if (get_count(reply, "stages_more"))
-		printf("%-*s(the last line includes %lld more stages)\n", LABEL_WIDTH, "",
+		print_out("%-*s(the last line includes %lld more stages)\n", LABEL_WIDTH, "",
 		    get_count(reply, "stages_more"));
 
 	EACH_ITEM (job, json_object_get(reply, "tries"))
@@ -303,7 +304,7 @@ print_causes(const json_t *job)
 
 	causes_add_members(&causes, job);
 	if (causes.groups || causes.missing)
-		puts("Failures:");
+		print_out("Failures:\n");
 	causes_print(&causes, get_string(job, "id"));
 	causes_free(&causes);
 }
@@ -329,9 +330,9 @@ print_definition(const json_t *task)
 
 	print_date(task);
 	if (get_real(task, "time_limit_seconds") > 0)
-		printf("New limit %.15g s, set while it was running\n", get_real(task, "time_limit_seconds"));
+		print_out("New limit %.15g s, set while it was running\n", get_real(task, "time_limit_seconds"));
 	else if (json_object_get(task, "time_limit_seconds"))
-		puts("New limit none, removed while it was running");
+		print_out("New limit none, removed while it was running\n");
 }
 
 static void
@@ -358,10 +359,10 @@ print_history(const json_t *task)
 	print_time("Submitted", task, "submitted");
 	print_time("Started", task, "started");
 	if (get_real(task, "paused_seconds") > 0)
-		printf("Paused    %.3f s, while its worker could not reach ZooKeeper\n",
+		print_out("Paused    %.3f s, while its worker could not reach ZooKeeper\n",
 		    get_real(task, "paused_seconds"));
 	if (get_bool(task, "orphans_killed"))
-		puts("Orphans   processes that outlived the main process were killed");
+		print_out("Orphans   processes that outlived the main process were killed\n");
 	print_attempts(json_object_get(task, "attempts"));
 	print_time("Ended", task, "ended");
 }
@@ -370,7 +371,7 @@ static void
 print_output(const json_t *task)
 {
 	if (json_object_get(task, "result_withheld_bytes"))
-		puts("Result    contains part of a secret; 'zkq get --result' fetches it");
+		print_out("Result    contains part of a secret; 'zkq get --result' fetches it\n");
 	wrap_end(); /* the output of the task is shown as it was written */
 	print_block("Result:", task, "result");
 	print_block(get_bool(task, "tail_masked") ? "End of output, with secrets masked:" : "End of output:", task,

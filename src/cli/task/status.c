@@ -194,9 +194,9 @@ static void
 print_pair(long long first, const char *first_word, long long second, const char *second_word)
 {
 	if (first && second)
-		printf(" (%lld %s, %lld %s)", first, first_word, second, second_word);
+		print_out(" (%lld %s, %lld %s)", first, first_word, second, second_word);
 	else if (first || second)
-		printf(" (%lld %s)", first + second, first ? first_word : second_word);
+		print_out(" (%lld %s)", first + second, first ? first_word : second_word);
 }
 
 static void
@@ -205,11 +205,11 @@ print_failures(const json_t *summary)
 	const long long failed = get_count(summary, "failed_last_hour");
 
 	if (failed && get_count(summary, "unexamined"))
-		printf(", at least %lld failed in the last hour", failed);
+		print_out(", at least %lld failed in the last hour", failed);
 	else if (is_overview() && get_count(summary, "unexamined"))
-		fputs(", not all failures could be read", stdout);
+		print_out(", not all failures could be read");
 	else if (failed)
-		printf(", %lld failed in the last hour", failed);
+		print_out(", %lld failed in the last hour", failed);
 }
 
 /* Prints a sentence such as "4 waiting, 2 running, 1204 results kept." */
@@ -220,16 +220,16 @@ print_counts(const json_t *summary)
 	const long long inbox = get_count(summary, "inbox");
 	const long long results = get_count(summary, "results");
 
-	printf("%lld waiting", get_count(summary, "waiting"));
+	print_out("%lld waiting", get_count(summary, "waiting"));
 	print_pair(get_count(summary, "blocked"), "blocked", get_count(summary, "delayed"), "delayed");
 	if (held)
-		printf(", %lld held", held);
-	printf(", %lld running", get_count(summary, "running"));
+		print_out(", %lld held", held);
+	print_out(", %lld running", get_count(summary, "running"));
 	if (inbox)
-		printf(", %lld in the inbox", inbox);
+		print_out(", %lld in the inbox", inbox);
 	print_failures(summary);
-	printf(", %lld result%s kept", results, plural(results));
-	puts(".");
+	print_out(", %lld result%s kept", results, plural(results));
+	print_out(".\n");
 }
 
 /* Prints a line such as "3 schedules (1 paused, 1 overdue); next: nightly, Thu 2026-12-24 02:30." */
@@ -242,14 +242,14 @@ print_schedules(const json_t *summary)
 
 	if (!schedules)
 		return;
-	printf("%lld schedule%s", schedules, plural(schedules));
+	print_out("%lld schedule%s", schedules, plural(schedules));
 	print_pair(get_count(summary, "schedules_paused"), "paused", get_count(summary, "schedules_overdue"),
 	    "overdue");
 	if (!json_object_get(summary, "schedules_overdue"))
-		fputs("; see 'zkq cron list'", stdout);
+		print_out("; see 'zkq cron list'");
 	else if (next)
-		printf("; next: %s, %s", next, cron_clock_here(get_time(summary, "next_run"), time));
-	puts(".");
+		print_out("; next: %s, %s", next, cron_clock_here(get_time(summary, "next_run"), time));
+	print_out(".\n");
 }
 
 /* Prints a line such as "Leader d1, 6 workers (1 draining, 0 lost)." */
@@ -264,20 +264,20 @@ print_daemons(const json_t *summary)
 	char connection[CLI_DAEMON_OPTIONS];
 
 	if (leader) {
-		fputs("Leader ", stdout);
+		print_out("Leader ");
 		terminal_print(leader);
 	} else {
-		printf("No leader: %s", dispatchers ? "an election is in progress" : "no dispatcher is up");
+		print_out("No leader: %s", dispatchers ? "an election is in progress" : "no dispatcher is up");
 	}
 
-	printf(", %lld worker%s", workers, plural(workers));
+	print_out(", %lld worker%s", workers, plural(workers));
 	if (draining || lost)
-		printf(" (%lld draining, %lld lost)", draining, lost);
-	puts(".");
+		print_out(" (%lld draining, %lld lost)", draining, lost);
+	print_out(".\n");
 	if (!dispatchers)
-		printf("No task starts without a dispatcher:  zkq-dispatcher %s\n", cli_daemon_options(connection));
+		print_out("No task starts without a dispatcher:  zkq-dispatcher %s\n", cli_daemon_options(connection));
 	if (!workers)
-		printf("No task can run. On a worker's host:  zkq-worker %s\n", cli_daemon_options(connection));
+		print_out("No task can run. On a worker's host:  zkq-worker %s\n", cli_daemon_options(connection));
 }
 
 static void
@@ -292,7 +292,7 @@ print_causes(struct view *view)
 	}
 
 	if (view->causes.groups || view->causes.missing)
-		puts("\nCauses of the listed failures:");
+		print_out("\nCauses of the listed failures:\n");
 	causes_print(&view->causes, NULL);
 }
 
@@ -300,9 +300,9 @@ static void
 propose_first_task(void)
 {
 	if (choice.queue)
-		printf("No tasks yet. Try: zkq submit -Q %s -- uname -a\n", choice.queue);
+		print_out("No tasks yet. Try: zkq submit -Q %s -- uname -a\n", choice.queue);
 	else
-		puts("No tasks yet. Try: zkq submit -- uname -a");
+		print_out("No tasks yet. Try: zkq submit -- uname -a\n");
 }
 
 static void
@@ -312,18 +312,18 @@ print_summary(struct view *view, const json_t *summary)
 	const long long failed = is_overview() ? get_count(summary, "failed_last_hour") - view->shown_failed : 0;
 
 	if (!is_overview() && get_count(summary, "unexamined"))
-		printf("... and older results that may match (--count=0 searches all)\n");
+		print_out("... and older results that may match (--count=0 searches all)\n");
 	else if (more > failed)
-		printf("... and %lld more (--count=0 shows all)\n", more - failed);
+		print_out("... and %lld more (--count=0 shows all)\n", more - failed);
 	if (failed > 0)
-		printf("... and %lld more that failed (--failed shows all)\n", failed);
+		print_out("... and %lld more that failed (--failed shows all)\n", failed);
 	print_causes(view);
 	if (view->shown)
 		putchar('\n');
 	else if (!is_overview())
-		puts("No tasks match.");
+		print_out("No tasks match.\n");
 	else if (get_count(summary, "results") > 0)
-		puts("No active tasks. To list ended tasks: zkq status --all");
+		print_out("No active tasks. To list ended tasks: zkq status --all\n");
 	else if (!get_count(summary, "inbox"))
 		propose_first_task();
 
@@ -414,7 +414,7 @@ redraw(const struct watch *watch, bool named, bool first, int *code)
 	assert(watch->list);
 	if (!settings.json) {
 		if (isatty(STDOUT_FILENO))
-			fputs(CLEAR_SCREEN, stdout);
+			print_out(CLEAR_SCREEN);
 		else if (!first)
 			putchar('\n');
 	}
@@ -531,9 +531,9 @@ static void
 print_outcome(const json_t *task, bool first)
 {
 	if (task_has_ended(task))
-		puts(has_string(task, "state", "done") ? "success" : "failed");
+		print_out("%s\n", has_string(task, "state", "done") ? "success" : "failed");
 	else
-		puts("running");
+		print_out("running\n");
 }
 
 /* Accepts one id only, because the words of several tasks could not be matched with their ids if one were unknown. */

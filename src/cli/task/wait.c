@@ -110,7 +110,7 @@ report_failure(const json_t *task)
 {
 	if (prints_failures() && (!settings.quiet || task_must_explain(task))) {
 		if (progress && state.terminal)
-			fputs("\r\x1b[K", stderr);
+			print_format(stderr, "\r\x1b[K");
 		follow_report_failure(task);
 		state.reported++;
 	}
@@ -202,19 +202,19 @@ print_counts(FILE *out, double seconds)
 
 	for (const struct category *category = categories; category->key; category++)
 		if (category->count || category->shows_zero)
-			fprintf(out, "   %s %s", category->label, number_grouped(category->count, number));
-	fprintf(out, "   %.1f s", seconds);
+			print_format(out, "   %s %s", category->label, number_grouped(category->count, number));
+	print_format(out, "   %.1f s", seconds);
 }
 
 /* Prints figures such as " 212/s 4 running 1 not done". */
 static void
 print_rate(FILE *out, double seconds)
 {
-	fprintf(out, "   %.0f/s", seconds > 0 ? state.ended / seconds : 0.0);
+	print_format(out, "   %.0f/s", seconds > 0 ? state.ended / seconds : 0.0);
 	if (state.running >= 0)
-		fprintf(out, "   %d running", state.running);
+		print_format(out, "   %d running", state.running);
 	if (state.unsuccessful)
-		fprintf(out, "   %d not done", state.unsuccessful);
+		print_format(out, "   %d not done", state.unsuccessful);
 }
 
 static void
@@ -252,16 +252,17 @@ show_progress(bool last)
 	state.shown_tenth = tenth;
 
 	if (state.terminal)
-		fputs("\r", stderr);
-	fprintf(stderr, "%6d/%d  %3d %%", state.ended, state.selected, (int)(100LL * state.ended / state.selected));
+		print_format(stderr, "\r");
+	print_format(stderr, "%6d/%d  %3d %%", state.ended, state.selected,
+	    (int)(100LL * state.ended / state.selected));
 	if (last)
 		print_counts(stderr, seconds);
 	else
 		print_rate(stderr, seconds);
 	if (state.terminal)
-		fputs("\x1b[K", stderr);
+		print_format(stderr, "\x1b[K");
 	if (last || !state.terminal)
-		fputs("\n", stderr);
+		print_format(stderr, "\n");
 }
 
 /* ---- the command ---- */
