@@ -29,7 +29,7 @@
 #define LONG_BASE 1000 /* getopt_long() returns LONG_BASE + i for the long form of row i */
 #define WHY_SIZE 512
 
-enum value_origin {
+enum value_source {
 	FROM_NOWHERE,
 	FROM_PRESET,
 	FROM_FILE,
@@ -50,7 +50,7 @@ union option_value {
 	enum log_format format;
 };
 
-/* The state of the last options_parse(), with the value and origin of each row. */
+/* The state of the last options_parse(), with the value and source of each row. */
 static struct {
 	struct conf conf;  /* owns the strings from files that the variables point to */
 	struct conf again; /* the files as options_reload() last read them */
@@ -59,12 +59,12 @@ static struct {
 	char *name;       /* the name operand of options.named, once it has been skipped; else NULL */
 	bool name_certain;
 	struct conf_location location;
-	struct origin {
-		enum value_origin from;
+	struct source {
+		enum value_source from;
 		char *text;         /* the effective value; NULL if unset, or for a flag */
 		char *where;        /* "file:line" or the environment variable; NULL for defaults and options */
-		const char *option; /* the long name, if the origin is FROM_OPTION */
-	} origins[ROWS_MAX];
+		const char *option; /* the long name, if the source is FROM_OPTION */
+	} sources[ROWS_MAX];
 	struct option_use *uses;
 	int use_count;
 } last;
@@ -363,7 +363,7 @@ bool
 options_given(const char *name)
 {
 	for (int i = 0; i < ROWS_MAX; i++)
-		if (last.origins[i].option && strcmp(last.origins[i].option, name) == 0)
+		if (last.sources[i].option && strcmp(last.sources[i].option, name) == 0)
 			return true;
 	return false;
 }
@@ -421,18 +421,18 @@ report_file_error(const struct options *options, const char *raw)
 }
 
 static void
-set_origin(int i, enum value_origin from, const char *text, char *where)
+set_source(int i, enum value_source from, const char *text, char *where)
 {
-	free(last.origins[i].text);
-	free(last.origins[i].where);
-	last.origins[i] = (struct origin){ .from = from, .text = xstrdup(text), .where = where };
+	free(last.sources[i].text);
+	free(last.sources[i].where);
+	last.sources[i] = (struct source){ .from = from, .text = xstrdup(text), .where = where };
 }
 
 static void
 forget_last(void)
 {
 	for (int i = 0; i < ROWS_MAX; i++)
-		set_origin(i, FROM_NOWHERE, NULL, NULL);
+		set_source(i, FROM_NOWHERE, NULL, NULL);
 	conf_free(&last.conf);
 	conf_free(&last.again);
 	last.reloaded = last.name_certain = false;
@@ -463,17 +463,17 @@ apply_defaults(const struct options *options, const struct option_row *const *ro
 			if (why)
 				return options_error(options, "environment variable %s: '%s': %s", rows[i]->env, text,
 				    why);
-			set_origin(i, FROM_ENVIRONMENT, text, xstrdup(rows[i]->env));
+			set_source(i, FROM_ENVIRONMENT, text, xstrdup(rows[i]->env));
 		} else if (value && is_alternative(rows[i])) {
-			set_origin(i, FROM_ENVIRONMENT, NULL, xstrdup(rows[i]->env_instead));
+			set_source(i, FROM_ENVIRONMENT, NULL, xstrdup(rows[i]->env_instead));
 		} else if (value) {
 			parse_value(rows[i], value->text); /* Cannot fail: read_files() has validated the value. */
-			set_origin(i, FROM_FILE, value->text, xasprintf("%s:%d", value->file, value->line));
+			set_source(i, FROM_FILE, value->text, xasprintf("%s:%d", value->file, value->line));
 		} else if (rows[i]->preset && rows[i]->into) {
 			why = parse_value(rows[i], rows[i]->preset);
 			if (why)
 				return options_error(options, "default of --%s: %s", rows[i]->name, why);
-			set_origin(i, FROM_PRESET, rows[i]->preset, NULL);
+			set_source(i, FROM_PRESET, rows[i]->preset, NULL);
 		}
 	}
 	return 0;
@@ -491,29 +491,29 @@ options_reload(const struct options *options)
 	if (!good)
 		log_error("%s; keeping the previous configuration", why);
 	for (int i = 0; good && i < count; i++) {
-		struct origin *origin = &last.origins[i];
+		struct source *source = &last.sources[i];
 		const struct conf_value *value =
 		    rows[i]->section ? conf_find(&conf, rows[i]->section, rows[i]->name) : NULL;
 		const char *text = value ? value->text : rows[i]->preset;
 
-		if (!rows[i]->section || origin->from > FROM_FILE || (!text && !origin->text) ||
-		    (text && origin->text && strcmp(text, origin->text) == 0))
+		if (!rows[i]->section || source->from > FROM_FILE || (!text && !source->text) ||
+		    (text && source->text && strcmp(text, source->text) == 0))
 			continue;
 		if (!rows[i]->live || (!text && rows[i]->kind != OPTION_TEXT && rows[i]->kind != OPTION_FLAG)) {
 			if (!options->silent)
 				log_warning("configuration: %s = %s needs a restart; until then it is %s",
 				    rows[i]->name, text ? text : "(unset)",
-				    origin->text ? origin->text : "the default");
+				    source->text ? source->text : "the default");
 			continue;
 		}
 		if (!options->silent)
 			log_info("configuration changed: %s = %s", rows[i]->name, text ? text : "(unset)");
 		if (value)
-			set_origin(i, FROM_FILE, text, xasprintf("%s:%d", value->file, value->line));
+			set_source(i, FROM_FILE, text, xasprintf("%s:%d", value->file, value->line));
 		else
-			set_origin(i, text ? FROM_PRESET : FROM_NOWHERE, text, NULL);
+			set_source(i, text ? FROM_PRESET : FROM_NOWHERE, text, NULL);
 		if (text)
-			parse_value(rows[i], origin->text);
+			parse_value(rows[i], source->text);
 		else if (rows[i]->kind == OPTION_FLAG)
 			*(bool *)rows[i]->into = false;
 		else
@@ -563,15 +563,15 @@ options_each_section(const char *kind, void (*visit)(const char *name))
 }
 
 static void
-visit_setting(const struct option_row *row, const struct origin *origin, option_value_fn *visit, void *context)
+visit_setting(const struct option_row *row, const struct source *source, option_value_fn *visit, void *context)
 {
 	char *text =
-	    origin->text ? xstrndup(origin->text, strcspn(origin->text, row->secret ? row->secret : "")) : NULL;
+	    source->text ? xstrndup(source->text, strcspn(source->text, row->secret ? row->secret : "")) : NULL;
 
-	if (origin->from == FROM_OPTION)
+	if (source->from == FROM_OPTION)
 		visit(context, row, text ? text : "yes", "option");
 	else
-		visit(context, row, text, origin->from == FROM_PRESET ? "default" : origin->where);
+		visit(context, row, text, source->from == FROM_PRESET ? "default" : source->where);
 	free(text);
 }
 
@@ -589,7 +589,7 @@ options_each(const struct options *options, option_value_fn *visit, void *contex
 			continue;
 		for (int i = 0; i <= end; i++)
 			if (has_section(rows[i], section))
-				visit_setting(rows[i], &last.origins[i], visit, context);
+				visit_setting(rows[i], &last.sources[i], visit, context);
 	}
 }
 
@@ -660,7 +660,7 @@ options_arguments(const struct options *options, int argc, char **argv, int *cou
 	if (argc > 0)
 		list[used++] = xstrdup(argv[0]);
 	for (int i = 0; i < row_count; i++) {
-		const struct origin *origin = &last.origins[i];
+		const struct source *source = &last.sources[i];
 		/*
 		 * For a list, always pass the file's value, because options in argv add to it instead of replacing it.
 		 */
@@ -668,9 +668,9 @@ options_arguments(const struct options *options, int argc, char **argv, int *cou
 		    ? conf_find(&last.conf, rows[i]->section, rows[i]->name)
 		    : NULL;
 
-		if (value || (origin->from == FROM_FILE && rows[i]->argument))
-			list[used++] = xasprintf("--%s=%s", rows[i]->name, value ? value->text : origin->text);
-		else if (origin->from == FROM_FILE && rows[i]->kind == OPTION_FLAG && *(const bool *)rows[i]->into)
+		if (value || (source->from == FROM_FILE && rows[i]->argument))
+			list[used++] = xasprintf("--%s=%s", rows[i]->name, value ? value->text : source->text);
+		else if (source->from == FROM_FILE && rows[i]->kind == OPTION_FLAG && *(const bool *)rows[i]->into)
 			list[used++] = xasprintf("--%s", rows[i]->name);
 	}
 	for (int i = 1; i < argc; i++)
@@ -1016,7 +1016,7 @@ options_parse(const struct options *options, int argc, char **argv)
 		default:
 			break;
 		}
-		const char *earlier = last.origins[chosen].from == FROM_OPTION ? last.origins[chosen].text : NULL;
+		const char *earlier = last.sources[chosen].from == FROM_OPTION ? last.sources[chosen].text : NULL;
 		const enum option_repeat repeat = options_check_repeat(row, earlier, optarg);
 		if (repeat == REPEAT_CONFLICTS)
 			return report_repeat(options, row);
@@ -1026,10 +1026,10 @@ options_parse(const struct options *options, int argc, char **argv)
 			parse_value(row, optarg);
 		else
 			add_use(row, optarg);
-		const char *before = row->kind == OPTION_LIST && row->section ? last.origins[chosen].text : NULL;
+		const char *before = row->kind == OPTION_LIST && row->section ? last.sources[chosen].text : NULL;
 		char *text = before ? xasprintf("%s,%s", before, optarg) : NULL;
-		set_origin(chosen, FROM_OPTION, text ? text : optarg, NULL);
-		last.origins[chosen].option = row->name;
+		set_source(chosen, FROM_OPTION, text ? text : optarg, NULL);
+		last.sources[chosen].option = row->name;
 		free(text);
 	}
 }

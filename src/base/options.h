@@ -192,7 +192,7 @@ void options_each_named(const char *kind, const char *key,
     void (*visit)(void *context, const char *name, const char *text), void *context);
 /* Calls visit once for each section [KIND NAME], even an empty one. name is valid until the next options_reload(). */
 void options_each_section(const char *kind, void (*visit)(const char *name));
-/* Prints the effective settings in the format of a configuration file, each with its origin. */
+/* Prints the effective settings in the format of a configuration file, each with its source. */
 void options_print_effective(const struct options *options, FILE *out);
 /*
  * Returns a copy of argv with the settings from files inserted as options, for starting another process of this

@@ -149,11 +149,11 @@ static const struct field run_fields[] = { TIME(rec_run, "at", at_ms),
 	FIELD(rec_run, "id", id, .ok = is_id, .phrase = "must be a task id"), FIELD(rec_run, "detail", why),
 	WORD(rec_run, "reason_code", reason, no_task_code, NO_TASK_REASONS - 1, .lenient = true),
 	WORD(rec_run, "state", state, final_state_name, STATES - 1, .lenient = true),
-	WORD(rec_run, "origin", origin, run_origin_word, RUN_ORIGINS - 1, .lenient = true),
+	WORD(rec_run, "origin", trigger, run_trigger_word, RUN_TRIGGERS - 1, .lenient = true),
 	TIME(rec_run, "ended", ended_ms), FIELD(rec_run, "open", open), END };
 
 static const struct field try_fields[] = { { ROW(rec_try, "id", FIELD_ID, id) }, TIME(rec_try, "at", at_ms),
-	WORD(rec_try, "origin", origin, run_origin_word, RUN_ORIGINS - 1, .lenient = true),
+	WORD(rec_try, "origin", trigger, run_trigger_word, RUN_TRIGGERS - 1, .lenient = true),
 	FIELD(rec_try, "by_user", by_user), FIELD(rec_try, "backfill", backfill), END };
 
 static const struct field detailed_run_fields[] = { LIST(rec_cursor, "last", runs, run_count, run_fields), END };

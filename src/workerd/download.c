@@ -141,7 +141,7 @@ send_input(struct feed *feed, const json_t *input, const struct manifest_selecti
 	const enum object_kind kind = (enum object_kind)get_count(input, "kind");
 
 	snprintf(feed->object.name, sizeof feed->object.name, "%s", name);
-	feed->origin = (struct piece_origin){ .space = feed->store.space, .download = download_piece };
+	feed->supplier = (struct piece_supplier){ .space = feed->store.space, .download = download_piece };
 	/* A cached piece needs a space, but no running store. A request waits until a new queue has its space. */
 	if (!feed->store.space[0])
 		store_discover(&feed->store);

@@ -237,7 +237,7 @@ download_to_cache(struct feed *feed, struct cached_piece *piece)
 	if (unlinkat(feed->cache_fd, piece->name, 0) == 0)
 		log_warning("stager: the cached file %s is incomplete or damaged; downloading it again", piece->name);
 	log_debug("stager: downloading %s", piece->name);
-	const int error = feed->origin.download(feed, piece->sha256, piece->data, &piece->len);
+	const int error = feed->supplier.download(feed, piece->sha256, piece->data, &piece->len);
 	return error == ZKQ_OK ? write_cached(feed, piece) : error;
 }
 
@@ -275,7 +275,7 @@ feed_get_piece(struct feed *feed, const char *sha256, const char **data, size_t 
 
 	if (!sha256_ok(sha256))
 		return call_fail(feed->call, ZKQ_EDAMAGED, "%s: invalid checksum", feed->object.name);
-	snprintf(name, sizeof name, "%s.%s", feed->origin.space, sha256);
+	snprintf(name, sizeof name, "%s.%s", feed->supplier.space, sha256);
 	if (find_hot(feed, name, data, len))
 		return ZKQ_OK;
 	if (!feed->piece)

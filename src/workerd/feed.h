@@ -19,7 +19,7 @@ struct feed;
 struct hot_piece;
 
 /* Where the pieces that the cache lacks come from. */
-struct piece_origin {
+struct piece_supplier {
 	const char *space; /* pieces are shared only within this space (codec/store.h) */
 	/* Reads a piece into buffer, which has PIECE_MAX bytes, and verifies it. Returns as the functions below do. */
 	int (*download)(struct feed *feed, const char *sha256, char *buffer, size_t *len);
@@ -28,11 +28,11 @@ struct piece_origin {
 
 struct feed {
 	struct zkq_call *call;
-	struct store_client store;     /* for the task's queue */
-	uint64_t total_bytes;          /* of all objects, as far as they are known; see feed_expect() */
-	struct piece_origin origin;    /* for the next objects */
-	struct transfer_object object; /* the current one; its size is what remains to be sent */
-	bool offers;                   /* the transfer has a directory of kept files */
+	struct store_client store;      /* for the task's queue */
+	uint64_t total_bytes;           /* of all objects, as far as they are known; see feed_expect() */
+	struct piece_supplier supplier; /* for the next objects */
+	struct transfer_object object;  /* the current one; its size is what remains to be sent */
+	bool offers;                    /* the transfer has a directory of kept files */
 	bool is_member; /* the next members need the same pieces, so small ones are also kept in memory */
 
 	/* Private: */

@@ -37,7 +37,7 @@ fail_source(const struct receiver *receiver, int error)
 static int
 download_piece(struct feed *feed, const char *sha256, char *buffer, size_t *len)
 {
-	struct receiver *receiver = feed->origin.context;
+	struct receiver *receiver = feed->supplier.context;
 	const int error = returned_get_piece(&receiver->tree, sha256, buffer, len);
 
 	return error == ZKQ_OK ? ZKQ_OK : fail_source(receiver, error);
@@ -70,7 +70,7 @@ select_source(struct receiver *receiver, int number)
 	 * Without a store, a piece is cached under its task, whose id is never reused. Otherwise a forged result could
 	 * name a cached piece of a deleted queue.
 	 */
-	feed->origin = (struct piece_origin){ .space = feed->store.space[0] ? feed->store.space : receiver->id,
+	feed->supplier = (struct piece_supplier){ .space = feed->store.space[0] ? feed->store.space : receiver->id,
 		.download = download_piece,
 		.context = receiver };
 }

@@ -45,11 +45,11 @@ set_times(const char *times)
 
 /* Records a try, and stores and reads the table as the leader does. */
 static void
-run(int64_t at_ms, enum run_origin origin, enum task_state state)
+run(int64_t at_ms, enum run_trigger trigger, enum task_state state)
 {
 	static int number;
 	struct rec_try try = {
-		.id = { "default" }, .at_ms = at_ms, .origin = origin, .by_user = origin != RUN_REGULAR
+		.id = { "default" }, .at_ms = at_ms, .trigger = trigger, .by_user = trigger != RUN_REGULAR
 	};
 	struct record record = { .kind = REC_CURSOR };
 	struct arena next = { 0 };
@@ -57,7 +57,7 @@ run(int64_t at_ms, enum run_origin origin, enum task_state state)
 	size_t len;
 
 	snprintf(try.id.token, sizeof try.id.token, "%012d", ++number);
-	table.at_ms = origin == RUN_REGULAR ? at_ms : table.at_ms;
+	table.at_ms = trigger == RUN_REGULAR ? at_ms : table.at_ms;
 	run_table_start_try(&arena, &table, &try);
 	run_table_end_try(&arena, &table, try.id.token, state, table.at_ms + number);
 	run_table_trim(&table);

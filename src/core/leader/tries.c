@@ -245,7 +245,7 @@ is_being_cancelled(const struct task *task)
 bool
 tries_lacks_row(const struct rec_cursor *table, const struct turn *turn)
 {
-	return turn->origin != RUN_MANUAL && turn->at_ms > table->forgotten_ms && !run_table_find(table, turn->at_ms);
+	return turn->trigger != RUN_MANUAL && turn->at_ms > table->forgotten_ms && !run_table_find(table, turn->at_ms);
 }
 
 bool
@@ -304,7 +304,7 @@ tries_list_waiting(struct arena *arena, const struct queue *queue, const char *n
 	int64_t *times = arena_alloc(arena, ((size_t)room + 1) * sizeof *times);
 
 	for (znode = queue->turns; znode; znode = znode->waiting_next)
-		if (turn_parse(znode->value.text, &turn) && turn.origin != RUN_MANUAL &&
+		if (turn_parse(znode->value.text, &turn) && turn.trigger != RUN_MANUAL &&
 		    strcmp(turn.schedule, name) == 0)
 			times[count++] = turn.at_ms;
 	followed->waiting_ms = times;
@@ -377,7 +377,7 @@ tries_admit(struct tree *tree, const struct queue *queue, const char *name, cons
 		*node = condition_node(candidates[i].znode->conditions, candidates[i].znode);
 		node->condition.text = arena_string(arena, node->condition.text);
 		run_table_start_try(arena, table,
-		    &(struct rec_try){ task_id_of(node->queue, node->seg, node->task.token), turn->at_ms, turn->origin,
+		    &(struct rec_try){ task_id_of(node->queue, node->seg, node->task.token), turn->at_ms, turn->trigger,
 			.by_user = true, .backfill = turn->backfill });
 	}
 	return admitted;

@@ -184,12 +184,12 @@ no_task_code(enum no_task_reason reason)
 }
 
 const char *
-run_origin_word(enum run_origin origin)
+run_trigger_word(enum run_trigger trigger)
 {
-	static const char *const words[RUN_ORIGINS] = { [RUN_MANUAL] = "manual", [RUN_DATED] = "dated" };
+	static const char *const words[RUN_TRIGGERS] = { [RUN_MANUAL] = "manual", [RUN_DATED] = "dated" };
 
-	assert(origin < RUN_ORIGINS);
-	return words[origin];
+	assert(trigger < RUN_TRIGGERS);
+	return words[trigger];
 }
 
 bool

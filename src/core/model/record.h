@@ -867,15 +867,15 @@ enum no_task_reason {
 /* Returns the stable code, such as "Overlap"; NULL for NO_TASK_NONE. */
 const char *no_task_code(enum no_task_reason reason);
 
-/* The origin of a try, which is a task or job for one run. A retry has the origin of the try that it repeats. */
-enum run_origin {
+/* The trigger of a try, which is a task or job for one run. A retry has the trigger of the try that it repeats. */
+enum run_trigger {
 	RUN_REGULAR, /* created by the leader at the scheduled time */
 	RUN_MANUAL,  /* submitted by a user for no scheduled time; its time is never a whole second */
 	RUN_DATED,   /* submitted by a user for a past time */
-	RUN_ORIGINS
+	RUN_TRIGGERS
 };
 
-const char *run_origin_word(enum run_origin origin); /* returns the stored name; NULL for RUN_REGULAR */
+const char *run_trigger_word(enum run_trigger trigger); /* returns the stored name; NULL for RUN_REGULAR */
 
 /* A row of the table of runs (core/time/run_table.h): one time and its latest outcome. Old rows have no id or why. */
 struct rec_run {
@@ -884,7 +884,7 @@ struct rec_run {
 	const char *why;            /* the reason in English, or NULL */
 	enum no_task_reason reason; /* NO_TASK_NONE = there was a task */
 	enum task_state state;      /* the final state of that task; STATE_WAITING = not known */
-	enum run_origin origin;
+	enum run_trigger trigger;
 	int64_t ended_ms; /* server clock; 0 = not known */
 	bool open;        /* the run has failed or was missed, and that is still a problem */
 };
@@ -893,7 +893,7 @@ struct rec_run {
 struct rec_try {
 	struct task_id id;
 	int64_t at_ms;
-	enum run_origin origin;
+	enum run_trigger trigger;
 	bool by_user;     /* a client has submitted it, so it does not count for the overlap policy */
 	int64_t backfill; /* a number that the tries of one backfill share; 0 = none */
 };

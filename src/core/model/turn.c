@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * turn.c: formats and parses "<schedule>.<time>.<origin><wait>.<backfill>.<width>".
+ * turn.c: formats and parses "<schedule>.<time>.<trigger><wait>.<backfill>.<width>".
  */
 #include "core/model/turn.h"
 
@@ -10,14 +10,14 @@
 
 #define DIGITS_MAX 14 /* keeps a time in milliseconds within the years that a record can hold */
 
-static const char origin_letters[RUN_ORIGINS] = { [RUN_REGULAR] = 'r', [RUN_MANUAL] = 'm', [RUN_DATED] = 'd' };
+static const char trigger_letters[RUN_TRIGGERS] = { [RUN_REGULAR] = 'r', [RUN_MANUAL] = 'm', [RUN_DATED] = 'd' };
 static const char wait_letters[TURN_WAITS] = { [TURN_NO_WAIT] = 'n', [TURN_WAIT] = 'w', [TURN_WAIT_IF_KNOWN] = 'k' };
 
 const char *
 turn_format(struct arena *arena, const struct turn *turn)
 {
 	return arena_printf(arena, "%s.%lld.%c%c.%lld.%d", turn->schedule, (long long)turn->at_ms,
-	    origin_letters[turn->origin], wait_letters[turn->wait], (long long)turn->backfill, turn->width);
+	    trigger_letters[turn->trigger], wait_letters[turn->wait], (long long)turn->backfill, turn->width);
 }
 
 /* Reads a dot and a number, and advances *text. */
@@ -48,16 +48,16 @@ turn_parse(const char *text, struct turn *turn)
 	text += len;
 	if (!read_number(&text, &turn->at_ms) || text[0] != '.' || !text[1])
 		return false;
-	const char *origin = memchr(origin_letters, text[1], RUN_ORIGINS);
+	const char *trigger = memchr(trigger_letters, text[1], RUN_TRIGGERS);
 	const char *wait = memchr(wait_letters, text[2], TURN_WAITS);
 
-	if (!origin || !wait)
+	if (!trigger || !wait)
 		return false;
 	text += 3;
 	if (!read_number(&text, &turn->backfill) || !read_number(&text, &width) || *text || width > BACKFILL_WIDTH_MAX)
 		return false;
-	turn->origin = (enum run_origin)(origin - origin_letters);
+	turn->trigger = (enum run_trigger)(trigger - trigger_letters);
 	turn->wait = (enum turn_wait)(wait - wait_letters);
 	turn->width = (int)width;
-	return turn->at_ms > 0 && (turn->origin == RUN_MANUAL) == (turn->at_ms % 1000 != 0);
+	return turn->at_ms > 0 && (turn->trigger == RUN_MANUAL) == (turn->at_ms % 1000 != 0);
 }

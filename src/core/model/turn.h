@@ -18,7 +18,7 @@ enum turn_wait {
 struct turn {
 	char schedule[SCHEDULE_NAME_MAX + 1];
 	int64_t at_ms;
-	enum run_origin origin;
+	enum run_trigger trigger;
 	enum turn_wait wait;
 	int64_t backfill; /* as in struct rec_try */
 	int width;        /* at most this many tries of the backfill run at once */

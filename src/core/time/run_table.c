@@ -114,7 +114,7 @@ run_table_latest_time(const struct rec_cursor *table, const struct calendar *cal
 	if (!run_table_excludes(table, latest_ms))
 		return latest_ms;
 	for (int i = count_before(table, at_ms + 1) - 1; i >= 0; i--)
-		if (table->runs[i].origin != RUN_MANUAL && table->runs[i].at_ms > table->forgotten_ms)
+		if (table->runs[i].trigger != RUN_MANUAL && table->runs[i].at_ms > table->forgotten_ms)
 			return table->runs[i].at_ms;
 	return latest_ms;
 }
@@ -135,7 +135,7 @@ is_failed_or_missed(const struct rec_run *run)
 static bool
 is_incomplete(const struct rec_cursor *table, const struct rec_run *run)
 {
-	if (run->origin == RUN_MANUAL)
+	if (run->trigger == RUN_MANUAL)
 		return false;
 	return is_failed_or_missed(run) || run->reason == NO_TASK_WAITING || run_table_find_live(table, run->at_ms);
 }
@@ -149,7 +149,8 @@ has_details(const struct rec_run *run)
 static bool
 is_gap(const struct rec_cursor *table, const struct rec_run *run)
 {
-	if (run->origin == RUN_MANUAL || run->at_ms <= table->zone_changed_ms || run_table_find_live(table, run->at_ms))
+	if (run->trigger == RUN_MANUAL || run->at_ms <= table->zone_changed_ms ||
+	    run_table_find_live(table, run->at_ms))
 		return false;
 	if (run->reason)
 		return run->reason != NO_TASK_WAITING;
@@ -166,7 +167,7 @@ run_table_count_gaps(const struct rec_cursor *table)
 
 		if (times < RUN_TIMES_KEPT || has_details(run))
 			count += is_gap(table, run);
-		times += run->origin != RUN_MANUAL;
+		times += run->trigger != RUN_MANUAL;
 	}
 	return count;
 }
@@ -193,7 +194,7 @@ put_row(struct arena *arena, struct rec_cursor *table, struct rec_run run)
 static struct rec_run
 describe_try(struct arena *arena, const struct rec_try *try)
 {
-	return (struct rec_run){ .at_ms = try->at_ms, .id = task_id_format(arena, &try->id), .origin = try->origin };
+	return (struct rec_run){ .at_ms = try->at_ms, .id = task_id_format(arena, &try->id), .trigger = try->trigger };
 }
 
 static void
@@ -215,7 +216,7 @@ run_table_add_no_task(struct arena *arena, struct rec_cursor *table, int64_t at_
 	    (struct rec_run){ .at_ms = at_ms,
 		.why = why,
 		.reason = reason,
-		.origin = at_ms % 1000 ? RUN_MANUAL : RUN_REGULAR,
+		.trigger = at_ms % 1000 ? RUN_MANUAL : RUN_REGULAR,
 		.open = is_miss(reason) });
 }
 
@@ -224,7 +225,7 @@ run_table_ensure_row(struct arena *arena, struct rec_cursor *table, int64_t at_m
 {
 	if (!run_table_find(table, at_ms))
 		put_row(arena, table,
-		    (struct rec_run){ at_ms, .state = state, .origin = at_ms % 1000 ? RUN_MANUAL : RUN_REGULAR });
+		    (struct rec_run){ at_ms, .state = state, .trigger = at_ms % 1000 ? RUN_MANUAL : RUN_REGULAR });
 }
 
 void
@@ -247,7 +248,7 @@ static bool
 has_later_success(const struct rec_cursor *table, int64_t at_ms)
 {
 	for (int i = count_before(table, at_ms + 1); i < table->run_count; i++)
-		if (table->runs[i].state == STATE_DONE && table->runs[i].id && table->runs[i].origin != RUN_DATED)
+		if (table->runs[i].state == STATE_DONE && table->runs[i].id && table->runs[i].trigger != RUN_DATED)
 			return true;
 	return false;
 }
@@ -255,9 +256,9 @@ has_later_success(const struct rec_cursor *table, int64_t at_ms)
 static void
 record_success(struct rec_cursor *table, const struct rec_try *try, int64_t ended_ms)
 {
-	for (struct rec_run *run = table->runs; try->origin != RUN_DATED && run->at_ms < try->at_ms; run++)
-		run->open &= run->origin == RUN_DATED;
-	if (!try->by_user || try->origin == RUN_MANUAL || try->at_ms >= table->at_ms)
+	for (struct rec_run *run = table->runs; try->trigger != RUN_DATED && run->at_ms < try->at_ms; run++)
+		run->open &= run->trigger == RUN_DATED;
+	if (!try->by_user || try->trigger == RUN_MANUAL || try->at_ms >= table->at_ms)
 		table->done_ms = MAX(table->done_ms, ended_ms);
 }
 
@@ -289,7 +290,7 @@ void
 run_table_dismiss(struct rec_cursor *table, struct rec_run *run)
 {
 	/* The earlier failures without an id cannot be dismissed by themselves. */
-	for (struct rec_run *earlier = table->runs; run->origin != RUN_DATED && earlier < run; earlier++)
+	for (struct rec_run *earlier = table->runs; run->trigger != RUN_DATED && earlier < run; earlier++)
 		earlier->open &= earlier->id != NULL;
 	run->open = false;
 }
@@ -312,12 +313,12 @@ find_excess_details(struct rec_cursor *table)
 
 	for (int i = table->run_count - 1; i >= 0; i--) {
 		struct rec_run *run = &table->runs[i];
-		const bool needed = run->open && run->id && (run->origin == RUN_DATED || !has_regular_failure);
+		const bool needed = run->open && run->id && (run->trigger == RUN_DATED || !has_regular_failure);
 		struct rec_run **choice = needed ? &oldest_failure : &oldest;
 
 		if (!has_details(run))
 			continue;
-		has_regular_failure |= needed && run->origin != RUN_DATED;
+		has_regular_failure |= needed && run->trigger != RUN_DATED;
 		failures += needed;
 		count += !needed;
 		if (!*choice || written_ms(run) <= written_ms(*choice))
@@ -336,7 +337,7 @@ drop_old_rows(struct rec_cursor *table, int incomplete_kept)
 
 	for (int i = table->run_count - 1; i >= 0; i--) {
 		const struct rec_run *run = &table->runs[i];
-		const bool is_scheduled = run->origin != RUN_MANUAL;
+		const bool is_scheduled = run->trigger != RUN_MANUAL;
 		bool keep = has_details(run) || (is_scheduled && times < RUN_TIMES_KEPT);
 
 		/* Dropping such a row would end the wait of a follower. */

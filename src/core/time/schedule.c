@@ -89,7 +89,7 @@ is_blocked(const struct rec_cursor *cursor, int64_t since_ms)
 	for (int i = cursor->run_count - 1; i >= 0 && count < SCHEDULE_BLOCKED_RUNS; i--) {
 		const struct rec_run *run = &cursor->runs[i];
 
-		if (run->origin == RUN_MANUAL)
+		if (run->trigger == RUN_MANUAL)
 			continue;
 		if (run->reason != NO_TASK_OVERLAP || run->at_ms <= since_ms)
 			break;

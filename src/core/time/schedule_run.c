@@ -190,7 +190,7 @@ schedule_run_miss_overtaken(struct arena *arena, struct schedule_run_decision *d
 	int64_t latest_ms = 0;
 
 	for (int i = 0; i < cursor->live_count; i++)
-		if (cursor->live[i].origin != RUN_MANUAL)
+		if (cursor->live[i].trigger != RUN_MANUAL)
 			latest_ms = MAX(latest_ms, cursor->live[i].at_ms);
 	miss_waiting_runs(arena, decision, latest_ms,
 	    "a later time ran while this one was waiting for the schedule that it follows");

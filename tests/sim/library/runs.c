@@ -12,16 +12,16 @@
 
 #define PAST_MAX_S 300 /* dates are this recent, so that they meet each other and the regular runs */
 
-/* A run without a date may count as a retry, but only of a time that has failed. It then has the origin of that try. */
+/* A run without a date may count as a retry, but only of a time that has failed. It takes the trigger of that try. */
 static void
 check_undated_run(struct library *library, struct known_task *try, const json_t *definition)
 {
 	struct turn turn;
 
-	if (!turn_parse(get_string_or(definition, "turn", ""), &turn) || turn.origin == RUN_MANUAL)
+	if (!turn_parse(get_string_or(definition, "turn", ""), &turn) || turn.trigger == RUN_MANUAL)
 		return;
 	try->is_manual = false;
-	try->is_dated = turn.origin == RUN_DATED;
+	try->is_dated = turn.trigger == RUN_DATED;
 	EACH_KNOWN_TASK (library, other)
 		if (other->schedule == try->schedule && other->at_ms == try->at_ms &&
 		    task_state_is_failure(other->end) && other->is_dated == try->is_dated)

@@ -187,8 +187,8 @@ derive_turn(const struct retry_task *task)
 	int64_t at_ms;
 
 	if (time && date_parse_time(time, &at_ms) && at_ms % 1000 == 0)
-		return (struct turn){ .at_ms = at_ms, .origin = task->dated ? RUN_DATED : RUN_REGULAR };
-	return (struct turn){ .at_ms = link_wall_ms() | 1, .origin = RUN_MANUAL };
+		return (struct turn){ .at_ms = at_ms, .trigger = task->dated ? RUN_DATED : RUN_REGULAR };
+	return (struct turn){ .at_ms = link_wall_ms() | 1, .trigger = RUN_MANUAL };
 }
 
 bool

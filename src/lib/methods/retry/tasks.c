@@ -115,7 +115,7 @@ add_turn(struct zkq_call *call, const struct retry_task *task, json_t *definitio
 
 	if (schedule->rc == RC_OK)
 		put_string(definition, "turn", turn_format(&call->arena, &turn));
-	else if (turn.origin == RUN_DATED)
+	else if (turn.trigger == RUN_DATED)
 		put_bool(definition, "dated", true);
 
 	/* The task of a regular run has no time of submission, but it was not created before its scheduled time. */

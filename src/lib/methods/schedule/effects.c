@@ -67,7 +67,7 @@ static bool
 has_row_on(const struct rec_cursor *table, const struct calendar *calendar, int64_t day)
 {
 	for (int i = 0; i < table->run_count; i++)
-		if (table->runs[i].origin != RUN_MANUAL && day_of(calendar, table->runs[i].at_ms / 1000) == day)
+		if (table->runs[i].trigger != RUN_MANUAL && day_of(calendar, table->runs[i].at_ms / 1000) == day)
 			return true;
 	return false;
 }

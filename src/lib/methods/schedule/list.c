@@ -255,7 +255,7 @@ describe_run(const struct rec_run *run, const struct zone *zone)
 	put_zoned_time(row, "at", run->at_ms, zone);
 	put_string(row, "state", run_state_word(run));
 	put_string(row, "id", run->id);
-	put_string(row, "trigger", run_origin_word(run->origin));
+	put_string(row, "trigger", run_trigger_word(run->trigger));
 	put_time(row, "ended", run->ended_ms);
 	put_string(row, "detail", run->why);
 	put_string(row, "reason_code", no_task_code(run->reason));
@@ -272,7 +272,8 @@ describe_row(const struct schedule_znodes *schedule, const struct rec_run *run, 
 	if (!live && !waiting)
 		return describe_run(run, zone);
 
-	const struct rec_run unfinished = { .at_ms = run->at_ms, .origin = live ? live->origin : waiting->turn.origin };
+	const struct rec_run unfinished = { .at_ms = run->at_ms,
+		.trigger = live ? live->trigger : waiting->turn.trigger };
 	json_t *row = describe_run(&unfinished, zone);
 
 	put_id(row, "id", live ? &live->id : &waiting->id);
@@ -338,7 +339,7 @@ fill_gaps(struct arena *arena, struct rec_cursor *table, const struct calendar *
 	for (int i = table->run_count - 1; i >= 0 && table->run_count < 2 * RUN_TIMES_KEPT; i--) {
 		const int64_t at_ms = table->runs[i].at_ms;
 
-		if (table->runs[i].origin == RUN_MANUAL)
+		if (table->runs[i].trigger == RUN_MANUAL)
 			continue;
 		if (at_ms > MAX(table->forgotten_ms, table->zone_changed_ms) &&
 		    has_gap(table, calendar, at_ms, newer_ms))
@@ -380,7 +381,7 @@ describe_history(json_t *rows, const struct schedule_znodes *schedule, const str
 		const struct rec_run *run = &table->runs[i];
 		json_t *row = add_value(rows, describe_row(schedule, run, zone));
 
-		if (run->origin == RUN_MANUAL)
+		if (run->trigger == RUN_MANUAL)
 			continue;
 		if (has_gap(table, calendar, run->at_ms, newer_ms))
 			put_bool(row, "before_gap", true);

@@ -89,7 +89,7 @@ day_has_former_time(const struct runs *runs, int64_t at_ms)
 	const int64_t day = local_day(runs, at_ms);
 
 	for (const struct rec_run *run = table->runs; run < table->runs + table->run_count; run++)
-		if (run->origin != RUN_MANUAL && local_day(runs, run->at_ms) == day &&
+		if (run->trigger != RUN_MANUAL && local_day(runs, run->at_ms) == day &&
 		    next_time(runs, run->at_ms - 1) != run->at_ms)
 			return true;
 	return false;
@@ -114,7 +114,7 @@ find_times(struct runs *runs, int64_t since_ms, int64_t until_ms)
 	for (int i = 0; i < table->run_count && runs->count <= RUN_TIMES_KEPT; i++) {
 		const struct rec_run *run = &table->runs[i];
 
-		if (run->origin != RUN_MANUAL && run->at_ms >= since_ms && run->at_ms < until_ms)
+		if (run->trigger != RUN_MANUAL && run->at_ms >= since_ms && run->at_ms < until_ms)
 			runs->times[runs->count++] = run->at_ms;
 	}
 
@@ -184,11 +184,11 @@ choose_present_time(struct runs *runs)
 	json_t *reply = runs->call->reply;
 
 	if (retried) {
-		runs->turn.origin = retried->origin;
+		runs->turn.trigger = retried->trigger;
 		runs->times[runs->count++] = retried->at_ms;
 	} else {
 		/* An odd number of milliseconds cannot be a scheduled time. */
-		runs->turn.origin = RUN_MANUAL;
+		runs->turn.trigger = RUN_MANUAL;
 		runs->times[runs->count++] = runs->now_ms | 1;
 	}
 
@@ -196,7 +196,8 @@ choose_present_time(struct runs *runs)
 	for (int i = table->run_count - 1; i >= 0; i--) {
 		const struct rec_run *run = &table->runs[i];
 
-		if (!run->open || run == retried || run->origin == RUN_MANUAL || run_table_find_live(table, run->at_ms))
+		if (!run->open || run == retried || run->trigger == RUN_MANUAL ||
+		    run_table_find_live(table, run->at_ms))
 			continue;
 
 		json_t *failure = add_value(ensure_array(reply, "other_failures"), json_object());
@@ -761,7 +762,7 @@ submit_runs(struct zkq_call *call, const char *queue, const char *name)
 		    "day, scheduled_time and a range cannot be combined; give one of them");
 
 	*runs = (struct runs){
-		.call = call, .queue = queue, .name = name, .is_dated = dates > 0, .turn.origin = RUN_DATED
+		.call = call, .queue = queue, .name = name, .is_dated = dates > 0, .turn.trigger = RUN_DATED
 	};
 	strcpy(runs->turn.schedule, name);
 

@@ -196,7 +196,7 @@ schedule_as_followed(struct arena *arena, const char *name, const struct loaded_
 	for (int i = 0; i < tries->count; i++) {
 		const struct turn *turn = &tries->list[i].turn;
 
-		if (turn->origin != RUN_MANUAL && strcmp(turn->schedule, name) == 0)
+		if (turn->trigger != RUN_MANUAL && strcmp(turn->schedule, name) == 0)
 			times[count++] = turn->at_ms;
 	}
 	return (struct followed){ &schedule->table, &schedule->calendar, times, count };
