@@ -36,7 +36,7 @@ print_remedy(const char *next)
 	bool first = has_prefix(next, own), last = !first && has_prefix(next, any);
 
 	if (first)
-		print_out("zkq admin fsck %s ", cli_daemon_options(tree));
+		print_out("%s%s ", own, cli_daemon_options(tree));
 	next += first ? strlen(own) : 0;
 	terminal_print(next);
 	if (last)

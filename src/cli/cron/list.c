@@ -290,7 +290,7 @@ print_missing(const json_t *schedule)
 
 		char *command = advice_format_run(schedule, first, last);
 
-		print_out("Missing   %d time%s: %s\n", count, plural(count), command);
+		print_out("Missing   %d time%s: %s\n", count, plural(count), print_advice(command));
 		free(command);
 		count = 0;
 	}
@@ -310,11 +310,12 @@ print_waiting(const json_t *schedule)
 
 	char *command = advice_format_run(schedule, oldest, NULL);
 
-	print_out("Waiting   to run without %s: %s --ignore-follows\n", get_string(schedule, "follows"), command);
+	print_out("Waiting   to run without %s: %s --ignore-follows\n", get_string(schedule, "follows"),
+	    print_advice(command));
 	free(command);
 }
 
-/* printf() escapes line feeds, so each line is printed by itself. */
+/* print_out() escapes line feeds, so each line is printed by itself. */
 static void
 print_yaml(const char *text)
 {
