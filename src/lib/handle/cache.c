@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cache.c: the read cache of a handle, and its request budget.
+ * cache.c: the read cache of a handle, and its request budget. cache.h explains why an entry is current.
+ *
+ * Every entry counts towards one limit: constant_bytes if it is ENTRY_CONSTANT, and watch_bytes otherwise.
  */
 #include "config.h"
 
@@ -156,6 +158,7 @@ is_absent(const struct zkq *handle, char *key)
 		*slash = '\0';
 		const struct cache_entry *parent = find_entry(handle, REQ_LIST, key);
 
+		/* slash now points to the name between two NULs, which is how a listing holds it. */
 		if (parent && parent->state != ENTRY_PENDING)
 			return !memmem(parent->data, parent->len, slash, strlen(slash + 1) + 2);
 	}
@@ -170,19 +173,23 @@ cache_lookup(struct zkq *handle, const struct zk_request *request, struct arena 
 	if (!handle->connected || request->kind == REQ_MULTI || request->kind == REQ_SYNC ||
 	    !write_key(handle, &request->node, key))
 		return false;
+
 	struct cache_entry *entry = find_entry(handle, stored_kind(request->kind, request->node.kind), key);
 	*reply = (struct cached_reply){ .raw.rc = RC_NONODE };
 	if (!entry || entry->state == ENTRY_PENDING)
 		return is_absent(handle, key);
+
 	*reply = (struct cached_reply){ { .stat = entry->stat, .data = entry->data, .len = entry->len },
 		entry->unprotected };
 	if (entry->state == ENTRY_CONSTANT) {
 		DL_DELETE(handle->cache.constants, entry);
 		DL_APPEND(handle->cache.constants, entry);
 	}
+
 	if (request->kind != REQ_LIST || !arena)
 		return true;
-	const char **names = arena_alloc(arena, (size_t)entry->child_count * sizeof *names), *name = entry->data + 1;
+	const char **names = arena_alloc(arena, (size_t)entry->child_count * sizeof *names);
+	const char *name = entry->data + 1;
 	for (int i = 0; i < entry->child_count; i++, name += strlen(name) + 1)
 		names[i] = name;
 	reply->raw.children = names;
@@ -243,11 +250,14 @@ copy_data(struct cache_entry *entry, const struct zk_reply *reply)
 			memcpy(entry->data, raw->data, entry->len);
 		return;
 	}
+
 	entry->child_count = raw->child_count;
 	entry->len = 1;
 	for (int i = 0; i < raw->child_count; i++)
 		entry->len += strlen(raw->children[i]) + 1;
-	char *end = entry->data = xcalloc(entry->len, 1);
+	entry->data = xcalloc(entry->len, 1);
+
+	char *end = entry->data;
 	for (int i = 0; i < raw->child_count; i++)
 		end = stpcpy(end + 1, raw->children[i]);
 }
@@ -269,6 +279,7 @@ cache_store(struct zkq *handle, const struct zk_reply *reply)
 		*strrchr(key + 1, '/') = '\0';
 		watch_path(handle, REQ_LIST, key);
 	}
+
 	if (reply->rc != RC_OK)
 		return;
 	ensemble_clock_learn(handle, &reply->stat, 0);
@@ -278,6 +289,7 @@ cache_store(struct zkq *handle, const struct zk_reply *reply)
 		drop_entry(cache, cache->constants);
 	if (!listing_needs_version(reply->node.kind))
 		return;
+
 	/* The data may have changed between the listing and the request that has set the data watch. */
 	struct cache_entry *listing = find_entry(handle, REQ_LIST, key);
 	if (listing && listing->state != ENTRY_PENDING && listing->stat.mzxid != reply->stat.mzxid)
@@ -359,37 +371,54 @@ sample_clock(struct zkq *handle, const struct node *node)
 	    (struct zk_request){ .kind = REQ_EXISTS, .node = *node, .arg = (uint64_t)handle->last_reply_ms });
 }
 
+/* Takes the reply to a request of send_request(). Returns as cache_handle_event() does. */
+static bool
+handle_own_reply(struct zkq *handle, const struct zk_reply *reply)
+{
+	if (reply->kind != REQ_EXISTS) {
+		cache_store(handle, reply);
+		return reply->rc == RC_OK; /* the znode may have changed before this additional watch was set */
+	}
+
+	const int64_t changed_ms = (int64_t)reply->arg; /* only sample_clock() sets it */
+	if (!changed_ms)
+		return finish_probe(handle, reply);
+	if (reply->rc == RC_OK)
+		ensemble_clock_learn(handle, &reply->stat, changed_ms);
+	return false;
+}
+
 bool
 cache_handle_event(struct zkq *handle, const struct core_event *event)
 {
-	const struct zk_reply *reply = event->kind == EV_REPLY ? &event->reply : NULL;
-
-	if (event->kind == EV_CONNECTED || (reply && reply->rc != RC_UNKNOWN && reply->rc != RC_NOTSENT))
+	switch (event->kind) {
+	case EV_CONNECTED:
 		handle->last_reply_ms = event->now_ms;
-	/*
-	 * Only a new session invalidates the cache. Within a session, the server reports the changes that happened
-	 * while the connection was down.
-	 */
-	if (event->kind == EV_CONNECTED && event->session.fresh) {
-		cache_free(handle);
-		handle->clock.newest_zxid = 0;
-	} else if (event->kind == EV_CONNECTED) {
-		handle->cache.next_sample_ms = event->now_ms + SAMPLE_MS; /* those changes are not recent */
-	}
-	if (event->kind == EV_WATCH && event->watch.kind == WATCH_CHANGED)
-		sample_clock(handle, &event->watch.node);
-	if (event->kind == EV_WATCH)
+		/*
+		 * Only a new session invalidates the cache. Within a session, the server reports the changes that
+		 * happened while the connection was down.
+		 */
+		if (event->session.fresh) {
+			cache_free(handle);
+			handle->clock.newest_zxid = 0;
+		} else {
+			handle->cache.next_sample_ms = event->now_ms + SAMPLE_MS; /* those changes are not recent */
+		}
+		return true;
+	case EV_WATCH:
+		if (event->watch.kind == WATCH_CHANGED)
+			sample_clock(handle, &event->watch.node);
 		invalidate(handle, event->watch.kind, &event->watch.node);
-	if (!reply || reply->tag != TAG_CACHE)
-		return event->kind == EV_CONNECTED || event->kind == EV_WATCH;
-	if (reply->kind == REQ_EXISTS) {
-		if (reply->arg && reply->rc == RC_OK)
-			ensemble_clock_learn(handle, &reply->stat, (int64_t)reply->arg);
-		return !reply->arg && finish_probe(handle, reply);
+		return true;
+	case EV_REPLY:
+		if (event->reply.rc != RC_UNKNOWN && event->reply.rc != RC_NOTSENT)
+			handle->last_reply_ms = event->now_ms;
+		if (event->reply.tag != TAG_CACHE)
+			return false;
+		return handle_own_reply(handle, &event->reply);
+	default:
+		return false;
 	}
-	/* The znode may have changed before this additional watch was set. */
-	cache_store(handle, reply);
-	return reply->rc == RC_OK;
 }
 
 void

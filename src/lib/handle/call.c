@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * call.c: runs each call as a coroutine, and implements its blocking operations.
+ *
+ * At most one call of a handle is CALL_RUNNING, and only within calls_run(). The caller's callbacks run on the caller's
+ * stack, never in a coroutine. handle->running keeps the calls in the order in which they were started.
  */
 #include "config.h"
 
@@ -96,7 +99,8 @@ has_room_in_pool(const struct zkq_call *call, uint64_t bytes)
 static void
 account_memory(struct zkq_call *call)
 {
-	const uint64_t expanded = call->arena.bytes + call->json_bytes, unit = call->handle->call_memory;
+	const uint64_t expanded = call->arena.bytes + call->json_bytes;
+	const uint64_t unit = call->handle->call_memory;
 	const uint64_t most = call->watched ? unit / WATCHED_DIVISOR : unit;
 	const uint64_t bytes = expanded + MIN(call->snapshot_bytes, unit);
 
@@ -205,8 +209,12 @@ zkq_call_pause(struct zkq_call *call, int paused)
 	if (!call || call->paused == (paused != 0))
 		return;
 	call->paused = paused;
-	if (!paused && call->state != CALL_QUEUED && call->deadline_ms != NEVER)
-		call->deadline_ms = MIN(call->deadline_ms - call->paused_ms, call->timeout_ms) + link_now_ms();
+	/* A pause does not use up the timeout. */
+	if (!paused && call->state != CALL_QUEUED && call->deadline_ms != NEVER) {
+		const int64_t left_ms = MIN(call->deadline_ms - call->paused_ms, call->timeout_ms);
+
+		call->deadline_ms = link_now_ms() + left_ms;
+	}
 	call->paused_ms = link_now_ms();
 	call_wake(call);
 }
@@ -237,7 +245,9 @@ call_set_timeout(struct zkq_call *call, int64_t timeout_ms)
 static int64_t
 current_deadline_ms(const struct zkq_call *call)
 {
-	return call->deadline_ms + (call->handle->connected && call->deadline_ms != NEVER ? call->grace_ms : 0);
+	if (call->deadline_ms == NEVER || !call->handle->connected)
+		return call->deadline_ms;
+	return call->deadline_ms + call->grace_ms;
 }
 
 int
@@ -312,6 +322,7 @@ call_poll(struct zkq_call *call, struct pollfd *fds, int count, int64_t until_ms
 		if (fds[i].fd >= 0 && epoll_ctl(handle->epoll_fd, EPOLL_CTL_ADD, fds[i].fd, &event) != 0)
 			error = ZKQ_ESYSTEM;
 	}
+
 	handle->polling_calls++;
 	if (error == ZKQ_OK)
 		error = call_wait(call, until_ms);
@@ -434,6 +445,32 @@ fail_queued(struct zkq_call *call, int error)
 	call->state = CALL_FINISHED;
 }
 
+/* If there is no stack, the call stays queued as long as a busy call can be expected to free one. */
+static void
+assign_executor(struct zkq_call *call, struct pass *pass)
+{
+	struct zkq *handle = call->handle;
+
+	if (handle->idle_executors)
+		call->executor = take_idle_executor(handle);
+	else
+		call->executor = create_executor();
+
+	if (call->executor) {
+		call->executor->call = call;
+		call->state = CALL_WAITING;
+		/* A stream of new calls must not prolong an interrupted cycle forever. */
+		call->next_cycle = handle->mid_cycle ? handle->cycle + 1 : handle->cycle;
+	} else if (pass->busy) {
+		pass->out_of_stacks = true;
+		call->woken = false;
+	} else {
+		call_fail(call, ZKQ_ESYSTEM,
+		    "no stack is available, because too many calls are waiting; pass many tasks to one call instead");
+		fail_queued(call, ZKQ_ESYSTEM);
+	}
+}
+
 /* Gives a queued call a coroutine, ends it, or leaves it in the queue. */
 static void
 advance_queued(struct zkq_call *call, struct pass *pass)
@@ -451,21 +488,7 @@ advance_queued(struct zkq_call *call, struct pass *pass)
 	} else if (pass->now_ms >= call->deadline_ms) {
 		fail_queued(call, handle->connected && call->reads ? ZKQ_ETIMEOUT : ZKQ_EUNREACHABLE);
 	} else if (has_turn && pass->started++ < BUSY_CALLS_MAX) {
-		call->executor = handle->idle_executors ? take_idle_executor(handle) : create_executor();
-		if (call->executor) {
-			call->executor->call = call;
-			call->state = CALL_WAITING;
-			/* A stream of new calls must not prolong an interrupted cycle forever. */
-			call->next_cycle = handle->cycle + handle->mid_cycle;
-		} else if (pass->busy) {
-			pass->out_of_stacks = true;
-			call->woken = false;
-		} else {
-			fail_queued(call,
-			    call_fail(call, ZKQ_ESYSTEM,
-				"no stack is available, because too many calls are waiting; "
-				"pass many tasks to one call instead"));
-		}
+		assign_executor(call, pass);
 	}
 }
 
@@ -541,6 +564,7 @@ finish(struct zkq_call *call)
 		LL_PREPEND(call->handle->idle_executors, call->executor);
 		call->handle->idle_count++;
 	}
+
 	if (call->on_reply)
 		call->on_reply(call->context, call->result, call->reply);
 	DL_DELETE(call->handle->running, call);
@@ -586,13 +610,18 @@ calls_run(struct zkq *handle)
 			advance_queued(call, &pass);
 		if (call->executor && (call->woken || pass.now_ms >= call->wake_ms))
 			take_turn(call, &pass);
-		pass.busy += is_busy(call);
-		pass.advanced |= call->state == CALL_FINISHED && call->result == ZKQ_OK;
-		if (call->state == CALL_FINISHED)
+
+		if (is_busy(call))
+			pass.busy++;
+		if (call->state == CALL_FINISHED) {
+			pass.advanced |= call->result == ZKQ_OK;
 			finish(call);
+		}
 	}
+
 	handle->mid_cycle = pass.out_of_time;
-	handle->cycle += !pass.out_of_time;
+	if (!handle->mid_cycle)
+		handle->cycle++;
 	handle->answered = false;
 	calls_trim(handle, IDLE_EXECUTORS_MAX);
 }

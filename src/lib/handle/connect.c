@@ -48,7 +48,8 @@ probe_servers(struct zkq_call *call, int timeout_ms)
 	struct zkq *handle = call->handle;
 	struct four_letter *result = call_probe(call, four_letter_probe, handle->hosts, timeout_ms);
 	const int count = result->count;
-	int silent = 0, refused = 0;
+	int silent = 0;
+	int refused = 0;
 
 	for (int i = 0; i < count; i++) {
 		silent += result->servers[i].why != NULL;
@@ -89,7 +90,9 @@ describe_connect_error(struct zkq_call *call)
 	const struct zkq *handle = call->handle;
 	const char *why = zk_connect_error(link_zk(handle->link));
 
-	return handle->connect_error[0] || !why ? handle->connect_error : arena_printf(&call->arena, ": %s", why);
+	if (handle->connect_error[0] || !why)
+		return handle->connect_error;
+	return arena_printf(&call->arena, ": %s", why);
 }
 
 const char *
@@ -113,13 +116,17 @@ call_connect(struct zkq_call *call)
 	assert(call->state == CALL_RUNNING);
 	if (handle->remote)
 		return ZKQ_OK;
+
 	int error = wait_for_session(call, link_now_ms() + probe_ms);
 	if (error == ZKQ_OK && !handle->ever_connected && handle->flags & (ZKQ_PROBE_SERVERS | ZKQ_FAIL_FAST))
 		refused = probe_servers(call, probe_ms) && handle->flags & ZKQ_FAIL_FAST;
-	if (error == ZKQ_OK)
-		error = refused ? ZKQ_EUNREACHABLE : wait_for_session(call, NEVER);
+	if (refused)
+		error = ZKQ_EUNREACHABLE;
+	else if (error == ZKQ_OK)
+		error = wait_for_session(call, NEVER);
 	if (error != ZKQ_EUNREACHABLE)
 		return error;
+
 	put_format(call->error, "hint", "%stry again, or specify other servers (--zk, ZKQ_ZK)",
 	    call->reads ? "" : "nothing was sent: ");
 	return call_fail(call, error, "cannot reach ZooKeeper at %.300s%s%s%s", handle->connect_string,

@@ -119,7 +119,8 @@ const char *
 error_outdated_key_source(const struct zkq *handle, const struct keys *keys, int i)
 {
 	int len;
-	const char *name = credential_name(&handle->credential, i, &len), *source = NULL;
+	const char *name = credential_name(&handle->credential, i, &len);
+	const char *source = NULL;
 
 	for (int k = 0; k < keys->count; k++) {
 		if (!acl_same_name(keys->list[k].id, name) || acl_is_placeholder(keys->list[k].id))
@@ -175,8 +176,9 @@ explain_outdated_key(const struct zkq *handle, const char *name, char *text, siz
 	for (int i = 0, len; i < handle->credential.count; i++) {
 		const char *own = credential_name(&handle->credential, i, &len);
 		const char *source = error_outdated_key_source(handle, zk_keys(link_zk(handle->link)), i);
+		const bool is_wanted = name ? acl_same_name(own, name) : !acl_same_name(own, "admin");
 
-		if (source && (name ? acl_same_name(own, name) : !acl_same_name(own, "admin"))) {
+		if (source && is_wanted) {
 			snprintf(text, size, "the key in %s is outdated or from another tree: " OUTDATED_KEY_REMEDY,
 			    source);
 			return true;
@@ -201,33 +203,51 @@ explain_unusable_key(const struct zkq *handle, const char *name, char *text, siz
 	    credential_explain_skipped(&handle->credential, reader, text, size);
 }
 
+/* For a handle that has no valid limited key. */
+static void
+put_key_advice(const struct zkq *handle, json_t *error)
+{
+	const bool is_locked_out = zk_trust(link_zk(handle->link)) == TREE_LOCKED;
+	char why[2 * CREDENTIAL_SOURCE_SIZE];
+	bool explained = explain_replaced_key(handle, why, sizeof why);
+
+	/* For a key directory, key_advice may name the unreadable file of another key. */
+	if (!explained && handle->credential.directories && is_locked_out)
+		explained = explain_outdated_key(handle, NULL, why, sizeof why);
+	put_format(error, "hint", "%s", explained ? why : handle->key_advice);
+}
+
+static void
+list_own_keys(const struct keys *keys, char *text, size_t size)
+{
+	text[0] = '\0';
+	for (int i = 0; i < keys->count; i++) {
+		const char *id = keys->list[i].id;
+		const bool is_listed = i > 0 && keys->list[i - 1].ours && acl_same_name(keys->list[i - 1].id, id);
+
+		if (keys->list[i].ours && !is_listed)
+			append_format(text, size, ", ", "%.*s", (int)strcspn(id, ":"), id);
+	}
+}
+
 void
 error_put_missing_key(const struct zkq *handle, json_t *error, const char *name)
 {
 	const struct keys *keys = zk_keys(link_zk(handle->link));
-	char own[200] = "", why[2 * CREDENTIAL_SOURCE_SIZE];
+	char own[200], why[2 * CREDENTIAL_SOURCE_SIZE];
 
 	if (!acl_is_limited(keys)) {
-		/* For a key directory, key_advice may name the unreadable file of another key. */
-		const bool outdated = handle->credential.directories &&
-		    zk_trust(link_zk(handle->link)) == TREE_LOCKED &&
-		    explain_outdated_key(handle, NULL, why, sizeof why);
-		const bool replaced = explain_replaced_key(handle, why, sizeof why);
-
-		put_format(error, "hint", "%s", outdated || replaced ? why : handle->key_advice);
+		put_key_advice(handle, error);
 		return;
 	}
+
 	put_string(error, "missing_key", name);
 	if (explain_unusable_key(handle, name, why, sizeof why)) {
 		put_format(error, "hint", "this needs the access key '%s'; %s", name, why);
-		return;
+	} else {
+		list_own_keys(keys, own, sizeof own);
+		put_format(error, "hint", "this needs the access key '%s', and you have only: %s", name, own);
 	}
-	for (int i = 0; i < keys->count; i++)
-		if (keys->list[i].ours &&
-		    !(i && keys->list[i - 1].ours && acl_same_name(keys->list[i - 1].id, keys->list[i].id)))
-			append_format(own, sizeof own, ", ", "%.*s", (int)strcspn(keys->list[i].id, ":"),
-			    keys->list[i].id);
-	put_format(error, "hint", "this needs the access key '%s', and you have only: %s", name, own);
 }
 
 void

@@ -79,9 +79,10 @@ is_loopback(const char *authority)
 const char *
 https_check_url(const char *url)
 {
-	const char *authority = has_prefix(url, "https://") || has_prefix(url, "http://") ? strchr(url, '/') + 2 : "";
+	const bool has_scheme = has_prefix(url, "https://") || has_prefix(url, "http://");
+	const char *authority = has_scheme ? strchr(url, '/') + 2 : "";
 
-	if (strchr("/:", *authority))
+	if (*authority == '\0' || *authority == '/' || *authority == ':')
 		return "expected https://HOST[:PORT][/PATH]";
 	for (const char *at = authority; *at; at++)
 		if (*at <= ' ' || *at > '~' || strchr("@?#\\", *at))
@@ -144,9 +145,13 @@ on_socket(CURL *easy, curl_socket_t fd, int wanted, void *context, void *socket_
 	struct connection *connection = context;
 	struct pollfd *unused = NULL;
 
-	for (struct pollfd *socket = connection->sockets; socket < connection->sockets + SOCKETS_MAX; socket++)
-		if (socket->fd == fd || socket->fd < 0)
-			*(unused = socket) = (struct pollfd){ .fd = -1 };
+	for (struct pollfd *socket = connection->sockets; socket < connection->sockets + SOCKETS_MAX; socket++) {
+		if (socket->fd == fd || socket->fd < 0) {
+			*socket = (struct pollfd){ .fd = -1 };
+			unused = socket;
+		}
+	}
+
 	if (unused && wanted != CURL_POLL_REMOVE) {
 		unused->fd = fd;
 		unused->events = (wanted & CURL_POLL_IN ? POLLIN : 0) | (wanted & CURL_POLL_OUT ? POLLOUT : 0);
@@ -205,10 +210,12 @@ static struct connection *
 create_connection(struct https_client *client)
 {
 	struct connection *connection = xcalloc(1, sizeof *connection);
-	CURLM *multi = connection->multi = xcheck(curl.multi_init());
-	CURL *easy = connection->easy = xcheck(curl.easy_init());
+	CURLM *multi = xcheck(curl.multi_init());
+	CURL *easy = xcheck(curl.easy_init());
 
 	connection->client = client;
+	connection->multi = multi;
+	connection->easy = easy;
 	for (int i = 0; i < SOCKETS_MAX; i++)
 		connection->sockets[i].fd = -1;
 	curl.multi_setopt(multi, CURLMOPT_SOCKETFUNCTION, on_socket);
@@ -230,6 +237,7 @@ create_connection(struct https_client *client)
 	curl.easy_setopt(easy, CURLOPT_NOSIGNAL, 1L);
 	if (client->ca_file)
 		curl.easy_setopt(easy, CURLOPT_CAINFO, client->ca_file);
+
 	/* A proxy would receive the access keys in clear text. */
 	if (has_prefix(client->url, "http://"))
 		curl.easy_setopt(easy, CURLOPT_PROXY, "");
@@ -311,8 +319,10 @@ void
 https_consume(struct https_request *request, size_t len)
 {
 	assert(len <= request->len);
-	if (len)
-		memmove(request->data, request->data + len, request->len -= len);
+	if (len == 0)
+		return;
+	request->len -= len;
+	memmove(request->data, request->data + len, request->len);
 }
 
 void

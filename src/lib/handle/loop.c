@@ -42,6 +42,7 @@ check_tree(struct zkq *handle)
 		cache_free(handle);
 		loop_notify_watchers(handle);
 	}
+
 	if (handle->broken)
 		return;
 	if (format) {
@@ -92,6 +93,7 @@ loop_event(void *context, const struct core_event *event)
 		handle->session_id = event->session.id;
 		handle->session_timeout_ms = event->session.timeout_ms;
 	}
+
 	if (event->kind == EV_DISCONNECTED || event->kind == EV_EXPIRED)
 		handle->connected = false;
 	if (cache_handle_event(handle, event))
@@ -104,6 +106,7 @@ loop_event(void *context, const struct core_event *event)
 		requests_on_reply(handle, &event->reply);
 	else if (event->kind != EV_REPLY || event->reply.tag != TAG_CACHE)
 		submissions_step(handle, event);
+
 	/* The ages in the replies were computed with the wrong time. */
 	if (handle->clock.ahead_ms != clock_ahead_ms)
 		loop_notify_watchers(handle);
@@ -129,10 +132,8 @@ zkq_dispatch(struct zkq *handle)
 	pool_expire(handle, now_ms);
 	check_tree(handle);
 	if (atomic_exchange(&handle->cancel_requested, false))
-		for (struct zkq_call *call = handle->running; call; call = call->next) {
-			call->cancelled = true;
-			call_wake(call);
-		}
+		for (struct zkq_call *call = handle->running; call; call = call->next)
+			zkq_call_cancel(call);
 	calls_run(handle);
 	handle->dispatching = false;
 }

@@ -62,8 +62,9 @@ use_cache(struct zkq_call *call)
 	call->source = link_now_ms() >= handle->unpaced_until_ms ? READ_PACED : READ_CACHED;
 }
 
+/* Returns the error of a call that must not run at all. */
 static int
-run_method(struct zkq_call *call)
+admit(struct zkq_call *call)
 {
 	const struct method *method = call->method;
 
@@ -73,9 +74,19 @@ run_method(struct zkq_call *call)
 	}
 	if (call->handle->flags & ZKQ_NO_LOCAL_FILES && method->local)
 		return call_fail(call, ZKQ_ENOAUTH, "%s: not allowed without access to local files", method->name);
-	int error = call->failure ? call->failure : params_validate(call, method->params);
+	if (call->failure)
+		return call->failure;
+	return params_validate(call, method->params);
+}
+
+static int
+run_method(struct zkq_call *call)
+{
+	const struct method *method = call->method;
+	int error = admit(call);
 	if (error != ZKQ_OK)
 		return error;
+
 	const int64_t requested_ms = get_ms(call->request, "timeout_seconds", 0);
 	const int64_t timeout_ms = requested_ms ? requested_ms : method->timeout_ms;
 	/*
@@ -85,14 +96,17 @@ run_method(struct zkq_call *call)
 	call_set_timeout(call, requested_ms ? requested_ms : call->handle->timeout_ms);
 	call->json_bytes = estimate_memory(call->request);
 	call_check_memory(call);
+
 	/* The method decides what to do about other errors, such as a refused tree. */
-	error = call->failure;
-	if (error == ZKQ_OK && call->forward)
+	if (call->failure)
+		return call->failure;
+	if (call->forward)
 		return call->forward(call);
-	if (error == ZKQ_OK && !method->offline)
+	if (!method->offline)
 		error = call_connect(call);
 	if (error != ZKQ_OK)
 		return error;
+
 	call_set_timeout(call, timeout_ms ? timeout_ms : call->handle->timeout_ms);
 	/* Decide whether the call reads through the cache. task.wait does not, because it sets watches of its own. */
 	if (call->watched ||
@@ -107,18 +121,25 @@ run_method(struct zkq_call *call)
 static int
 run_call(struct zkq_call *call)
 {
-	int error = call->method ? call_outcome(call, run_method(call)) : ZKQ_EREQUEST;
+	int error = ZKQ_EREQUEST;
 
-	if (call->failure)
+	if (call->method)
+		error = call_outcome(call, run_method(call));
+	if (call->failure) {
+		const bool changed_nothing = call->reads || get_bool(call->request, "dry_run");
+
 		error = call->failure;
-	if (call->failure && !call->on_item && (call->reads || get_bool(call->request, "dry_run")))
-		json_array_clear(call->items);
+		if (changed_nothing && !call->on_item)
+			json_array_clear(call->items);
+	}
+
 	call_discard(call);
 	call_restore_tree_check(call);
 	if (error == ZKQ_ENOQUEUE && !get_string(call->error, "message"))
 		error = explain_missing_queue(call);
 	if (error != ZKQ_OK)
 		make_error_reply(call, error);
+
 	/* After an error, the items show what was done before it. */
 	if (!call->on_item && (json_array_size(call->items) || (error == ZKQ_OK && call->method->items)))
 		put_value(call->reply, "items", json_incref(call->items));

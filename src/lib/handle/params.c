@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * params.c: validates a request against the parameters of its method.
+ *
+ * It also normalizes the request, so that a method sees no null member, no integer in the form 3.0, and no duration
+ * as text.
  */
 #include "config.h"
 
@@ -39,15 +42,18 @@ static int
 validate_string(struct zkq_call *call, const struct param *param, const json_t *value)
 {
 	const char *text = json_string_value(value);
+	int name_len = (int)strlen(param->name);
+
 	/* The name of an array is a plural, but the message is about one element. */
-	const int name_len =
-	    (int)strlen(param->name) - (param->type == PARAM_STRINGS && strrchr(param->name, 0)[-1] == 's');
+	if (param->type == PARAM_STRINGS && param->name[name_len - 1] == 's')
+		name_len--;
 
 	if (!text || strlen(text) != json_string_length(value))
 		return call_fail(call, ZKQ_EREQUEST, "%s: expected a string without NUL characters", param->name);
 	if (param->words && !has_word(param->words, text))
 		return call_fail(call, ZKQ_EREQUEST, "invalid %.*s '%.80s': expected one of: %s", name_len, param->name,
 		    text, param->words);
+
 	const char *expected = param->check ? param->check(text) : NULL;
 	if (expected)
 		return call_fail(call, ZKQ_EREQUEST, "invalid %.*s '%.80s': expected %s", name_len, param->name, text,
@@ -85,41 +91,60 @@ validate_duration(struct zkq_call *call, const struct param *param, const json_t
 }
 
 static int
+validate_array(struct zkq_call *call, const struct param *param, const json_t *value)
+{
+	if (!json_is_array(value))
+		return call_fail(call, ZKQ_EREQUEST, "%s: expected an array", param->name);
+	if (param->max && json_array_size(value) > (size_t)param->max)
+		return call_fail(call, ZKQ_EREQUEST, "%s: expected at most %d items", param->name, (int)param->max);
+	if (param->type != PARAM_STRINGS)
+		return ZKQ_OK;
+
+	EACH_ITEM (element, value)
+		if (validate_string(call, param, element) != ZKQ_OK)
+			return ZKQ_EREQUEST;
+	return ZKQ_OK;
+}
+
+static int
+validate_integer(struct zkq_call *call, const struct param *param, const json_t *value)
+{
+	const double real = json_real_value(value);
+
+	/* In JSON Schema, and for many clients, 3.0 is an integer. */
+	if (json_is_real(value) && fabs(real) <= EXACT_INTEGER_MAX && real == (double)(int64_t)real)
+		put_int(call->request, param->name, (int64_t)real);
+
+	const int64_t number = get_int(call->request, param->name, INT64_MIN);
+	if (number >= param->min && number <= param->max)
+		return ZKQ_OK;
+	return call_fail(call, ZKQ_EREQUEST, "%s: expected an integer from %lld to %lld", param->name,
+	    (long long)param->min, (long long)param->max);
+}
+
+static int
 validate_value(struct zkq_call *call, const struct param *param, const json_t *value)
 {
 	const char *name = param->name;
-	int error = ZKQ_OK;
 
 	switch (param->type) {
 	case PARAM_ARRAY:
 	case PARAM_STRINGS:
-		if (!json_is_array(value))
-			return call_fail(call, ZKQ_EREQUEST, "%s: expected an array", name);
-		if (param->max && json_array_size(value) > (size_t)param->max)
-			return call_fail(call, ZKQ_EREQUEST, "%s: expected at most %d items", name, (int)param->max);
-		for (size_t i = 0; param->type == PARAM_STRINGS && !error && i < json_array_size(value); i++)
-			error = validate_string(call, param, json_array_get(value, i));
-		return error;
+		return validate_array(call, param, value);
 	case PARAM_BOOLEAN:
-		return json_is_boolean(value) ? ZKQ_OK
-					      : call_fail(call, ZKQ_EREQUEST, "%s: expected true or false", name);
+		if (!json_is_boolean(value))
+			return call_fail(call, ZKQ_EREQUEST, "%s: expected true or false", name);
+		break;
 	case PARAM_BYTES:
-		return json_is_string(value) ? ZKQ_OK : call_fail(call, ZKQ_EREQUEST, "%s: expected a string", name);
-	case PARAM_INTEGER: {
-		const double real = json_real_value(value);
-
-		/* In JSON Schema, and for many clients, 3.0 is an integer. */
-		if (json_is_real(value) && fabs(real) <= EXACT_INTEGER_MAX && real == (double)(int64_t)real)
-			put_int(call->request, name, (int64_t)real);
-		const int64_t number = get_int(call->request, name, INT64_MIN);
-
-		if (number >= param->min && number <= param->max)
-			return ZKQ_OK;
-		return call_fail(call, ZKQ_EREQUEST, "%s: expected an integer from %lld to %lld", name,
-		    (long long)param->min, (long long)param->max);
-	}
+		if (!json_is_string(value))
+			return call_fail(call, ZKQ_EREQUEST, "%s: expected a string", name);
+		break;
+	case PARAM_INTEGER:
+		return validate_integer(call, param, value);
 	case PARAM_OBJECT:
-		return json_is_object(value) ? ZKQ_OK : call_fail(call, ZKQ_EREQUEST, "%s: expected an object", name);
+		if (!json_is_object(value))
+			return call_fail(call, ZKQ_EREQUEST, "%s: expected an object", name);
+		break;
 	case PARAM_DURATION:
 		return validate_duration(call, param, value);
 	case PARAM_SECONDS:
@@ -166,6 +191,7 @@ params_validate(struct zkq_call *call, const struct param *params)
 	if (!json_is_object(call->request))
 		return call_fail(call, ZKQ_EREQUEST, "the request must be a JSON object: %s",
 		    json_is_string(call->request) ? json_string_value(call->request) : "found something else");
+
 	json_object_foreach_safe(call->request, next, name, value)
 	{
 		const struct param *param = find_param(params, name);
@@ -181,6 +207,7 @@ params_validate(struct zkq_call *call, const struct param *params)
 		else if (validate_value(call, param, value) != ZKQ_OK)
 			return ZKQ_EREQUEST;
 	}
+
 	for (; params && params->name; params++)
 		if (params->required && !json_object_get(call->request, params->name))
 			return call_fail(call, ZKQ_EREQUEST, "%s requires '%s'", call->method->name, params->name);

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * requests.c: sends, paces and repeats the ZooKeeper requests of calls.
+ *
+ * handle->outstanding has all requests without a reply, in the order in which they were made. One whose call has
+ * discarded it stays there only if it has been sent, so every unsent request has a call.
  */
 #include "config.h"
 
@@ -77,12 +80,14 @@ accept_reply(struct outstanding *request, enum rc rc, bool may_repeat)
 		release(request);
 		return false;
 	}
+
 	if (rc == RC_NOTSENT || (rc == RC_UNKNOWN && may_repeat)) {
 		request->sent = false;
 		request->repeated |= rc == RC_UNKNOWN;
 		request->handle->resend_ms = link_now_ms() + RESEND_DELAY_MS;
 		return false;
 	}
+
 	if (is_write(request))
 		call->writes = rc == RC_UNKNOWN || has_later_write(request) ? WRITES_PENDING : WRITES_ANSWERED;
 	if (!call->polling)
@@ -131,6 +136,7 @@ requests_on_reply(struct zkq *handle, const struct zk_reply *reply)
 		cache_store(handle, reply);
 	if (!accept_reply(request, reply->rc, reply->kind != REQ_MULTI))
 		return;
+
 	own.tag = request->typed->tag;
 	own.arg = request->typed->arg;
 	/* The cache may have changed the kind of the request or of its record, but never those of a listing. */
@@ -152,6 +158,7 @@ transmit(struct outstanding *request)
 		request->handle->resend_ms = link_now_ms() + PACE_DELAY_MS;
 		return;
 	}
+
 	if (call->source == READ_PACED)
 		budget_charge(request->handle, request->raw ? NODE_FOREIGN : request->typed->node.kind);
 	request->sent = true;
@@ -161,12 +168,17 @@ transmit(struct outstanding *request)
 		link_raw(request->handle->link, request->raw, on_raw_reply, request);
 		return;
 	}
-	struct zk_request typed = *request->typed, prepared = typed;
+
+	struct zk_request typed = *request->typed;
+	struct zk_request prepared = typed;
 	if (call->source != READ_DIRECT && typed.kind != REQ_SYNC && typed.kind != REQ_MULTI) {
 		request->cacheable = cache_prepare(request->handle, &prepared);
-		call->watch_fired |= !request->cacheable;
-		typed = request->cacheable ? prepared : typed;
+		if (request->cacheable)
+			typed = prepared;
+		else
+			call->watch_fired = true; /* without a watch, only another round notices a change */
 	}
+
 	/* Definitions and results never change, so their watches would only use memory in the server. */
 	if (call->sets_watches && typed.kind != REQ_SYNC)
 		typed.watch =
@@ -180,10 +192,14 @@ void
 requests_resend(struct zkq *handle)
 {
 	handle->resend_ms = NEVER;
-	/* Once a request has to wait for the budget, later ones must not overtake it. */
-	for (struct outstanding *request = handle->outstanding; request && handle->connected; request = request->next)
-		if (!request->sent && !(request->call->source == READ_PACED && handle->resend_ms != NEVER))
-			transmit(request);
+	for (struct outstanding *request = handle->outstanding; request && handle->connected; request = request->next) {
+		if (request->sent)
+			continue;
+		/* Once a request has to wait for the budget, later ones must not overtake it. */
+		if (request->call->source == READ_PACED && handle->resend_ms != NEVER)
+			continue;
+		transmit(request);
+	}
 }
 
 static void
@@ -247,29 +263,47 @@ call_drain(struct zkq_call *call, int most)
 	return error;
 }
 
+/* Like cache_lookup(), for the cache as this call may use it. */
+static bool
+find_cached(struct zkq_call *call, const struct zk_request *request, struct arena *arena, struct cached_reply *cached)
+{
+	if (call->source == READ_DIRECT)
+		return false;
+	/* cluster.watch needs no sync: if its server lags, the changes arrive later as watch events. */
+	if (call->watched && request->kind == REQ_SYNC) {
+		*cached = (struct cached_reply){ 0 };
+		return true;
+	}
+	return cache_lookup(call->handle, request, arena, cached);
+}
+
 /* Answers a request from the cache if possible, and otherwise sends it. */
 static int
 issue(struct zkq_call *call, const struct zk_request *request, reply_fn *on_reply, void *context)
 {
 	const int most = call->source == READ_PACED ? PACED_REQUESTS_MAX : REQUESTS_MAX;
-	/* cluster.watch needs no sync: if its server lags, the changes arrive later as watch events. */
-	const bool skipped = call->watched && request->kind == REQ_SYNC;
-	struct cached_reply cached = { 0 };
+	struct cached_reply cached;
 	struct arena arena = { 0 };
-	const bool may_be_cached = call->source != READ_DIRECT &&
-	    (!call->outstanding || skipped || cache_lookup(call->handle, request, NULL, &cached));
-	int error = ZKQ_OK;
 
-	/* Methods rely on the order of replies, so wait for the outstanding ones before answering from the cache. */
-	if (may_be_cached && call->outstanding)
-		error = call_drain(call, 0);
-	if (error != ZKQ_OK)
-		return error;
-	call->unsent--;
-	if (!may_be_cached || !(skipped || cache_lookup(call->handle, request, &arena, &cached))) {
-		enqueue(call, (struct outstanding){ .typed = request, .on_reply = on_reply, .context = context });
-		return call->outstanding >= most ? call_drain(call, most / 2) : ZKQ_OK;
+	/*
+	 * Methods rely on the order of replies, so wait for the outstanding ones before answering from the cache. The
+	 * entry may be gone by then.
+	 */
+	if (call->outstanding && find_cached(call, request, NULL, &cached)) {
+		const int error = call_drain(call, 0);
+
+		if (error != ZKQ_OK)
+			return error;
 	}
+
+	call->unsent--;
+	if (call->outstanding || !find_cached(call, request, &arena, &cached)) {
+		enqueue(call, (struct outstanding){ .typed = request, .on_reply = on_reply, .context = context });
+		if (call->outstanding < most)
+			return ZKQ_OK;
+		return call_drain(call, most / 2);
+	}
+
 	call->listeners++;
 	deliver_raw(call->handle, request, &cached, on_reply, context);
 	call->listeners--;
@@ -295,11 +329,13 @@ on_value(void *context, const struct zk_reply *reply)
 		wire_reply(&call->arena, call->handle->root, &pending, reply->raw, link_now_ms(), value);
 	else
 		*value = *reply;
+
 	/* Names are not parsed again, because the link has marked the forged claims among them. */
 	for (int i = 0; i < reply->child_count; i++) {
 		children[i] = reply->children[i];
 		children[i].text = arena_string(&call->arena, children[i].text);
 	}
+
 	value->node = pending.node;
 	value->children = children;
 	value->only_queue = arena_string(&call->arena, reply->only_queue);
@@ -403,11 +439,15 @@ call_await(struct zkq_call *call)
 int
 call_await_writable(struct zkq_call *call)
 {
-	int error = call->writes == WRITES_PENDING ? call_sleep(call, RESEND_DELAY_MS) : ZKQ_OK;
+	int error = ZKQ_OK;
 
+	if (call->writes == WRITES_PENDING)
+		error = call_sleep(call, RESEND_DELAY_MS);
 	while (error == ZKQ_OK && !call->handle->connected)
 		error = call_wait(call, NEVER);
-	return error == ZKQ_OK ? call_check(call) : error;
+	if (error != ZKQ_OK)
+		return error;
+	return call_check(call);
 }
 
 int
@@ -415,7 +455,9 @@ call_await_optional(struct zkq_call *call, const struct zk_reply *reply)
 {
 	const int error = call_await(call);
 
-	return error != ZKQ_OK || reply->rc == RC_NONODE ? error : error_of_rc(reply->rc);
+	if (error != ZKQ_OK || reply->rc == RC_NONODE)
+		return error;
+	return error_of_rc(reply->rc);
 }
 
 int

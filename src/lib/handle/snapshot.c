@@ -120,7 +120,8 @@ decode_raw(struct tree_snapshot *snapshot, struct zk_reply *reply)
 {
 	const enum record_kind kind = kept_kind(reply->node.kind);
 	const size_t len = reply->record.bytes.len;
-	const char *json = arena_copy(&snapshot->arena, reply->record.bytes.data, len), *why;
+	const char *json = arena_copy(&snapshot->arena, reply->record.bytes.data, len);
+	const char *why;
 
 	reply->bad = !record_decode(&snapshot->arena, kind, json, len, &reply->record, &why);
 	if (kind == REC_WORKER)
@@ -211,11 +212,15 @@ on_observed(void *context, const struct zk_reply *reply)
 static bool
 must_wait(const struct zkq_call *call)
 {
-	for (const struct zkq_call *other = call->handle->running; other && call->source != READ_PACED;
-	     other = other->next)
+	if (call->handle->snapshot_calls >= SNAPSHOT_CALLS_MAX)
+		return true;
+	if (call->source == READ_PACED)
+		return false;
+
+	for (const struct zkq_call *other = call->handle->running; other; other = other->next)
 		if (other->snapshots && other->source != READ_PACED)
 			return true;
-	return call->handle->snapshot_calls >= SNAPSHOT_CALLS_MAX;
+	return false;
 }
 
 int
@@ -229,10 +234,14 @@ tree_snapshot_reserve(struct zkq_call *call, struct tree_snapshot *snapshot)
 	snapshot->call = call;
 	if (reserved || call->source == READ_DIRECT)
 		return ZKQ_OK;
+
 	/* A call that has a snapshot must not wait for another. */
 	while (error == ZKQ_OK && !call->snapshots && must_wait(call))
 		error = call_wait_turn(call);
-	handle->snapshot_calls += call->snapshots++ == 0;
+
+	if (call->snapshots == 0)
+		handle->snapshot_calls++;
+	call->snapshots++;
 	return error;
 }
 
@@ -245,6 +254,7 @@ tree_snapshot_load(struct zkq_call *call, struct tree_snapshot *snapshot)
 	const int waited = tree_snapshot_reserve(call, snapshot);
 	if (waited != ZKQ_OK)
 		return waited;
+
 	for (int tries = 0; result == OBSERVED_CHANGED; tries++) {
 		if (tries == TRIES)
 			return ZKQ_ETIMEOUT;
@@ -257,6 +267,7 @@ tree_snapshot_load(struct zkq_call *call, struct tree_snapshot *snapshot)
 		assert(observer_done(snapshot->observer));
 		result = observer_result(snapshot->observer);
 	}
+
 	if (result != OBSERVED_OK)
 		return result == OBSERVED_NO_TREE ? ZKQ_ENOTREE : ZKQ_ENOAUTH;
 	for (const struct worker *worker = tree_snapshot_tree(snapshot)->workers; worker; worker = worker->hh.next)
@@ -268,10 +279,16 @@ tree_snapshot_load(struct zkq_call *call, struct tree_snapshot *snapshot)
 void
 tree_snapshot_free(struct tree_snapshot *snapshot)
 {
-	if (snapshot->call && snapshot->call->source != READ_DIRECT)
-		snapshot->call->handle->snapshot_calls -= --snapshot->call->snapshots == 0;
+	struct zkq_call *call = snapshot->call;
+
+	if (call && call->source != READ_DIRECT) {
+		call->snapshots--;
+		if (call->snapshots == 0)
+			call->handle->snapshot_calls--;
+	}
+
 	if (snapshot->bytes)
-		call_count_snapshot(snapshot->call, -snapshot->bytes);
+		call_count_snapshot(call, -snapshot->bytes);
 	HASH_CLEAR(hh, snapshot->reports);
 	HASH_CLEAR(hh, snapshot->records);
 	HASH_CLEAR(hh, snapshot->limits);
@@ -315,9 +332,11 @@ tree_snapshot_record(const struct tree_snapshot *snapshot, const struct worker *
 	struct snapshot_record *record;
 
 	HASH_FIND_STR(snapshot->records, worker->name, record);
-	return record && worker->live == LIVE_PRESENT && (record->bad || !strcmp(record->record.inc, worker->inc))
-	    ? record
-	    : NULL;
+	if (!record || worker->live != LIVE_PRESENT)
+		return NULL;
+	if (!record->bad && strcmp(record->record.inc, worker->inc) != 0)
+		return NULL;
+	return record;
 }
 
 const char *
@@ -355,8 +374,13 @@ enum reason
 tree_snapshot_reason(const struct tree_snapshot *snapshot, const struct task *task)
 {
 	const enum reason reason = observer_reason(snapshot->observer, task);
-	const struct snapshot_report *report =
-	    reason == REASON_NONE && !task->is_job ? tree_snapshot_report(snapshot, task->aux.claim->worker) : NULL;
 
-	return report && report_unstarted(&report->report, task->aux.claim->n) ? REASON_NOT_STARTED : reason;
+	if (reason != REASON_NONE || task->is_job)
+		return reason;
+
+	/* The task is claimed, but its worker may not have started it. */
+	const struct snapshot_report *report = tree_snapshot_report(snapshot, task->aux.claim->worker);
+	if (report && report_unstarted(&report->report, task->aux.claim->n))
+		return REASON_NOT_STARTED;
+	return REASON_NONE;
 }

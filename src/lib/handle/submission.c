@@ -42,6 +42,7 @@ submissions_step(struct zkq *handle, const struct core_event *event)
 		lost.reply.refused = NO_OP;
 		event = &lost;
 	}
+
 	plan_reset(plan);
 	submitter_step(handle->submitter, event, plan);
 	handle->wake_ms = plan->wake_ms;
