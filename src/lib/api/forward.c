@@ -78,14 +78,20 @@ static int
 on_wait_item(struct remote_call *remote, json_t *item)
 {
 	struct forward *forward = (struct forward *)remote;
-	/* With "any", all results count as the same one. The announcement has no id. */
-	const char *id = get_string(item, "id"), *key = id && get_bool(remote->request, "any") ? "any" : id;
+	const char *key = get_string(item, "id");
 
 	if (json_object_get(item, "progress"))
 		return emit_item(remote, item);
-	if (get_int(forward->ends, key ? key : "", remote->lost) < remote->lost)
+
+	if (!key)
+		key = ""; /* the announcement */
+	else if (get_bool(remote->request, "any"))
+		key = "any"; /* all results count as the same one */
+
+	const bool arrived_before_outage = get_int(forward->ends, key, remote->lost) < remote->lost;
+	if (arrived_before_outage)
 		return ZKQ_OK;
-	put_int(forward->ends, key ? key : "", remote->lost);
+	put_int(forward->ends, key, remote->lost);
 	return emit_item(remote, item);
 }
 
@@ -115,6 +121,7 @@ on_output_item(struct remote_call *remote, json_t *item)
 		forward->attempt = (int)get_count(item, "attempt");
 		memset(forward->delivered, 0, sizeof forward->delivered);
 	}
+
 	stream_prefix_extend(&forward->delivered[has_string(item, "stream", "stderr")], data, len);
 	/* The items of task.files are not encoded, unless they are collected in the reply. */
 	if (is_method(forward->call, "task.files") && !forward->call->on_item) {
@@ -140,14 +147,18 @@ on_output_repeat(struct remote_call *remote)
 			    json_pack("{sI sI}", "bytes", (json_int_t)forward->delivered[i].bytes, "crc32",
 				(json_int_t)forward->delivered[i].crc));
 	}
-	return !(forward->emitted && json_object_get(remote->request, "lines")) && shorten_timeout(forward);
+	if (forward->emitted && json_object_get(remote->request, "lines"))
+		return false;
+	return shorten_timeout(forward);
 }
 
 /* Lines are not resumed. */
 static bool
 on_lines_repeat(struct remote_call *remote)
 {
-	return !((struct forward *)remote)->emitted && shorten_timeout((struct forward *)remote);
+	const struct forward *forward = (struct forward *)remote;
+
+	return !forward->emitted && shorten_timeout(forward);
 }
 
 /* ---- cluster.watch ---- */
@@ -187,15 +198,21 @@ parse_tasks(struct zkq_call *call, json_t *request)
 	json_t *tasks = put_value(request, "tasks", json_copy(json_object_get(request, "tasks")));
 
 	EACH_ITEM (task, tasks) {
-		json_auto_t *object = json_is_string(task)
-		    ? parse_json_bytes(json_string_value(task), json_string_length(task), JSON_REJECT_DUPLICATES, NULL)
-		    : json_incref(task);
+		json_auto_t *object = NULL;
+
+		if (json_is_string(task))
+			object = parse_json_bytes(json_string_value(task), json_string_length(task),
+			    JSON_REJECT_DUPLICATES, NULL);
+		else
+			object = json_incref(task);
 
 		if (!json_is_object(object)) {
 			const int error = submit_prepare(call, task, TASK_NEW, &(struct submit_task){ 0 });
 
 			put_int(call->error, "index", (int64_t)task_index);
-			return error != ZKQ_OK ? error : submit_reject(call, "not a JSON object with distinct members");
+			if (error != ZKQ_OK)
+				return error;
+			return submit_reject(call, "not a JSON object with distinct members");
 		}
 		json_array_set(tasks, task_index, object);
 	}
@@ -227,7 +244,8 @@ has_keys(json_t *request)
 static void
 add_key(struct forward *forward)
 {
-	json_t *request = forward->remote.request, *tasks = json_object_get(request, "tasks");
+	json_t *request = forward->remote.request;
+	json_t *tasks = json_object_get(request, "tasks");
 	json_t *original = tasks ? json_array_get(tasks, 0) : json_object_get(request, "job");
 	uint64_t random[2];
 
@@ -261,10 +279,12 @@ hide_own_key(json_t *object)
 static int
 on_submit_item(struct remote_call *remote, json_t *item)
 {
+	const struct forward *forward = (struct forward *)remote;
+
 	/* A repetition may be refused although the first request was accepted. */
 	if (remote->lost && json_object_get(item, "error"))
-		put_value(item, "error", error_object(((struct forward *)remote)->call->handle, ZKQ_EUNKNOWN));
-	if (((struct forward *)remote)->own_key)
+		put_value(item, "error", error_object(forward->call->handle, ZKQ_EUNKNOWN));
+	if (forward->own_key)
 		hide_own_key(item);
 	return emit_item(remote, item);
 }
@@ -364,6 +384,7 @@ prepare(struct forward *forward)
 	} else if (is_method(call, "task.output")) {
 		remote->on_repeat = on_lines_repeat;
 	}
+
 	if (remote->on_repeat || is_method(call, "cluster.ping"))
 		remote->repeat = REPEAT_STREAM;
 	if (is_method(call, "task.cancel") && !remote->reads && has_only_complete_ids(remote->request)) {
@@ -384,7 +405,8 @@ fail_unknown(const struct forward *forward, int error)
 	if (error == ZKQ_ECANCELLED && !is_method(call, SUBMISSIONS " schedule.run task.retry"))
 		return error;
 	json_object_clear(call->error);
-	json_object_set(call->error, "id", id);
+	if (id)
+		json_object_set(call->error, "id", id);
 	if (forward->own_key)
 		put_format(call->error, "hint",
 		    "submit it again within an hour with --idempotency-key='%s': it cannot be added twice",
@@ -401,7 +423,8 @@ finish(struct forward *forward, int error)
 
 	if (error != ZKQ_OK && forward->remote.lost && !forward->remote.reads)
 		return fail_unknown(forward, error);
-	json_object_update(call->reply, forward->remote.reply);
+	if (forward->remote.reply)
+		json_object_update(call->reply, forward->remote.reply);
 	if (forward->own_key)
 		hide_own_key(error == ZKQ_OK ? call->reply : call->error);
 	return error;
@@ -411,7 +434,8 @@ int
 forward_call(struct zkq_call *call)
 {
 	const bool reads = call->reads || get_bool(call->request, "dry_run");
-	json_auto_t *request = xcheck(json_copy(call->request)), *ends = json_object();
+	json_auto_t *request = xcheck(json_copy(call->request));
+	json_auto_t *ends = json_object();
 	struct forward forward = { .call = call,
 		.began_ms = link_now_ms(),
 		.ends = ends,

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * invoke.c: zkq_call() and its variants.
+ * invoke.c: zkq_call() and its variants. All of them go through zkq_call_json(). Once a call has been accepted, every
+ * error arrives as its reply, even an unknown method or a request that is not JSON.
  */
 #include "config.h"
 
@@ -13,26 +14,36 @@
 /* 15 digits print a rounded decimal such as 0.1 as it was written. */
 #define DUMP_FLAGS (JSON_COMPACT | JSON_REAL_PRECISION(15))
 
+static const struct method *
+find_any_method(const char *name)
+{
+	if (strcmp(name, method_cluster_watch.name) == 0)
+		return &method_cluster_watch;
+	return method_find(name);
+}
+
 int
 zkq_call_json(struct zkq *handle, const char *method, struct json_t *request, zkq_json_item_fn *on_item,
     zkq_json_reply_fn *on_reply, void *context, struct zkq_call **started)
 {
 	const char *name = method ? method : "";
-	const struct method *found =
-	    strcmp(name, method_cluster_watch.name) == 0 ? &method_cluster_watch : method_find(name);
-	struct zkq_call *call = NULL;
+	const struct method *found = find_any_method(name);
 
-	if (handle->closing)
+	if (handle->closing) {
 		json_decref(request);
-	else
-		call = method_start(handle, found, request, on_item, on_reply, context);
-	if (call && found && handle->remote && !found->local)
-		call->forward = forward_call;
-	if (call && !found)
+		if (started)
+			*started = NULL;
+		return ZKQ_ECANCELLED;
+	}
+
+	struct zkq_call *call = method_start(handle, found, request, on_item, on_reply, context);
+	if (!found)
 		call_fail(call, ZKQ_EREQUEST, "unknown method '%.80s'; see zkq-api(7)", name);
+	else if (handle->remote && !found->local)
+		call->forward = forward_call;
 	if (started)
 		*started = call;
-	return call ? ZKQ_OK : ZKQ_ECANCELLED;
+	return ZKQ_OK;
 }
 
 /* ---- JSON as text ---- */
@@ -54,8 +65,11 @@ static json_t *
 parse_request(const char *text)
 {
 	json_error_t error;
-	json_t *request = text ? parse_json(text, JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES, &error) : json_object();
 
+	if (!text)
+		return json_object();
+
+	json_t *request = parse_json(text, JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES, &error);
 	if (!request)
 		request = json_sprintf("%s at byte %d", error.text, error.position);
 	return request ? request : json_null(); /* the message may quote invalid UTF-8 */
@@ -135,6 +149,7 @@ call_sync(struct zkq *handle, const char *method, json_t *request, int timeout_m
 		poll(&ready, 1, zkq_timeout(handle));
 		zkq_dispatch(handle);
 	}
+
 	*reply = result.reply;
 	if (result.error != ZKQ_OK)
 		error_remember(result.error, "%s", get_string(json_object_get(*reply, "error"), "message"));

@@ -61,35 +61,54 @@ request_for(const char *id)
 	return request;
 }
 
+/* Omits a text that is NULL. Returns false if it is not UTF-8. */
 static bool
 put_text(json_t *object, const char *key, const char *text)
 {
 	return !text || json_object_set_new(object, key, json_string(text)) == 0;
 }
 
+static bool
+put_argv(json_t *object, const char *const *words)
+{
+	json_t *argv = put_value(object, "argv", json_array());
+
+	for (; *words; words++)
+		if (json_array_append_new(argv, json_string(*words)) != 0)
+			return false;
+	return true;
+}
+
+static bool
+put_env(json_t *object, const char *const *pairs)
+{
+	json_t *env = put_value(object, "env", json_object());
+
+	for (const char *const *pair = pairs; *pair; pair++) {
+		const char *equals = strchr(*pair, '=');
+
+		if (!equals || json_object_setn_new(env, *pair, (size_t)(equals - *pair), json_string(equals + 1)) != 0)
+			return false;
+	}
+	return true;
+}
+
 /* Returns NULL, or what is wrong. */
 static const char *
 describe_command(json_t *object, const struct zkq_task *task)
 {
-	json_t *argv = task->argv ? put_value(object, "argv", json_array()) : NULL;
-	json_t *env = task->env ? put_value(object, "env", json_object()) : NULL;
-
 	if (memcmp(task->reserved, (struct zkq_task){ 0 }.reserved, sizeof task->reserved) != 0)
 		return "reserved: must be zero";
-	for (const char *const *word = task->argv; word && *word; word++)
-		if (json_array_append_new(argv, json_string(*word)) != 0)
-			return "argv: expected text in UTF-8";
-	for (const char *const *pair = task->env; pair && *pair; pair++) {
-		const char *equals = strchr(*pair, '=');
-
-		if (!equals || json_object_setn_new(env, *pair, (size_t)(equals - *pair), json_string(equals + 1)) != 0)
-			return "env: expected NAME=VALUE in UTF-8";
-	}
+	if (task->argv && !put_argv(object, task->argv))
+		return "argv: expected text in UTF-8";
+	if (task->env && !put_env(object, task->env))
+		return "env: expected NAME=VALUE in UTF-8";
 	if (!put_text(object, "name", task->name) || !put_text(object, "cwd", task->cwd) ||
 	    !put_text(object, "idempotency_key", task->idempotency_key))
 		return "name, cwd or idempotency_key: expected text in UTF-8";
 	if (task->input_size && !task->input)
 		return "input: must not be NULL unless input_size is 0";
+
 	/* put_bytes() would keep text with NUL as a string, which is valid in a reply but not in a task. */
 	if (task->input_size)
 		put_value(object, "stdin_base64", encode_base64(task->input, task->input_size));
@@ -124,19 +143,26 @@ zkq_submit(struct zkq *handle, const struct zkq_task *task, char *id)
 		id[0] = '\0';
 	if (!task)
 		return error_remember(ZKQ_EINVAL, "task: must not be NULL");
-	json_t *object = task->json ? parse_json(task->json, JSON_REJECT_DUPLICATES, NULL) : json_object(), *item;
+
+	json_t *object = task->json ? parse_json(task->json, JSON_REJECT_DUPLICATES, NULL) : json_object();
 	const char *problem = json_is_object(object) ? describe_command(object, task) : "json: expected a JSON object";
 	if (problem) {
 		json_decref(object);
 		return error_remember(ZKQ_EINVAL, "%s", problem);
 	}
-	int error = task->send ? attach_files(handle, task, &object) : ZKQ_OK;
-	if (error != ZKQ_OK)
-		return error;
+	if (task->send) {
+		const int error = attach_files(handle, task, &object);
+
+		if (error != ZKQ_OK)
+			return error;
+	}
+
 	json_t *request = json_object();
 	put_string(request, "queue", task->queue);
 	add_value(put_value(request, "tasks", json_array()), object);
-	error = call_for_item(handle, "task.submit", request, 0, &item);
+
+	json_t *item;
+	const int error = call_for_item(handle, "task.submit", request, 0, &item);
 	if (id && get_string(item, "id"))
 		snprintf(id, ZKQ_ID_SIZE, "%s", get_string(item, "id"));
 	json_decref(item);
@@ -218,7 +244,8 @@ zkq_get(struct zkq *handle, const char *id, struct zkq_info **info)
 int
 zkq_cancel(struct zkq *handle, const char *id, const char *reason)
 {
-	json_t *request = request_for(id), *item;
+	json_t *request = request_for(id);
+	json_t *item;
 
 	put_string(request, "reason", reason);
 	put_bool(request, "brief", true);

@@ -52,8 +52,8 @@ can_follow(const struct method *method)
 static void
 deliver(struct watch *watch, json_t *reply)
 {
-	const int64_t last_reply_ms = watch->call->handle->last_reply_ms,
-		      time_ms = ensemble_clock_now(watch->call->handle);
+	const int64_t last_reply_ms = watch->call->handle->last_reply_ms;
+	const int64_t time_ms = ensemble_clock_now(watch->call->handle);
 	json_t *item = json_object();
 
 	watch->as_of_ms = watch->call->watch_fired ? MIN(watch->round_ms, last_reply_ms) : last_reply_ms;
@@ -84,6 +84,7 @@ on_round_ended(void *context, int error, json_t *reply)
 		json_object_update(call->error, json_object_get(reply, "error"));
 		return;
 	}
+
 	call->handle->unpaced_until_ms = 0;
 	json_object_del(reply, "time");
 	deliver(watch, json_equal(reply, watch->reply) ? NULL : reply);
@@ -95,10 +96,13 @@ watch_slide(const json_t *watch, int64_t elapsed_ms)
 	json_t *given = json_object_get(watch, "request");
 	json_t *request = json_is_object(given) ? json_copy(given) : json_object();
 
-	EACH_ITEM (member, json_object_get(watch, "sliding"))
-		if (get_time(given, json_string_value(member)))
-			put_time(request, json_string_value(member),
-			    get_time(given, json_string_value(member)) + elapsed_ms);
+	EACH_ITEM (member, json_object_get(watch, "sliding")) {
+		const char *name = json_string_value(member);
+		const int64_t time_ms = get_time(given, name);
+
+		if (time_ms)
+			put_time(request, name, time_ms + elapsed_ms);
+	}
 	return request;
 }
 
@@ -136,14 +140,17 @@ advance(struct watch *watch)
 		watch->connected = handle->connected;
 		call_emit(call, json_pack("{sb}", "connected", watch->connected));
 	}
+
 	if (wanted && link_now_ms() >= watch->earliest_ms) {
 		start_round(watch);
 		return ZKQ_OK;
 	}
+
 	cache_probe(handle);
 	if (!watch->round && !call->watch_fired && handle->last_reply_ms - watch->as_of_ms >= CONFIRM_MS)
 		deliver(watch, NULL);
-	call->watch_fired |= link_now_ms() >= watch->earliest_ms + REFRESH_MS && !watch->round;
+	if (!watch->round && link_now_ms() >= watch->earliest_ms + REFRESH_MS)
+		call->watch_fired = true;
 	return call_wait(call, wanted ? watch->earliest_ms : link_now_ms() + CONFIRM_MS / 2);
 }
 
@@ -160,17 +167,25 @@ run_watch(struct zkq_call *call, const json_t *request)
 		    "method: expected a read-only method that does not wait, such as task.list");
 	if (call->handle->closing)
 		return ZKQ_ECANCELLED;
+
 	call->sets_watches = true;
 	call->handle->watch_count++;
 	call_set_timeout(call, -1);
 	start_round(&watch);
-	int error = ZKQ_OK;
-	while (error == ZKQ_OK && (error = call_check_memory(call)) == ZKQ_OK)
-		error = watch.error ? watch.error : advance(&watch);
+	int error;
+	do {
+		error = call_check_memory(call);
+		if (error == ZKQ_OK)
+			error = watch.error;
+		if (error == ZKQ_OK)
+			error = advance(&watch);
+	} while (error == ZKQ_OK);
 	call->handle->watch_count--;
-	if (watch.round)
-		watch.round->on_reply = NULL;
-	zkq_call_cancel(watch.round);
+
+	if (watch.round) {
+		watch.round->on_reply = NULL; /* the round outlives its context */
+		zkq_call_cancel(watch.round);
+	}
 	json_decref(watch.reply);
 	return error;
 }
