@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * attach.c: packs the files of tasks; the method task.attach.
+ *
+ * Small input travels inside the task, and needs no connection. Larger input goes to the store, and the task refers to
+ * it only once all of its pieces are there.
  */
 #include "config.h"
 
@@ -60,14 +63,19 @@ has_large_archive(const json_t *task)
 	return inline_size(task, "files", "files_base64") > TAR_INLINE_MAX;
 }
 
+/* Returns the error of the upload or of the report, if any. invalid is the error for files that are refused. */
 static int
 report_packing(const struct upload *upload, const struct manifest_report *report, int invalid)
 {
 	if (upload->error || report->status == MANIFEST_OK)
 		return upload->error;
-	const int error = report->status == MANIFEST_TOO_LARGE ? ZKQ_ESIZE : invalid;
-	return call_fail(upload->client.call, report->status == MANIFEST_FAILED ? ZKQ_EIO : error,
-	    "cannot send the files: %s", report->message);
+
+	int error = invalid;
+	if (report->status == MANIFEST_FAILED)
+		error = ZKQ_EIO;
+	else if (report->status == MANIFEST_TOO_LARGE)
+		error = ZKQ_ESIZE;
+	return call_fail(upload->client.call, error, "cannot send the files: %s", report->message);
 }
 
 static int
@@ -77,9 +85,12 @@ upload_archive(struct upload *upload, const char *data, size_t len, json_t *task
 	const uint64_t bytes_before = call->json_bytes;
 	struct manifest_report report = { .budget = input_budget(call) };
 	struct manifest manifest = { 0 };
-	const int error = tar_read(&manifest, data, len, upload_contents, upload, &report)
-	    ? upload_end_tree(upload, &manifest, task)
-	    : report_packing(upload, &report, ZKQ_EINVAL);
+	int error;
+
+	if (tar_read(&manifest, data, len, upload_contents, upload, &report))
+		error = upload_end_tree(upload, &manifest, task);
+	else
+		error = report_packing(upload, &report, ZKQ_EINVAL);
 
 	manifest_free(&manifest);
 	call->json_bytes = bytes_before;
@@ -89,18 +100,27 @@ upload_archive(struct upload *upload, const char *data, size_t len, json_t *task
 static int
 spill_field(struct upload *upload, json_t *task, enum input_kind kind)
 {
-	const char *key = kind == INPUT_STDIN ? "stdin" : "files", *plain = get_string(task, key);
+	const char *key = kind == INPUT_STDIN ? "stdin" : "files";
+	const char *plain = get_string(task, key);
 	const char *encoded_key = kind == INPUT_STDIN ? "stdin_base64" : "files_base64";
 	size_t len = json_string_length(json_object_get(task, key));
 	char *decoded = plain ? NULL : get_bytes(task, key, &len);
 
 	if (!plain && !decoded)
 		return call_fail(upload->client.call, ZKQ_EINVAL, "%s: must be base64", encoded_key);
-	upload_begin(upload, kind == INPUT_STDIN ? STDIN_NAME : "sent files", (int64_t)len);
-	int error = kind == INPUT_STDIN ? upload_bytes(upload, plain ? plain : decoded, len)
-					: upload_archive(upload, plain ? plain : decoded, len, task);
-	if (error == ZKQ_OK && kind == INPUT_STDIN)
-		error = upload_end(upload, kind, task);
+
+	const char *data = plain ? plain : decoded;
+	int error;
+	if (kind == INPUT_STDIN) {
+		upload_begin(upload, STDIN_NAME, (int64_t)len);
+		error = upload_bytes(upload, data, len);
+		if (error == ZKQ_OK)
+			error = upload_end(upload, kind, task);
+	} else {
+		upload_begin(upload, "sent files", (int64_t)len);
+		error = upload_archive(upload, data, len, task);
+	}
+
 	free(decoded);
 	json_object_del(task, plain ? key : encoded_key);
 	return error;
@@ -115,27 +135,37 @@ needs_spill(const json_t *value)
 {
 	if (!json_is_object(value) && !json_is_array(value))
 		return false;
-	bool needed = has_large_stdin(value) || has_large_archive(value);
+	if (has_large_stdin(value) || has_large_archive(value))
+		return true;
+
 	EACH_ITEM (element, value)
-		needed = needed || needs_spill(element);
+		if (needs_spill(element))
+			return true;
 	for (const char *const *key = nested_keys; *key; key++)
-		needed = needed || needs_spill(json_object_get(value, *key));
-	return needed;
+		if (needs_spill(json_object_get(value, *key)))
+			return true;
+	return false;
 }
 
+/* Changes value itself, but replaces what it contains by copies, because the caller may share that. */
 static int
 spill(struct upload *upload, json_t *value)
 {
-	int error = has_large_stdin(value) ? spill_field(upload, value, INPUT_STDIN) : ZKQ_OK;
+	int error = ZKQ_OK;
 
+	if (has_large_stdin(value))
+		error = spill_field(upload, value, INPUT_STDIN);
 	if (error == ZKQ_OK && has_large_archive(value))
 		error = spill_field(upload, value, INPUT_ARCHIVE);
 	EACH_ITEM (element, value) {
 		if (error == ZKQ_OK && needs_spill(element)) {
-			json_array_set_new(value, element_index, element = xcheck(json_copy(element)));
-			error = spill(upload, element);
+			json_t *copy = xcheck(json_copy(element));
+
+			json_array_set_new(value, element_index, copy);
+			error = spill(upload, copy);
 		}
 	}
+
 	for (const char *const *key = nested_keys; error == ZKQ_OK && *key; key++)
 		if (needs_spill(json_object_get(value, *key)))
 			error = spill(upload, put_value(value, *key, json_copy(json_object_get(value, *key))));
@@ -228,7 +258,8 @@ add_member_paths(void *context, struct arena *scratch, uint32_t number, const st
 static int
 add_template(struct packing *packing, struct scan_path path, const json_t *member, json_t *roots)
 {
-	const char *directory = path.directory ? path.directory : ".", *array = get_string(member, "array");
+	const char *directory = path.directory ? path.directory : ".";
+	const char *array = get_string(member, "array");
 	json_t *items = json_object_get(member, "items");
 	const char *numbers = array ? array : arena_printf(&packing->call->arena, "1-%zu", json_array_size(items));
 	json_auto_t *seen = json_object();
@@ -245,6 +276,7 @@ add_template(struct packing *packing, struct scan_path path, const json_t *membe
 			confine_add_root(own_roots, directory);
 		selection.path.within = own_roots;
 	}
+
 	if (fd >= 0)
 		close(fd);
 	selection.path.flags = ENTRY_MEMBER;
@@ -269,10 +301,37 @@ add_shared(struct packing *packing, const struct scan_path *path)
 	if (ok && !contains_string(json_object_get(packing->task, "share"), name))
 		add_string(ensure_array(packing->task, "share"), name[0] ? name : ".");
 	free(name);
-	return ok
-	    ? ZKQ_OK
-	    : call_fail(packing->call, ZKQ_EINVAL,
-		  "share: the path must be UTF-8 and have no replacement string; use send for the files of a member");
+	if (ok)
+		return ZKQ_OK;
+	return call_fail(packing->call, ZKQ_EINVAL,
+	    "share: the path must be UTF-8 and have no replacement string; use send for the files of a member");
+}
+
+/* Adds a path that has no "name", so that it may be shared, or be a template for the files of the members. */
+static int
+add_unnamed(struct packing *packing, const struct scan_path *path, bool shared, json_t *roots)
+{
+	struct zkq_call *call = packing->call;
+	const json_t *member = json_object_get(call->request, "member");
+
+	if (shared && add_shared(packing, path) != ZKQ_OK)
+		return ZKQ_EINVAL;
+
+	if (is_template(path->path)) {
+		const char *directory = path->directory ? path->directory : ".";
+		const bool is_relative = path->path[0] != '/';
+
+		if (get_string(member, "array") || get_element(member, "items", 0))
+			return add_template(packing, *path, member, roots);
+		if (is_relative && access(arena_printf(&call->arena, "%s/%s", directory, path->path), F_OK) != 0)
+			return call_fail(call, ZKQ_ENOFILE,
+			    "cannot send %s: there is no such file, and the task has no items to insert; send it only "
+			    "with an array, as in --each or a stage with items",
+			    path->path);
+	}
+
+	add_path(packing, path);
+	return ZKQ_OK;
 }
 
 /* Adds an element of the parameter "files". roots keeps the arrays of roots that the paths refer to. */
@@ -280,7 +339,6 @@ static int
 add_source(struct packing *packing, const json_t *file, json_t *roots)
 {
 	struct arena *arena = &packing->call->arena;
-	const json_t *member = json_object_get(packing->call->request, "member");
 	size_t len;
 	const struct scan_path path = {
 		.path = json_is_string(file) ? json_string_value(file) : copy_bytes(arena, file, "path", &len),
@@ -292,20 +350,13 @@ add_source(struct packing *packing, const json_t *file, json_t *roots)
 		.flags = json_object_get(file, "name") || json_object_get(file, "name_base64") ? ENTRY_PROGRAM : 0,
 	};
 	const char *data = copy_bytes(arena, file, "data", &len);
+	const bool has_one_source = (path.path != NULL) != (data != NULL);
 
-	if (!path.path == !data || (data && !path.name) || (path.name && !path.name[0]))
+	if (!has_one_source || (data && !path.name) || (path.name && !path.name[0]))
 		return call_fail(packing->call, ZKQ_EREQUEST,
 		    "files: expected a path, or a relative name with a path or data");
-	if (!path.name && get_bool(file, "share") && add_shared(packing, &path) != ZKQ_OK)
-		return ZKQ_EINVAL;
-	if (!path.name && is_template(path.path) && (get_string(member, "array") || get_element(member, "items", 0)))
-		return add_template(packing, path, member, roots);
-	if (!path.name && is_template(path.path) && path.path[0] != '/' &&
-	    access(arena_printf(arena, "%s/%s", path.directory ? path.directory : ".", path.path), F_OK) != 0)
-		return call_fail(packing->call, ZKQ_ENOFILE,
-		    "cannot send %s: there is no such file, and the task has no items to insert; send it only with an "
-		    "array, as in --each or a stage with items",
-		    path.path);
+	if (!path.name)
+		return add_unnamed(packing, &path, get_bool(file, "share"), roots);
 	if (data)
 		manifest_add_data(&packing->manifest, path.name, data, len, ENTRY_PROGRAM);
 	else
@@ -345,9 +396,13 @@ scan_and_pack_inline(void *context)
 static bool
 prefers_store(struct upload *upload, const json_t *task)
 {
-	return !upload->dry_run && json_object_get(task, "send_each") &&
-	    json_string_length(json_object_get(task, "files_base64")) > INLINE_MEMBERS_MAX &&
-	    (upload->error = call_connect(upload->client.call)) == ZKQ_OK && store_is_available(&upload->client);
+	if (upload->dry_run || !json_object_get(task, "send_each"))
+		return false;
+	if (json_string_length(json_object_get(task, "files_base64")) <= INLINE_MEMBERS_MAX)
+		return false;
+
+	upload->error = call_connect(upload->client.call);
+	return upload->error == ZKQ_OK && store_is_available(&upload->client);
 }
 
 /* Returns the name of the input. The command already shows the script, so other paths take precedence. */
@@ -401,7 +456,8 @@ static int
 attach_files(struct upload *upload, const json_t *files, json_t *task)
 {
 	struct zkq_call *call = upload->client.call;
-	json_t *within = json_object_get(call->request, "within"), *exclude = json_object_get(call->request, "exclude");
+	json_t *within = json_object_get(call->request, "within");
+	json_t *exclude = json_object_get(call->request, "exclude");
 	json_auto_t *roots = json_array();
 	struct packing packing = { .call = call,
 		.within = within ? within : add_value(roots, list_named(files)),
@@ -414,12 +470,15 @@ attach_files(struct upload *upload, const json_t *files, json_t *task)
 	if (json_array_size(exclude))
 		put_value(task, "excluded", json_incref(exclude));
 	EACH_ITEM (file, files)
-		error = error ? error : add_source(&packing, file, roots);
+		if (error == ZKQ_OK)
+			error = add_source(&packing, file, roots);
 	if (error == ZKQ_OK)
 		call_blocking(call, scan_and_pack_inline, &packing);
 	if (error == ZKQ_OK && (packing.report.status == MANIFEST_TOO_LARGE || prefers_store(upload, task)))
 		error = pack_stored(upload, &packing, files);
-	if (error == ZKQ_OK && (error = report_packing(upload, &packing.report, ZKQ_ENOFILE)) == ZKQ_OK)
+	if (error == ZKQ_OK)
+		error = report_packing(upload, &packing.report, ZKQ_ENOFILE);
+	if (error == ZKQ_OK)
 		describe_packed(&packing, call->reply);
 	manifest_free(&packing.manifest);
 	free(packing.paths);
@@ -436,12 +495,18 @@ fill_piece(struct zkq_call *call, int fd, char *piece, size_t *len)
 	int error = ZKQ_OK;
 
 	call_set_timeout(call, -1);
-	for (ssize_t count = 1; error == ZKQ_OK && count > 0 && *len < PIECE_MAX;) {
+	while (error == ZKQ_OK && *len < PIECE_MAX) {
 		struct pollfd input = { .fd = fd, .events = POLLIN };
 
-		if (poll(&input, 1, 0) <= 0)
+		if (poll(&input, 1, 0) <= 0) {
 			error = call_poll(call, &input, 1, NEVER);
-		else if ((count = read(fd, piece + *len, PIECE_MAX - *len)) < 0)
+			continue;
+		}
+
+		const ssize_t count = read(fd, piece + *len, PIECE_MAX - *len);
+		if (count == 0)
+			break;
+		if (count < 0)
 			error = call_fail(call, ZKQ_EIO, "cannot read the standard input of the task: %m");
 		else
 			*len += (size_t)count;
@@ -462,14 +527,19 @@ attach_stdin(struct upload *upload, int fd, json_t *task)
 		free(piece);
 		return call_fail(call, ZKQ_EREQUEST, "stdin_fd: the task already has another standard input");
 	}
+
 	piece = xrealloc(piece, PIECE_MAX);
 	inputs_move(task, INPUT_STDIN, NULL);
 	upload_begin(upload, STDIN_NAME, fstat(fd, &file) == 0 ? file.st_size : 0);
 	int error = fill_piece(call, fd, piece, &len);
-	while (error == ZKQ_OK && len == PIECE_MAX && (error = upload_bytes(upload, piece, len)) == ZKQ_OK) {
+	while (error == ZKQ_OK && len == PIECE_MAX) {
+		error = upload_bytes(upload, piece, len);
+		if (error != ZKQ_OK)
+			break;
 		len = 0;
 		error = fill_piece(call, fd, piece, &len);
 	}
+
 	if (error == ZKQ_OK && upload->size == 0 && len <= INLINE_STDIN_MAX) {
 		put_value(task, "stdin_base64", encode_base64(piece, len));
 	} else if (error == ZKQ_OK) {
@@ -490,8 +560,13 @@ run_attach(struct zkq_call *call, const json_t *request)
 
 	upload_init(&upload, call, get_string_or(request, "queue", "default"), get_bool(request, "dry_run"));
 	upload.progress = get_bool(request, "progress");
-	const int error = fd >= 0 ? attach_stdin(&upload, fd, task) : ZKQ_OK;
-	return error == ZKQ_OK && json_array_size(files) ? attach_files(&upload, files, task) : error;
+
+	int error = ZKQ_OK;
+	if (fd >= 0)
+		error = attach_stdin(&upload, fd, task);
+	if (error == ZKQ_OK && json_array_size(files))
+		error = attach_files(&upload, files, task);
+	return error;
 }
 
 const struct method method_task_attach = {

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * http.c: a minimal non-blocking HTTP/1.1 client.
+ *
+ * A request owns its connection while http_open_now() holds; finish_request() closes it or returns it to the pool. The
+ * server may have closed a pooled connection, so a request that gets no response on one is repeated on a new one.
  */
 #include "config.h"
 
@@ -98,6 +101,7 @@ split_address(const char *address, char *host, size_t host_size, const char **po
 		address++;
 		len -= 2;
 	}
+
 	if (!len || len >= host_size)
 		return false;
 	memcpy(host, address, len);
@@ -110,10 +114,10 @@ static int
 connect_to(const char *address)
 {
 	/* Servers publish numeric addresses, so no name lookup can block the event loop. */
-	struct addrinfo hints = { .ai_family = AF_UNSPEC,
-		.ai_socktype = SOCK_STREAM,
-		.ai_flags = AI_NUMERICHOST | AI_NUMERICSERV },
-			*found = NULL;
+	struct addrinfo hints = {
+		.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICHOST | AI_NUMERICSERV
+	};
+	struct addrinfo *found = NULL;
 	char host[256];
 	const char *port;
 	int fd = -1;
@@ -122,11 +126,13 @@ connect_to(const char *address)
 		errno = EINVAL;
 		return -1;
 	}
+
 	fd = socket(found->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 	if (fd >= 0) {
 		setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
 		setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &(int){ UNSENT_MAX }, sizeof(int));
 	}
+
 	if (fd >= 0 && connect(fd, found->ai_addr, found->ai_addrlen) && errno != EINPROGRESS) {
 		close(fd);
 		fd = -1;
@@ -142,7 +148,8 @@ open_connection(struct http *http)
 	http->tls = NULL;
 	http->may_repeat = false;
 	http->transferred = http->request_sent = http->body_sent = 0;
-	if ((http->fd = connect_to(http->endpoint.address)) < 0)
+	http->fd = connect_to(http->endpoint.address);
+	if (http->fd < 0)
 		break_request(http, strerror(errno));
 }
 
@@ -162,7 +169,11 @@ http_start(struct http *http, struct zkq *handle, const struct http_endpoint *en
 		snprintf(length, sizeof length, "Content-Length: %zu\r\n", message->body_size);
 	http->request = xasprintf("%s %s HTTP/1.1\r\nHost: %s\r\nAuthorization: Bearer %s\r\n%s\r\n", message->method,
 	    message->path, endpoint->address, endpoint->token, length);
-	http->may_repeat = handle && (http->fd = pool_take(handle, endpoint->pin, &http->tls)) >= 0;
+
+	if (handle) {
+		http->fd = pool_take(handle, endpoint->pin, &http->tls);
+		http->may_repeat = http->fd >= 0;
+	}
 	if (!http->may_repeat)
 		open_connection(http);
 }
@@ -172,7 +183,12 @@ http_events(const struct http *http)
 {
 	if (!http_open_now(http))
 		return 0;
-	return http->tls && (http->transferred || !http->may_repeat) ? tls_events(http->tls) : POLLOUT;
+
+	/* The TLS state of a pooled connection still describes the previous request. */
+	const bool is_fresh_from_pool = http->may_repeat && !http->transferred;
+	if (!http->tls || is_fresh_from_pool)
+		return POLLOUT;
+	return tls_events(http->tls);
 }
 
 /* error is 0 at the end of the input. */
@@ -204,22 +220,33 @@ has_sent_all(const struct http *http)
 static void
 send_some(struct http *http)
 {
-	const char *head = http->request + http->request_sent, *why;
+	const char *head = http->request + http->request_sent;
+	const char *why;
 
 	assert(http->state == HTTP_SENDING && http->request);
-	if (!http->tls && !(http->tls = tls_connect(http->fd, http->endpoint.pin, &why))) {
-		break_request(http, why);
-		return;
+	if (!http->tls) {
+		http->tls = tls_connect(http->fd, http->endpoint.pin, &why);
+		if (!http->tls) {
+			break_request(http, why);
+			return;
+		}
 	}
-	const ssize_t sent = *head
-	    ? tls_send(http->tls, head, strlen(head))
-	    : tls_send(http->tls, http->body + http->body_sent, http->body_size - http->body_sent);
+
+	ssize_t sent;
+	if (*head)
+		sent = tls_send(http->tls, head, strlen(head));
+	else
+		sent = tls_send(http->tls, http->body + http->body_sent, http->body_size - http->body_sent);
 	if (sent < 0) {
 		handle_socket_error(http, errno);
 		return;
 	}
+
 	http->transferred += (size_t)sent;
-	*(*head ? &http->request_sent : &http->body_sent) += (size_t)sent;
+	if (*head)
+		http->request_sent += (size_t)sent;
+	else
+		http->body_sent += (size_t)sent;
 	if (has_sent_all(http))
 		http->state = HTTP_HEADERS;
 }
@@ -237,35 +264,47 @@ find_header(const char *head, const char *name)
 	return NULL;
 }
 
+static void
+read_zkq_headers(struct http *http)
+{
+	const char *from = find_header(http->head, "Zkq-From");
+	const char *from_stderr = find_header(http->head, "Zkq-From-Stderr");
+	const char *prefix = find_header(http->head, "Zkq-Prefix");
+	const char *reason = find_header(http->head, "Zkq-Reason"); /* a response to HEAD has no body */
+
+	http->from_known = from != NULL;
+	http->from[0] = from ? strtoull(from, NULL, 10) : 0;
+	http->from[1] = from_stderr ? strtoull(from_stderr, NULL, 10) : 0;
+	http->incomplete = find_header(http->head, "Zkq-Incomplete") != NULL;
+	http->frames = find_header(http->head, "Zkq-Frames") != NULL;
+	http->prefix = prefix ? (unsigned)strtoul(prefix, NULL, 10) : 0;
+	if (reason)
+		snprintf(http->reason, sizeof http->reason, "%.*s", (int)strcspn(reason, "\r\n"), reason);
+}
+
 /* Evaluates the status line and the headers. */
 static void
 read_head(struct http *http)
 {
-	const char *encoding, *length, *from, *other, *prefix, *reason;
-
 	if (strncmp(http->head, "HTTP/1.", 7) || sscanf(http->head, "HTTP/1.%*1d %3d", &http->status) != 1) {
 		finish_request(http, HTTP_BROKEN);
 		return;
 	}
-	encoding = find_header(http->head, "Transfer-Encoding");
-	length = find_header(http->head, "Content-Length");
-	from = find_header(http->head, "Zkq-From");
-	http->from_known = from != NULL;
-	http->from[0] = from ? strtoull(from, NULL, 10) : 0;
-	other = find_header(http->head, "Zkq-From-Stderr");
-	http->from[1] = other ? strtoull(other, NULL, 10) : 0;
-	http->incomplete = find_header(http->head, "Zkq-Incomplete") != NULL;
-	http->frames = find_header(http->head, "Zkq-Frames") != NULL;
-	prefix = find_header(http->head, "Zkq-Prefix");
-	http->prefix = prefix ? (unsigned)strtoul(prefix, NULL, 10) : 0;
-	if ((reason = find_header(http->head, "Zkq-Reason"))) /* a response to HEAD has no body */
-		snprintf(http->reason, sizeof http->reason, "%.*s", (int)strcspn(reason, "\r\n"), reason);
-	http->chunked = encoding && !strncasecmp(encoding, "chunked", 7);
-	http->left = length && !http->chunked && !http->is_head ? strtoull(length, NULL, 10) : 0;
+	read_zkq_headers(http);
+
+	const char *encoding = find_header(http->head, "Transfer-Encoding");
+	const char *length = find_header(http->head, "Content-Length");
+	const bool is_success = http->status / 100 == 2;
 	/* The servers send the header Connection only before they close it. */
-	http->keep_alive = http->handle && has_sent_all(http) && !find_header(http->head, "Connection") &&
-	    (http->status / 100 == 2 || length);
-	http->state = http->status / 100 == 2 ? HTTP_BODY : HTTP_REASON;
+	const bool will_close = find_header(http->head, "Connection") != NULL;
+
+	http->chunked = encoding && !strncasecmp(encoding, "chunked", 7);
+	http->left = 0;
+	if (length && !http->chunked && !http->is_head)
+		http->left = strtoull(length, NULL, 10);
+	http->keep_alive = http->handle && has_sent_all(http) && !will_close && (is_success || length);
+
+	http->state = is_success ? HTTP_BODY : HTTP_REASON;
 	http->head_len = 0;
 	if (http->state == HTTP_REASON && !http->left)
 		finish_request(http, HTTP_REFUSED);
@@ -372,7 +411,10 @@ http_parse(struct http *http, const char *data, size_t size, http_data_fn *give,
 {
 	http->may_repeat = false;
 	http->transferred += size;
-	const size_t used = http->state == HTTP_HEADERS ? take_head(http, data, size) : 0;
+
+	size_t used = 0;
+	if (http->state == HTTP_HEADERS)
+		used = take_head(http, data, size);
 	if (http->state == HTTP_BODY)
 		take_body(http, data + used, size - used, give, context);
 	else

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * input.c: uploads and checks stored inputs; the methods input.put, input.get and input.read.
+ *
+ * An upload keeps its first error, and sends nothing after it. The list of pieces is stored last, and only then is the
+ * input added to the task.
  */
 #include "config.h"
 
@@ -59,6 +62,7 @@ inputs_append(json_t *task, const json_t *inputs)
 	/* An invalid field stays, so that the codec reports it. */
 	if (!json_array_size(inputs) || (old && !json_is_array(old) && !json_is_null(old)))
 		return;
+
 	json_t *joined = json_array();
 	EACH_ITEM (input, old) {
 		bool repeated = false;
@@ -74,17 +78,20 @@ inputs_append(json_t *task, const json_t *inputs)
 void
 inputs_move(json_t *task, enum input_kind kind, json_t *to)
 {
-	json_auto_t *kept = json_array(), *moved = json_array();
+	json_auto_t *kept = json_array();
+	json_auto_t *moved = json_array();
 
 	for (const char *const *key = inline_fields[kind]; *key; key++) {
 		if (to)
 			copy_members(to, task, *key);
 		json_object_del(task, *key);
 	}
+
 	EACH_ITEM (input, json_object_get(task, "inputs"))
 		json_array_append(input_is(input, kind) ? moved : kept, input);
 	if (json_array_size(moved) == 0)
 		return;
+
 	json_object_del(task, "inputs");
 	inputs_append(task, kept);
 	if (to)
@@ -104,10 +111,11 @@ void
 upload_begin(struct upload *upload, const char *name, int64_t expected_size)
 {
 	utf8_copy(name, strlen(name), upload->name, sizeof upload->name);
-	const bool printable = utf8_printable(upload->name);
-	for (char *at = upload->name; !printable && *at; at++)
-		if (*at < ' ' || *at > '~')
-			*at = '?';
+	if (!utf8_printable(upload->name)) {
+		for (char *at = upload->name; *at; at++)
+			if (*at < ' ' || *at > '~')
+				*at = '?';
+	}
 	upload->size = 0;
 	upload->list_len = 0;
 	upload->expected_size = expected_size;
@@ -122,19 +130,35 @@ ensure_piece(struct upload *upload, const char *data, size_t len, const char *sh
 	call_progress(client->call);
 	if (upload->dry_run)
 		return call_yield(client->call);
-	int error = client->count ? ZKQ_OK : call_connect(client->call);
+
+	int error = ZKQ_OK;
+	if (client->count == 0)
+		error = call_connect(client->call);
 	if (error != ZKQ_OK)
 		return error;
+
 	error = store_has_piece(client, sha256);
 	if (error == ZKQ_ENOENT)
 		error = store_put_piece(client, sha256, data, len);
 	if (error == ZKQ_ENOSTORE)
 		return call_fail(client->call, error, "the input exceeds the 64 KiB that fit in a task, and %s",
 		    client->why);
+
 	/* Without a message, the error reply suggests a queue with a similar name. */
 	if (error == ZKQ_OK || error == ZKQ_ENOQUEUE)
 		return error;
 	return call_fail(client->call, error, "cannot send %s: %s", upload->name, client->why);
+}
+
+/* Like upload_contents(), for a piece that does not count towards the size of the input, such as a manifest. */
+static bool
+upload_uncounted(void *context, const char *data, size_t len, const char *sha256)
+{
+	struct upload *upload = context;
+
+	if (upload->error == ZKQ_OK)
+		upload->error = ensure_piece(upload, data, len, sha256);
+	return upload->error == ZKQ_OK;
 }
 
 bool
@@ -142,7 +166,7 @@ upload_contents(void *context, const char *data, size_t len, const char *sha256)
 {
 	struct upload *upload = context;
 
-	if (upload->error != ZKQ_OK || (upload->error = ensure_piece(upload, data, len, sha256)) != ZKQ_OK)
+	if (!upload_uncounted(upload, data, len, sha256))
 		return false;
 	upload->size += (int64_t)len;
 	if (upload->progress)
@@ -221,17 +245,9 @@ upload_end(struct upload *upload, enum input_kind kind, json_t *task)
 	if (upload->error != ZKQ_OK)
 		return upload->error;
 	sha256_hex(upload->list, upload->list_len, sha256);
-	if ((upload->error = ensure_piece(upload, upload->list, upload->list_len, sha256)) == ZKQ_OK)
+	if (upload_uncounted(upload, upload->list, upload->list_len, sha256))
 		add_input(upload, kind, upload->size, sha256, task);
 	return upload->error;
-}
-
-static bool
-upload_text(void *context, const char *data, size_t len, const char *sha256)
-{
-	struct upload *upload = context;
-
-	return upload->error == ZKQ_OK && (upload->error = ensure_piece(upload, data, len, sha256)) == ZKQ_OK;
 }
 
 int
@@ -240,10 +256,11 @@ upload_end_tree(struct upload *upload, const struct manifest *manifest, json_t *
 	struct manifest_report report = { 0 };
 	char sha256[SHA256_HEX_SIZE];
 
-	if (!manifest_store(manifest, upload_text, upload, sha256, &report))
-		return upload->error
-		    ? upload->error
-		    : call_fail(upload->client.call, ZKQ_ESIZE, "cannot send the files: %s", report.message);
+	if (!manifest_store(manifest, upload_uncounted, upload, sha256, &report)) {
+		if (upload->error != ZKQ_OK)
+			return upload->error;
+		return call_fail(upload->client.call, ZKQ_ESIZE, "cannot send the files: %s", report.message);
+	}
 	add_input(upload, INPUT_ARCHIVE, (int64_t)manifest_size(manifest), sha256, task);
 	manifest_digest(manifest, sha256);
 	put_string(task, "files_digest", sha256);
@@ -269,7 +286,7 @@ input_budget(struct zkq_call *call)
 	return (struct manifest_budget){ charge_call, call };
 }
 
-struct download {
+struct piece_reader {
 	struct store_client *client;
 	bool keeps; /* postpone the deletion of each piece */
 	char *piece;
@@ -279,30 +296,30 @@ struct download {
 static const char *
 download_piece(void *context, const char *sha256, size_t *len)
 {
-	struct download *download = context;
-	struct store_client *client = download->client;
+	struct piece_reader *reader = context;
+	struct store_client *client = reader->client;
 
-	if (!download->piece)
-		download->piece = xmalloc(PIECE_MAX);
-	download->error = sha256_ok(sha256) ? call_connect(client->call) : ZKQ_EDAMAGED;
+	if (!reader->piece)
+		reader->piece = xmalloc(PIECE_MAX);
+	reader->error = sha256_ok(sha256) ? call_connect(client->call) : ZKQ_EDAMAGED;
 	snprintf(client->why, sizeof client->why, "cannot request its list of files");
-	if (download->error == ZKQ_OK && download->keeps)
-		download->error = store_has_piece(client, sha256);
-	if (download->error == ZKQ_OK)
-		download->error = store_get_piece(client, sha256, download->piece, PIECE_MAX, len);
-	return download->error ? NULL : download->piece;
+	if (reader->error == ZKQ_OK && reader->keeps)
+		reader->error = store_has_piece(client, sha256);
+	if (reader->error == ZKQ_OK)
+		reader->error = store_get_piece(client, sha256, reader->piece, PIECE_MAX, len);
+	return reader->error ? NULL : reader->piece;
 }
 
-/* Frees the memory of a download, and returns as the functions of client.h do. */
+/* Frees the memory of the reader, and returns as the functions of client.h do. */
 static int
-finish_download(struct download *download, const struct manifest_report *report)
+finish_reading(struct piece_reader *reader, const struct manifest_report *report)
 {
-	free(download->piece);
-	if (download->client->call->failure)
-		return download->client->call->failure;
-	if (download->error || report->status == MANIFEST_OK)
-		return download->error;
-	snprintf(download->client->why, sizeof download->client->why, "%s", report->message);
+	free(reader->piece);
+	if (reader->client->call->failure)
+		return reader->client->call->failure;
+	if (reader->error || report->status == MANIFEST_OK)
+		return reader->error;
+	snprintf(reader->client->why, sizeof reader->client->why, "%s", report->message);
 	return ZKQ_EDAMAGED;
 }
 
@@ -310,13 +327,15 @@ int
 sent_load(struct zkq_call *call, const char *queue, const json_t *task, struct manifest *manifest)
 {
 	struct store_client client;
-	struct download download = { .client = &client };
+	struct piece_reader reader = { .client = &client };
 	struct manifest_report report = { .budget = input_budget(call) };
 
 	store_client_init(&client, call, queue, STORE_READ);
-	manifest_load_sent(manifest, task, download_piece, &download, &report);
-	const int error = finish_download(&download, &report);
-	return error ? store_fail(&client, error, "the sent files") : ZKQ_OK;
+	manifest_load_sent(manifest, task, download_piece, &reader, &report);
+	const int error = finish_reading(&reader, &report);
+	if (error != ZKQ_OK)
+		return store_fail(&client, error, "the sent files");
+	return ZKQ_OK;
 }
 
 /* ---- checking ---- */
@@ -343,9 +362,12 @@ void
 inputs_find(const char *text, json_t *found)
 {
 	/* Most tasks have no inputs, and need not be parsed again. */
-	json_auto_t *value = text && strstr(text, "\"inputs\"") ? parse_json(text, JSON_ALLOW_NUL, NULL) : NULL;
+	if (!text || !strstr(text, "\"inputs\""))
+		return;
 
-	find_in_value(value, found);
+	json_auto_t *value = parse_json(text, JSON_ALLOW_NUL, NULL);
+	if (value)
+		find_in_value(value, found);
 }
 
 int
@@ -355,7 +377,9 @@ input_read_pieces(struct store_client *client, const json_t *input, struct piece
 	size_t len;
 	const int error = store_get_piece(client, get_string(input, "sha256"), text, PIECE_MAX, &len);
 
-	*count = error ? 0 : piece_list_parse(&client->call->arena, text, len, get_count(input, "size"), pieces);
+	*count = 0;
+	if (error == ZKQ_OK)
+		*count = piece_list_parse(&client->call->arena, text, len, get_count(input, "size"), pieces);
 	free(text);
 	if (*count >= 0)
 		return error;
@@ -368,7 +392,8 @@ check_list(struct store_client *client, const json_t *input)
 {
 	const struct arena_mark mark = arena_mark(&client->call->arena);
 	struct piece *pieces = NULL;
-	int count = 0, error = store_has_piece(client, get_string(input, "sha256"));
+	int count = 0;
+	int error = store_has_piece(client, get_string(input, "sha256"));
 
 	if (error == ZKQ_OK)
 		error = input_read_pieces(client, input, &pieces, &count);
@@ -381,19 +406,24 @@ check_list(struct store_client *client, const json_t *input)
 static int
 check_tree(struct store_client *client, const json_t *input)
 {
-	struct download download = { .client = client, .keeps = true };
+	struct piece_reader reader = { .client = client, .keeps = true };
 	struct manifest_report report = { .budget = input_budget(client->call) };
 	const uint64_t bytes_before = client->call->json_bytes;
 	struct manifest manifest = { 0 };
 	const char *previous = "";
 
-	manifest_load(&manifest, get_string(input, "sha256"), NULL, download_piece, &download, &report);
-	int error = finish_download(&download, &report);
+	manifest_load(&manifest, get_string(input, "sha256"), NULL, download_piece, &reader, &report);
+	int error = finish_reading(&reader, &report);
 	EACH_ENTRY (entry, &manifest) {
-		for (size_t i = 0; error == ZKQ_OK && i < entry->extent_count; previous = entry->extents[i++].piece)
-			if (strcmp(entry->extents[i].piece, previous) != 0)
-				error = store_has_piece(client, entry->extents[i].piece);
+		for (size_t i = 0; error == ZKQ_OK && i < entry->extent_count; i++) {
+			const char *piece = entry->extents[i].piece;
+
+			if (strcmp(piece, previous) != 0)
+				error = store_has_piece(client, piece);
+			previous = piece;
+		}
 	}
+
 	manifest_free(&manifest);
 	client->call->json_bytes = bytes_before;
 	return error;
@@ -406,14 +436,17 @@ check_input(struct store_client *client, const json_t *input)
 	char identity[IDENTITY_SIZE];
 
 	format_identity(client->queue, input, identity);
-	if (link_now_ms() < get_int(client->call->handle->uploads, identity, -CONFIRMED_MS) + CONFIRMED_MS)
+	const int64_t uploaded_ms = get_int(client->call->handle->uploads, identity, -CONFIRMED_MS);
+	if (link_now_ms() < uploaded_ms + CONFIRMED_MS)
 		return ZKQ_OK;
 	const int error = input_is(input, INPUT_ARCHIVE) ? check_tree(client, input) : check_list(client, input);
 
 	if (error == ZKQ_ENOENT || error == ZKQ_EDAMAGED)
 		return call_fail(client->call, ZKQ_EINVAL, "input %s: %s; submit the task with its files again", name,
 		    client->why);
-	return error ? call_fail(client->call, error, "input %s: %s", name, client->why) : ZKQ_OK;
+	if (error != ZKQ_OK)
+		return call_fail(client->call, error, "input %s: %s", name, client->why);
+	return ZKQ_OK;
 }
 
 int
@@ -428,7 +461,8 @@ inputs_check(struct zkq_call *call, const char *queue, json_t *found)
 	int error = call_connect(call);
 	store_client_init(&client, call, queue, STORE_INPUT);
 	json_object_foreach (found, key, input)
-		error = error ? error : check_input(&client, input);
+		if (error == ZKQ_OK)
+			error = check_input(&client, input);
 	return error;
 }
 
@@ -458,13 +492,19 @@ run_put(struct zkq_call *call, const json_t *request)
 	struct store_client client;
 	size_t len;
 	char *data = get_bytes(request, "data", &len);
+	const bool is_invalid = !data && get_string(request, "data_base64");
 
-	if (data ? len > PIECE_MAX : get_string(request, "data_base64") != NULL) {
+	if (is_invalid || (data && len > PIECE_MAX)) {
 		free(data);
 		return call_fail(call, ZKQ_EREQUEST, "the piece is larger than 8 MiB, or data_base64 is invalid");
 	}
+
 	store_client_init(&client, call, get_string_or(request, "queue", "default"), STORE_INPUT);
-	int error = data ? store_put_piece(&client, sha256, data, len) : store_has_piece(&client, sha256);
+	int error;
+	if (data)
+		error = store_put_piece(&client, sha256, data, len);
+	else
+		error = store_has_piece(&client, sha256);
 	free(data);
 	put_bool(call->reply, "stored", error == ZKQ_OK);
 	if (error == ZKQ_OK || error == ZKQ_ENOENT)
@@ -491,7 +531,8 @@ static int
 run_get(struct zkq_call *call, const json_t *request)
 {
 	struct store_client client;
-	struct piece only = { .size = PIECE_MAX }, *pieces = &only;
+	struct piece only = { .size = PIECE_MAX };
+	struct piece *pieces = &only;
 	char *data = xmalloc(PIECE_MAX);
 	bool written = confine_has_room((int)get_count(request, "fd"), 0, (uint64_t)get_count(request, "size"));
 	size_t len;
@@ -499,15 +540,23 @@ run_get(struct zkq_call *call, const json_t *request)
 
 	store_client_init(&client, call, get_string_or(request, "queue", "default"), STORE_READ);
 	memcpy(only.sha256, get_string(request, "sha256"), sizeof only.sha256);
-	int error = json_object_get(request, "size") ? input_read_pieces(&client, request, &pieces, &count) : ZKQ_OK;
+
+	/* With a size, sha256 names a list of pieces instead of the only one. */
+	int error = ZKQ_OK;
+	if (json_object_get(request, "size"))
+		error = input_read_pieces(&client, request, &pieces, &count);
 	for (int i = 0; error == ZKQ_OK && written && i < count; i++) {
 		error = store_get_piece(&client, pieces[i].sha256, data, pieces[i].size, &len);
-		written = error || write((int)get_count(request, "fd"), data, len) == (ssize_t)len;
+		if (error == ZKQ_OK)
+			written = write((int)get_count(request, "fd"), data, len) == (ssize_t)len;
 	}
+
 	free(data);
 	if (!written)
 		return call_fail(call, ZKQ_EIO, "cannot write the downloaded input; check that the disk has room");
-	return error ? store_fail(&client, error, get_string_or(request, "name", "input")) : ZKQ_OK;
+	if (error != ZKQ_OK)
+		return store_fail(&client, error, get_string_or(request, "name", "input"));
+	return ZKQ_OK;
 }
 
 const struct method method_input_get = {
@@ -535,10 +584,11 @@ append_data(void *out, const char *data, size_t len)
 static int
 read_file(struct zkq_call *call, const json_t *request)
 {
-	char *path = path_normalize(get_string(request, "path")), *data;
+	char *path = path_normalize(get_string(request, "path"));
+	char *data;
 	struct store_client client;
-	struct download download = { .client = &client };
-	struct piece_cache cache = { .get = download_piece, .context = &download };
+	struct piece_reader reader = { .client = &client };
+	struct piece_cache cache = { .get = download_piece, .context = &reader };
 	struct manifest_report report = { .budget = input_budget(call) };
 	struct manifest manifest = { 0 };
 	size_t len;
@@ -546,7 +596,7 @@ read_file(struct zkq_call *call, const json_t *request)
 
 	store_client_init(&client, call, get_string(request, "queue"), STORE_READ);
 	manifest_load(&manifest, get_string(request, "sha256"), &(struct manifest_selection){ 0 }, download_piece,
-	    &download, &report);
+	    &reader, &report);
 	struct manifest_entry *entry = manifest_find(&manifest, path);
 	if (entry && entry->type == ENTRY_FILE && entry->size <= READ_MAX)
 		manifest_read_contents(entry, &(struct extent_source){ piece_cache_get, &cache }, append_data, out,
@@ -555,13 +605,15 @@ read_file(struct zkq_call *call, const json_t *request)
 		manifest_fail(&report, MANIFEST_INVALID, "it has no such file of at most 1 MiB");
 	if (fclose(out) != 0)
 		out_of_memory();
-	const int error = finish_download(&download, &report);
+	const int error = finish_reading(&reader, &report);
 	if (error == ZKQ_OK)
 		put_value(call->reply, "data_base64", encode_base64(data, len));
 	manifest_free(&manifest);
 	free(data);
 	free(path);
-	return error ? store_fail(&client, error, "input") : ZKQ_OK;
+	if (error != ZKQ_OK)
+		return store_fail(&client, error, "input");
+	return ZKQ_OK;
 }
 
 static int
@@ -580,7 +632,9 @@ run_read(struct zkq_call *call, const json_t *request)
 	if (error == ZKQ_OK)
 		put_value(call->reply, "data_base64", encode_base64(piece, len));
 	free(piece);
-	return error ? store_fail(&client, error, "input") : ZKQ_OK;
+	if (error != ZKQ_OK)
+		return store_fail(&client, error, "input");
+	return ZKQ_OK;
 }
 
 const struct method method_input_read = {

@@ -61,7 +61,11 @@ add_tries(struct prune *prune, const char *name)
 {
 	struct job_tries tries = { 0 };
 	struct task_id id;
-	int error = id_parse(name, &id) ? job_tries_read(prune->call, &id, false, &tries) : ZKQ_ENOENT;
+
+	if (!id_parse(name, &id))
+		return ZKQ_ENOENT;
+
+	int error = job_tries_read(prune->call, &id, false, &tries);
 
 	for (int i = 0; i < tries.count && error == ZKQ_OK; i++) {
 		const struct job_info *job = &tries.jobs[i];
@@ -82,12 +86,19 @@ add_queues(struct prune *prune, const char *only)
 	const struct zk_reply *listing = call_list(prune->call, node_plain(NODE_QUEUES));
 	const int error = call_await_tree(prune->call, listing);
 
-	EACH_CHILD (child, listing, NODE_QUEUE)
-		if (!only && call_sees_queue(prune->call, child->queue))
-			ensure_array(prune->queues, child->queue);
-	if (only)
+	if (error != ZKQ_OK)
+		return error;
+	if (only) {
 		ensure_array(prune->queues, only);
-	return error || json_object_size(prune->queues) ? error : call_fail_no_visible_queue(prune->call);
+		return ZKQ_OK;
+	}
+
+	EACH_CHILD (child, listing, NODE_QUEUE)
+		if (call_sees_queue(prune->call, child->queue))
+			ensure_array(prune->queues, child->queue);
+	if (json_object_size(prune->queues) == 0)
+		return call_fail_no_visible_queue(prune->call);
+	return ZKQ_OK;
 }
 
 /* The path and the body are in the arena of the call. */
@@ -113,23 +124,27 @@ prune_queue(struct zkq_call *call, const char *queue, json_t *tokens, int64_t un
 	    (json_int_t)unused_ms / 1000, "tasks", tokens, "dry_run", get_bool(call->request, "dry_run"));
 	struct store_request request = make_request(call, queue, params);
 	struct store_client client;
-	json_t *item = NULL;
-	int error;
 
 	request.buffer = text;
 	request.capacity = sizeof text;
 	store_client_init(&client, call, queue, STORE_INPUT);
-	while ((error = store_send(&client, &request)) == ZKQ_OK &&
-	    !(item = parse_json_bytes(text, request.received, 0, NULL)) && call_sleep(call, POLL_MS) == ZKQ_OK)
-		;
-	if (error == ZKQ_ENOQUEUE || (error && call->handle->broken))
-		return error; /* the standard message has more details */
-	if (!item)
-		return error ? store_fail(&client, error, arena_printf(&call->arena, "queue %s", queue))
-			     : call_check(call);
-	put_string(item, "queue", queue);
-	call_emit(call, item);
-	return ZKQ_OK;
+
+	do {
+		const int error = store_send(&client, &request);
+
+		if (error == ZKQ_ENOQUEUE || (error != ZKQ_OK && call->handle->broken))
+			return error; /* the standard message has more details */
+		if (error != ZKQ_OK)
+			return store_fail(&client, error, arena_printf(&call->arena, "queue %s", queue));
+
+		json_t *item = parse_json_bytes(text, request.received, 0, NULL);
+		if (item) {
+			put_string(item, "queue", queue);
+			call_emit(call, item);
+			return ZKQ_OK;
+		}
+	} while (call_sleep(call, POLL_MS) == ZKQ_OK);
+	return call_check(call);
 }
 
 static int
@@ -138,24 +153,31 @@ prune_now(struct zkq_call *call, const json_t *request)
 	const struct filter filter = filter_parse(request, SELECT_ALL);
 	const bool has_ids = json_object_get(request, "ids") != NULL;
 	const int64_t unused_ms = get_ms(request, "unused_seconds", UNUSED_MS);
-	json_auto_t *queues = json_object(), *jobs = json_array();
+	json_auto_t *queues = json_object();
+	json_auto_t *jobs = json_array();
 	struct prune prune = { .call = call, .queues = queues, .jobs = jobs };
 	const char *queue;
 	json_t *tokens;
-	int error = has_ids ? select_objects(call, &filter, false, add_task, &prune)
-			    : add_queues(&prune, get_string(request, "queue"));
+	int error;
 
-	error = error ? error : prune.error;
+	if (has_ids)
+		error = select_objects(call, &filter, false, add_task, &prune);
+	else
+		error = add_queues(&prune, get_string(request, "queue"));
+	if (error == ZKQ_OK)
+		error = prune.error;
 	EACH_ITEM (job, jobs)
 		if (error == ZKQ_OK)
 			error = add_tries(&prune, json_string_value(job));
 	if (error == ZKQ_OK && json_object_size(queues) == 0)
 		return call_fail(call, ZKQ_EINVAL, "none of the given tasks is in the selected queue; omit the queue");
+
 	/* The store spares the newest files, so wait until all that exist now are old enough. */
 	if (error == ZKQ_OK && (has_ids || unused_ms < PRUNE_SPARED_S * 1000))
 		error = call_sleep(call, (PRUNE_SPARED_S + 1) * 1000);
 	json_object_foreach (queues, queue, tokens)
-		error = error ? error : prune_queue(call, queue, tokens, unused_ms);
+		if (error == ZKQ_OK)
+			error = prune_queue(call, queue, tokens, unused_ms);
 	return error;
 }
 
@@ -169,7 +191,9 @@ defer_in_queue(struct zkq_call *call, const char *queue, json_t *tokens)
 	store_client_init(&client, call, queue, STORE_INPUT);
 	const int error = store_send(&client, &request);
 
-	return error ? store_fail(&client, error, arena_printf(&call->arena, "queue %s", queue)) : ZKQ_OK;
+	if (error != ZKQ_OK)
+		return store_fail(&client, error, arena_printf(&call->arena, "queue %s", queue));
+	return ZKQ_OK;
 }
 
 /* Reads no tasks and waits for no scan, because an executor calls this after each batch. */
@@ -204,7 +228,9 @@ prune_later(struct zkq_call *call, const json_t *request)
 static int
 run_prune(struct zkq_call *call, const json_t *request)
 {
-	return get_bool(request, "deferred") ? prune_later(call, request) : prune_now(call, request);
+	if (get_bool(request, "deferred"))
+		return prune_later(call, request);
+	return prune_now(call, request);
 }
 
 const struct method method_store_prune = {

@@ -63,9 +63,11 @@ store_read_instances(struct zkq_call *call, json_t **instances)
 	*instances = NULL;
 	if (error != ZKQ_OK || !store->record.bytes.len)
 		return error;
+
 	const struct zk_reply **replies = call_get_children(call, listing, NODE_STORE_INSTANCE, REC_BYTES);
 	error = call_await(call);
-	for (*instances = json_array(); *replies; replies++) {
+	*instances = json_array();
+	for (; *replies; replies++) {
 		json_auto_t *record = store_record_parse(*replies);
 
 		if (json_is_object(record))
