@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * acl_sweep.c: walks the tree, and gives every znode the ACL for a set of access keys.
+ *
+ * Each znode takes up to three requests, whose replies all go to on_reply(): its ACL is read, then set if it differs,
+ * and only then are its children listed. keys.c explains that order, and repeats the walk.
  */
 #include "config.h"
 
@@ -95,9 +98,11 @@ leaves_incomplete(const struct sweep *sweep, const char *path)
 	const char *relative = path + strlen(sweep->handle->root);
 	if (fnmatch("/assign/*", relative, 0) == 0 || fnmatch("/workers/*", relative, 0) == 0)
 		return false;
-	return fnmatch("/queues/*/*/*", relative, 0) != 0 ||
-	    (sweep->mode >= SWEEP_REVOKE && sweep->only.queue[0] &&
-		(sweep->only.role == ROLE_TEAM || sweep->change.queue));
+	if (fnmatch("/queues/*/*/*", relative, 0) != 0)
+		return true;
+
+	const bool changes_team_key = sweep->only.queue[0] && (sweep->only.role == ROLE_TEAM || sweep->change.queue);
+	return sweep->mode >= SWEEP_REVOKE && changes_team_key;
 }
 
 static void
@@ -159,21 +164,25 @@ report_old_token(struct sweep *sweep, const char *path, const struct node *node)
 }
 
 static bool
+has_entry(const struct raw_acl *want, const struct raw_reply *reply)
+{
+	for (int i = 0; i < reply->acl_count; i++) {
+		const struct raw_acl *entry = &reply->acl[i];
+
+		if (entry->perms == want->perms && strcmp(entry->scheme, want->scheme) == 0 &&
+		    strcmp(entry->id, want->id) == 0)
+			return true;
+	}
+	return false;
+}
+
+static bool
 has_acl(const struct sealed_acl *want, const struct raw_reply *reply)
 {
-	int found = 0;
-
-	for (int i = 0; i < want->count; i++) {
-		const struct raw_acl *entry = &want->entries[i];
-		int k = 0;
-
-		while (k < reply->acl_count &&
-		    (entry->perms != reply->acl[k].perms || strcmp(entry->scheme, reply->acl[k].scheme) != 0 ||
-			strcmp(entry->id, reply->acl[k].id) != 0))
-			k++;
-		found += k < reply->acl_count;
-	}
-	return found == want->count && reply->acl_count == want->count;
+	for (int i = 0; i < want->count; i++)
+		if (!has_entry(&want->entries[i], reply))
+			return false;
+	return reply->acl_count == want->count;
 }
 
 /*
@@ -191,9 +200,11 @@ deserves_seal(const struct sweep *sweep, const struct node *node, const struct r
 		return kind == NODE_ROOT;
 	if (sweep->adopt || (!record && sweep->mode < SWEEP_ROTATE))
 		return true;
-	return !trust_admits_others(node, PERM_CHANGE, &sweep->keys, auth, reply) &&
-	    (reply->stat.acl_version == 0 || trust_is_sealed(NULL, auth, reply) ||
-		(record && reply->stat.version == 0));
+	if (trust_admits_others(node, PERM_CHANGE, &sweep->keys, auth, reply))
+		return false;
+	if (reply->stat.acl_version == 0 || trust_is_sealed(NULL, auth, reply))
+		return true;
+	return record && reply->stat.version == 0;
 }
 
 static void
@@ -307,6 +318,7 @@ take_acl(struct sweep *sweep, const char *path, const struct raw_reply *reply)
 		report_znode(sweep, "ForeignZnode", path, "does not belong to zkq; left unchanged");
 		return;
 	}
+
 	if (node.kind == NODE_QUEUE && sweep->only.queue[0] && strcmp(node.queue, sweep->only.queue) != 0)
 		return;
 	if (node.kind == NODE_ORDER)
@@ -314,9 +326,11 @@ take_acl(struct sweep *sweep, const char *path, const struct raw_reply *reply)
 	else if (node.kind == NODE_ASSIGNMENT)
 		trust_worker_queue(reply->acl, reply->acl_count, node.queue);
 	const char *queue = node.queue;
-	sweep->assignments += node.kind == NODE_ASSIGNMENT && *queue && strcmp(queue, sweep->only.queue) == 0;
+	if (node.kind == NODE_ASSIGNMENT && *queue && strcmp(queue, sweep->only.queue) == 0)
+		sweep->assignments++;
 	acl_sweep_make_acl(sweep, node.kind, queue, NULL, &acl);
 	const bool created_closed = reply->stat.acl_version == 0 && has_acl(&acl, reply);
+
 	/* Clients without a key may have read this output token. A persistent znode is not the token of any worker. */
 	if (node_has_token(node.kind) && reply->stat.owner && !created_closed) {
 		add_string(sweep->old_tokens, path);
@@ -329,6 +343,7 @@ take_acl(struct sweep *sweep, const char *path, const struct raw_reply *reply)
 		if (sweep->pass == PASS_FINAL)
 			report_old_token(sweep, path, &node);
 	}
+
 	const bool seal = (!created_closed || node.kind == NODE_ROOT) && deserves_seal(sweep, &node, reply);
 	if (seal)
 		acl_sweep_make_acl(sweep, node.kind, queue, &reply->stat, &acl);
@@ -352,13 +367,16 @@ take_acl(struct sweep *sweep, const char *path, const struct raw_reply *reply)
 static void
 handle_ancestor(struct sweep *sweep, const char *path, const struct raw_reply *reply)
 {
-	bool ours = reply->rc == RC_OK;
 	struct sealed_acl acl;
 
+	if (reply->rc != RC_OK)
+		return;
+	for (int i = 0; i < reply->acl_count; i++)
+		if (!acl_find_key(sweep->handle->auth, reply->acl[i].id))
+			return;
+
 	acl_sweep_make_acl(sweep, NODE_FOREIGN, "", NULL, &acl);
-	for (int i = 0; ours && i < reply->acl_count; i++)
-		ours = acl_find_key(sweep->handle->auth, reply->acl[i].id);
-	if (!ours || has_acl(&acl, reply))
+	if (has_acl(&acl, reply))
 		return;
 	if (sweep->dry_run)
 		sweep->changed++;
@@ -410,7 +428,8 @@ static int
 process_paths(struct sweep *sweep)
 {
 	struct zkq_call *call = sweep->call;
-	int error = ZKQ_OK, next = 0;
+	int error = ZKQ_OK;
+	int next = 0;
 
 	json_array_clear(sweep->old_tokens);
 	sweep->schedules = json_object();
@@ -425,6 +444,7 @@ process_paths(struct sweep *sweep)
 			error = call_drain(call, OUTSTANDING_MAX / 2);
 		emit_progress(sweep);
 	}
+
 	while (next < sweep->count)
 		free(sweep->paths[next++]);
 	sweep->count = 0;
@@ -440,22 +460,25 @@ acl_sweep_run_pass(struct sweep *sweep)
 {
 	assert(sweep->count == 0);
 	sweep->znodes = sweep->foreign_znodes = sweep->refused = sweep->skipped = sweep->assignments = 0;
-	for (const char *root = sweep->handle->root, *slash = root; slash;) {
-		slash = strchr(slash + 1, '/');
-		add_path(sweep, slash ? xstrndup(root, (size_t)(slash - root)) : xstrdup(root));
-	}
+
+	const char *root = sweep->handle->root;
+	for (const char *slash = strchr(root + 1, '/'); slash; slash = strchr(slash + 1, '/'))
+		add_path(sweep, xstrndup(root, (size_t)(slash - root)));
+	add_path(sweep, xstrdup(root));
 	return process_paths(sweep);
 }
 
 int
 acl_sweep_wait_for_tokens(struct sweep *sweep)
 {
-	const int64_t deadline_ms = link_now_ms() + TOKENS_WAIT_MS, znodes = sweep->znodes,
-		      foreign_znodes = sweep->foreign_znodes;
+	const int64_t deadline_ms = link_now_ms() + TOKENS_WAIT_MS;
+	const int64_t znodes = sweep->znodes;
+	const int64_t foreign_znodes = sweep->foreign_znodes;
 	int error = ZKQ_OK;
 
 	while (error == ZKQ_OK && json_array_size(sweep->old_tokens) && sweep->pass != PASS_FINAL) {
-		if ((error = acl_sweep_pause_until(sweep->call, link_now_ms() + POLL_MS)) != ZKQ_OK)
+		error = acl_sweep_pause_until(sweep->call, link_now_ms() + POLL_MS);
+		if (error != ZKQ_OK)
 			return error;
 		if (link_now_ms() >= deadline_ms)
 			sweep->pass = PASS_FINAL;

@@ -21,8 +21,9 @@
 #include "lib/methods/admin/restore.h"
 #include "lib/methods/admin/single.h"
 
-#define UNITS_MAX 200      /* znodes in one transaction */
-#define UNITS_BYTES 400000 /* a transaction must not keep a server busy for long */
+#define UNITS_MAX 200         /* znodes in one transaction */
+#define UNITS_BYTES 400000    /* a transaction must not keep a server busy for long */
+#define OP_OVERHEAD_BYTES 400 /* an estimate of what an operation takes besides its data and its relative path */
 /* Outstanding transactions. More would only wait in the queue of the ZooKeeper leader, and delay other clients. */
 #define MULTIS_MAX 6
 
@@ -70,6 +71,7 @@ take_line(struct import *import, const char *line, size_t len, bool first)
 	if (dump.kind == DUMP_END && dump.count != import->count)
 		return arena_printf(import->arena, "the export declares %lld znodes, but contains %d",
 		    (long long)dump.count, import->count);
+
 	import->ended = dump.kind == DUMP_END;
 	if (dump.kind == DUMP_HEAD)
 		import->source_root = dump.root;
@@ -92,9 +94,11 @@ read_lines(struct import *import, const json_t *lines)
 			return call_fail(import->call, ZKQ_EINVAL, "line %zu: %s", item_index + 1, why);
 		hash = hash * 31 + text_hash(line, len);
 	}
+
 	import->hash = arena_printf(import->arena, "%016" PRIx64, hash);
-	return import->ended ? ZKQ_OK
-			     : call_fail(import->call, ZKQ_EINVAL, "the export is truncated: its last line is missing");
+	if (import->ended)
+		return ZKQ_OK;
+	return call_fail(import->call, ZKQ_EINVAL, "the export is truncated: its last line is missing");
 }
 
 static int
@@ -102,7 +106,8 @@ plan_import(struct import *import)
 {
 	struct zkq_call *call = import->call;
 
-	for (const struct dump *znode = import->znodes; znode && znode < import->znodes + import->count; znode++) {
+	for (int i = 0; i < import->count; i++) {
+		const struct dump *znode = &import->znodes[i];
 		const int format = *znode->path ? 0 : record_tree_format(import->arena, znode->data, znode->len);
 
 		/* Format 0 is an unfinished import, which restore_make() rejects. */
@@ -111,6 +116,7 @@ plan_import(struct import *import)
 			    OTHER_FORMAT_MESSAGE("the export of", import->source_root ? import->source_root : "a tree",
 				format));
 	}
+
 	if (restore_make(&import->restore, import->znodes, import->count, call->by, link_wall_ms()))
 		return ZKQ_OK;
 	return call_fail(call, ZKQ_EINVAL,
@@ -170,8 +176,11 @@ read_target(struct import *import, enum target_state *found)
 		return error;
 	if (import->reply.rc == RC_OK)
 		error = fetch(import, REQ_GET, "");
-	if (error != ZKQ_OK || import->reply.rc != RC_OK)
-		return error != ZKQ_OK ? error : error_of_rc(import->reply.rc);
+	if (error != ZKQ_OK)
+		return error;
+	if (import->reply.rc != RC_OK)
+		return error_of_rc(import->reply.rc);
+
 	*found = FOUND_BEGUN;
 	if (!decode_reply(import, REC_ROOT, &record))
 		return refuse_target(import, "the znode exists and is not a zkq tree; choose another root");
@@ -179,6 +188,7 @@ read_target(struct import *import, enum target_state *found)
 		return refuse_target(import, "a tree already exists; choose another root");
 	if (record.root.cluster && strcmp(record.root.cluster, import->hash) == 0)
 		return ZKQ_OK;
+
 	return refuse_target(import,
 	    arena_printf(import->arena,
 		"an import of a different file was interrupted there; finish that import, or delete the tree "
@@ -305,8 +315,11 @@ register_candidate(struct import *import)
 	if (import->reply.rc == RC_OK)
 		/* the plan will find this parent znode and count it as existing, although this import created it */
 		import->existed--;
-	if (error != ZKQ_OK || (error = inspect_candidates(import, false)) != ZKQ_OK)
+	if (error == ZKQ_OK)
+		error = inspect_candidates(import, false);
+	if (error != ZKQ_OK)
 		return error;
+
 	/* The name begins with the session id, by which tests/audit recognizes an import. */
 	import->candidate = op.path = arena_printf(import->arena, "%s/%016" PRIx64 "%016" PRIx64 "-n_0000000000",
 	    parent.path, (uint64_t)handle->session_id, (uint64_t)link_wall_ms());
@@ -314,7 +327,9 @@ register_candidate(struct import *import)
 	error = commit(import, &op, 1);
 	if (error == ZKQ_OK && !import->repeated)
 		error = error_of_rc(import->reply.rc);
-	return error == ZKQ_OK ? confirm_target(import) : error;
+	if (error != ZKQ_OK)
+		return error;
+	return confirm_target(import);
 }
 
 static struct raw_op
@@ -358,6 +373,7 @@ send_units(struct import *import, int from, int count)
 				.kind = OP_SET, .path = path, .data = unit->data, .len = unit->len, .version = version
 			};
 	}
+
 	const struct raw_request request = { .kind = REQ_MULTI, .ops = ops, .op_count = n };
 	if (count)
 		call_send(import->call, &request, on_units, import, (uint64_t)from << 32 | (uint32_t)count);
@@ -368,7 +384,8 @@ static void
 on_units(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply, bool repeated)
 {
 	struct import *import = context;
-	const int from = (int)(arg >> 32), count = (int)(uint32_t)arg;
+	const int from = (int)(arg >> 32);
+	const int count = (int)(uint32_t)arg;
 	int bad = from;
 
 	if (reply->rc == RC_OK || import->error != ZKQ_OK)
@@ -377,11 +394,13 @@ on_units(void *context, uint64_t arg, const struct raw_request *request, const s
 		import->error = report_interrupted(import);
 		return;
 	}
+
 	for (int ops = 1; bad < from + count - 1; bad++) {
 		ops += 1 + import->restore.list[bad].sets;
 		if (ops > reply->failed_op)
 			break;
 	}
+
 	if (reply->failed_op > 0 && reply->rc == RC_NODEEXISTS) {
 		import->existed += !repeated;
 		send_units(import, from, bad - from);
@@ -392,23 +411,35 @@ on_units(void *context, uint64_t arg, const struct raw_request *request, const s
 	    import->restore.list[bad].path, rc_word(reply->rc));
 }
 
+/* Returns how many units from the start of the list fit into one transaction: at least one, and all of one turn. */
+static int
+count_fitting_units(const struct restored *list, int total)
+{
+	size_t bytes = 0;
+	int count = 0;
+
+	assert(total > 0);
+	while (count < UNITS_MAX && count < total && list[count].turn == list[0].turn) {
+		const struct restored *unit = &list[count];
+
+		bytes += (strlen(unit->path) + unit->len + OP_OVERHEAD_BYTES) * (size_t)(1 + unit->sets);
+		if (count > 0 && bytes > UNITS_BYTES)
+			break;
+		count++;
+	}
+	return count;
+}
+
 /* Writes parents before their children. */
 static int
 write_units(struct import *import)
 {
 	const struct restored *list = import->restore.list;
-	int error = ZKQ_OK, total = import->restore.count, count;
+	const int total = import->restore.count;
+	int error = ZKQ_OK;
 
-	for (int from = 0; from < total && error == ZKQ_OK; from += count) {
-		size_t bytes = 0;
-
-		for (count = 0; count < UNITS_MAX && from + count < total && list[from + count].turn == list[from].turn;
-		     count++) {
-			bytes += (strlen(list[from + count].path) + list[from + count].len + 400) *
-			    (size_t)(1 + list[from + count].sets);
-			if (count && bytes > UNITS_BYTES)
-				break;
-		}
+	for (int from = 0, count; from < total && error == ZKQ_OK; from += count) {
+		count = count_fitting_units(list + from, total - from);
 		send_units(import, from, count);
 		const bool last = from + count == total || list[from + count].turn != list[from].turn;
 		error = call_drain(import->call, last ? 0 : MULTIS_MAX - 1);
@@ -449,9 +480,13 @@ finish_root(struct import *import)
 	record.root.restored_ms = record.root.hold_off_ms = 0;
 	ops[1].data = record_encode(import->arena, &record, &ops[1].len);
 	const int error = commit(import, ops, 2);
-	if (error == ZKQ_OK && import->reply.rc != RC_OK)
-		return import->reply.failed_op == 0 ? report_interrupted(import) : error_of_rc(import->reply.rc);
-	return error == ZKQ_OK ? inspect_candidates(import, true) : error;
+	if (error != ZKQ_OK)
+		return error;
+	if (import->reply.rc == RC_OK)
+		return inspect_candidates(import, true);
+	if (import->reply.failed_op == 0)
+		return report_interrupted(import);
+	return error_of_rc(import->reply.rc);
 }
 
 static void

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * key_change.c: edits the lists of access keys in the root's record; see key_change.h.
+ *
+ * key_change_split() ends every key with a newline, on which all loops over lines rely.
  */
 #include "config.h"
 
@@ -67,7 +69,8 @@ drop_unlisted(const struct rec_root *root, const char *lines, const char *from, 
 const char *
 key_change_drop_revoked(struct key_change *change, const struct rec_root *root, struct arena *arena)
 {
-	const char *dropped = "", *admin = find_listed(root, change->admin);
+	const char *dropped = "";
+	const char *admin = find_listed(root, change->admin);
 	const bool related = *admin || *find_listed(root, change->limited);
 
 	/* An admin key that precedes a listed one is newer, so it cannot have been revoked. */
@@ -103,9 +106,29 @@ add_entry(const struct key_change *change, const char **list, int *count, const 
 			return;
 		namesakes += acl_same_name(list[i], entry);
 	}
-	if (*count <= LIMITED_KEYS_MAX &&
-	    (!change->name || !acl_same_name(change->name, entry) || namesakes < change->keep))
+	const bool is_changed_key = change->name && acl_same_name(change->name, entry);
+	if (is_changed_key && namesakes >= change->keep)
+		return;
+	/* The list has room for one entry too many, by which the caller notices the excess. */
+	if (*count <= LIMITED_KEYS_MAX)
 		list[(*count)++] = entry;
+}
+
+/* Appends the limited keys of the record that the change keeps. */
+static void
+add_old_entries(const struct key_change *change, const struct rec_root *root, const char **list, int *count,
+    struct arena *arena)
+{
+	for (int i = 0; i < root->limited_count; i++) {
+		const char *entry = root->limited[i];
+		struct access_key key;
+
+		if (change->placeholder && acl_same_name(change->name, entry))
+			entry = arena_printf(arena, "%s" PLACEHOLDER_HASH " -", change->name);
+		else if (change->queue && acl_parse_name(entry, &key) && strcmp(key.queue, change->queue) == 0)
+			continue;
+		add_entry(change, list, count, entry);
+	}
 }
 
 const char *
@@ -127,19 +150,16 @@ key_change_apply(const struct key_change *change, struct rec_root *root, const s
 		trust_seal_key(added, len, stat, seal);
 		add_entry(change, list, &count, arena_printf(arena, "%s %s", id, seal));
 	}
-	for (int i = 0; !change->replace_limited && root->key_count && i < root->limited_count; i++) {
-		const char *entry = root->limited[i];
 
-		if (change->placeholder && acl_same_name(change->name, entry))
-			entry = arena_printf(arena, "%s" PLACEHOLDER_HASH " -", change->name);
-		else if (change->queue && acl_parse_name(entry, &key) && strcmp(key.queue, change->queue) == 0)
-			continue;
-		add_entry(change, list, &count, entry);
-	}
+	if (!change->replace_limited && root->key_count)
+		add_old_entries(change, root, list, &count, arena);
 	if (count > LIMITED_KEYS_MAX)
 		return arena_printf(arena, "a tree can have at most %d limited access keys; remove one first",
 		    LIMITED_KEYS_MAX);
+
 	root->limited = list;
 	root->limited_count = count;
-	return change->name ? NULL : set_admin_keys(change->admin, root, arena);
+	if (change->name)
+		return NULL;
+	return set_admin_keys(change->admin, root, arena);
 }

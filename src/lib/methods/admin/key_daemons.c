@@ -43,7 +43,9 @@ key_daemons_read(struct zkq_call *call, struct daemons *daemons)
 	if (error == ZKQ_OK)
 		error = store_read_instances(call, &daemons->stores);
 	arena_release(&call->arena, mark); /* key_daemons_check() polls */
-	return error == ZKQ_OK ? read_workers(call, &daemons->workers) : error;
+	if (error != ZKQ_OK)
+		return error;
+	return read_workers(call, &daemons->workers);
 }
 
 void
@@ -135,7 +137,8 @@ key_daemons_check(struct sweep *sweep)
 		if (first)
 			acl_sweep_emit_finding(call, "WaitingForDaemons", NULL,
 			    arena_printf(&call->arena, "waiting for %s: %s", census.names, remedy));
-		if ((error = acl_sweep_pause_until(call, link_now_ms() + POLL_MS)) != ZKQ_OK)
+		error = acl_sweep_pause_until(call, link_now_ms() + POLL_MS);
+		if (error != ZKQ_OK)
 			return error;
 	}
 }
@@ -155,6 +158,7 @@ key_daemons_report_lost_workers(struct zkq_call *call)
 		    arena_printf(&call->arena, "worker %s: not connected, so it may still accept its old output token",
 			get_string(worker, "name")));
 	}
+
 	put_int(call->reply, "lost_workers", lost);
 	json_decref(workers);
 	return error;

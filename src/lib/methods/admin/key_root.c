@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * key_root.c: writes the access keys into the root's record and ACL, and creates a new tree.
+ *
+ * sweep->reply always has the reply to the last request. The record is only written with the version that was read, so
+ * the changes of concurrent administrators are not lost.
  */
 #include "config.h"
 
@@ -32,7 +35,9 @@ key_root_read(struct sweep *sweep, struct record *record)
 	/* With an outdated record, a closed tree would count as open, and lose its limited keys. */
 	int error = send_request(sweep, &(struct raw_request){ .kind = REQ_SYNC, .path = request.path });
 
-	if (error != ZKQ_OK || (error = send_request(sweep, &request)) != ZKQ_OK)
+	if (error == ZKQ_OK)
+		error = send_request(sweep, &request);
+	if (error != ZKQ_OK)
 		return error;
 	if (sweep->reply.rc != RC_OK)
 		return sweep->reply.rc == RC_NONODE ? ZKQ_ENOTREE : error_of_rc(sweep->reply.rc);
@@ -82,12 +87,15 @@ key_root_write(struct sweep *sweep, bool closing)
 		struct record record;
 		int error = key_root_read(sweep, &record);
 
-		if (error != ZKQ_OK || (error = apply_change(sweep, &record.root, &sweep->reply.stat)) != ZKQ_OK)
+		if (error == ZKQ_OK)
+			error = apply_change(sweep, &record.root, &sweep->reply.stat);
+		if (error != ZKQ_OK)
 			return error;
 		record.root.closing = closing;
 		op.version = sweep->reply.stat.version;
 		op.data = record_encode(&sweep->call->arena, &record, &op.len);
-		if ((error = send_request(sweep, &request)) != ZKQ_OK)
+		error = send_request(sweep, &request);
+		if (error != ZKQ_OK)
 			return error;
 		if (sweep->reply.rc != RC_BADVERSION)
 			return error_of_rc(sweep->reply.rc);
@@ -112,10 +120,13 @@ key_root_refresh(struct sweep *sweep, bool *changed)
 		return error;
 	acl_load_keys(&listed, &record.root, "");
 	*changed = !are_same_keys(&listed, &sweep->keys);
+
 	/* The record still contains our change if applying it again has no effect. */
-	if (*changed && (error = apply_change(sweep, &record.root, &sweep->reply.stat)) == ZKQ_OK &&
-	    !are_same_keys(&listed, &sweep->keys))
-		error = ZKQ_EBUSY;
+	if (*changed) {
+		error = apply_change(sweep, &record.root, &sweep->reply.stat);
+		if (error == ZKQ_OK && !are_same_keys(&listed, &sweep->keys))
+			error = ZKQ_EBUSY;
+	}
 	acl_free_keys(&listed);
 	return error;
 }
@@ -158,7 +169,9 @@ key_root_seal(struct sweep *sweep)
 	int error = send_to_root(sweep, REQ_EXISTS, NULL);
 
 	acl_sweep_make_acl(sweep, NODE_ROOT, "", &sweep->reply.stat, &acl);
-	return error == ZKQ_OK ? send_to_root(sweep, REQ_SET_ACL, &acl) : error;
+	if (error != ZKQ_OK)
+		return error;
+	return send_to_root(sweep, REQ_SET_ACL, &acl);
 }
 
 int
@@ -178,10 +191,11 @@ drop_revoked_keys(struct sweep *sweep, const struct rec_root *root)
 		if (!acl_key_id(key, strcspn(key, "\n"), id))
 			continue;
 		acl_key_fingerprint(id, mark, sizeof mark);
-		const char *advice = credential_is_limited(key)
-		    ? arena_printf(arena, "if it is needed, replace it with 'zkq admin key %.*s --new'",
-			  (int)strcspn(id, ":"), id)
-		    : "remove its line from the key file";
+
+		const char *advice = "remove its line from the key file";
+		if (credential_is_limited(key))
+			advice = arena_printf(arena, "if it is needed, replace it with 'zkq admin key %.*s --new'",
+			    (int)strcspn(id, ":"), id);
 		acl_sweep_emit_finding(sweep->call, "UnlistedKey", NULL,
 		    arena_printf(arena,
 			"key %s was not added: the %s does not list it, so it may have been revoked; %s", mark,
@@ -244,6 +258,7 @@ refuse_lockout(struct sweep *sweep, const struct rec_root *old)
 		if (!has_limited_key(&sweep->keys, name) && !has_word(names, name))
 			names = arena_printf(arena, "%s%s%s", names, *names ? " " : "", name);
 	}
+
 	if (!*names)
 		return ZKQ_OK;
 	put_string(sweep->call->error, "hint",
@@ -260,13 +275,17 @@ key_root_examine(struct sweep *sweep)
 	struct record record;
 	int error = key_root_read(sweep, &record);
 
-	if (error != ZKQ_OK || (error = send_to_root(sweep, REQ_ACL, NULL)) != ZKQ_OK)
+	if (error == ZKQ_OK)
+		error = send_to_root(sweep, REQ_ACL, NULL);
+	if (error != ZKQ_OK)
 		return error;
+
 	acl_load_keys(&sweep->before, &record.root, sweep->handle->auth);
 	if (acl_is_limited(&sweep->before)) {
 		error_put_missing_key(sweep->handle, sweep->call->error, "admin");
 		return ZKQ_ENOAUTH;
 	}
+
 	const bool closed = trust_is_sealed(NULL, sweep->handle->auth, &sweep->reply) &&
 	    !trust_admits_others(&root, PERM_CHANGE, &sweep->keys, sweep->handle->auth, &sweep->reply);
 	if (sweep->change.name && (!closed || record.root.closing || !record.root.key_count)) {
@@ -275,9 +294,11 @@ key_root_examine(struct sweep *sweep)
 		    "the tree at %s is not protected by an admin key; run 'zkq admin secure' first",
 		    sweep->handle->relative_root);
 	}
+
 	sweep->adopt = record.root.closing || (!closed && sweep->mode < SWEEP_ROTATE);
 	if (!record.root.key_count || (!sweep->adopt && sweep->mode < SWEEP_ROTATE))
 		drop_revoked_keys(sweep, &record.root);
+
 	/* Limited keys are trusted only if they were added by an admin key that remains. */
 	sweep->change.replace_limited =
 	    sweep->adopt || (sweep->mode < SWEEP_ROTATE && !key_root_count_common(&sweep->keys, &sweep->before));
@@ -298,14 +319,21 @@ key_root_close(struct sweep *sweep)
 		return ZKQ_OK;
 	if (sweep->change.name)
 		return key_root_write(sweep, false);
+
 	/*
 	 * Mark the root record as "closing" before sealing it, or the tree would count as closed before all ACLs are
 	 * set. Other clients can still undo this first write.
 	 */
-	if (sweep->adopt && (error = key_root_write(sweep, true)) != ZKQ_OK && error != ZKQ_EBUSY)
-		return error;
+	if (sweep->adopt) {
+		error = key_root_write(sweep, true);
+		if (error != ZKQ_OK && error != ZKQ_EBUSY)
+			return error;
+	}
+
 	error = key_root_seal(sweep);
-	return error == ZKQ_OK ? key_root_write(sweep, sweep->adopt) : error;
+	if (error != ZKQ_OK)
+		return error;
+	return key_root_write(sweep, sweep->adopt);
 }
 
 /* ---- a new tree ---- */
@@ -339,8 +367,11 @@ key_root_make_tree(struct sweep *sweep)
 	char cluster[TOKEN_LEN + 1];
 	int error = make_parents(sweep);
 
-	if (error != ZKQ_OK || getrandom(&seed, sizeof seed, 0) != sizeof seed)
-		return error != ZKQ_OK ? error : ZKQ_ESYSTEM;
+	if (error != ZKQ_OK)
+		return error;
+	if (getrandom(&seed, sizeof seed, 0) != sizeof seed)
+		return ZKQ_ESYSTEM;
+
 	rng_seed(&rng, seed);
 	rng_token(&rng, cluster, TOKEN_LEN);
 	record.root.cluster = cluster;
@@ -355,13 +386,18 @@ key_root_make_tree(struct sweep *sweep)
 			.acl = node.kind,
 			.path = len < 0 ? NULL : arena_copy(&sweep->call->arena, path, (size_t)len) };
 	}
+
 	ops[0].data = record_encode(&sweep->call->arena, &record, &ops[0].len);
 	error = send_request(sweep, &request);
 	if (error != ZKQ_OK)
 		return error;
 	if (sweep->reply.rc != RC_OK)
 		return sweep->reply.rc == RC_NODEEXISTS ? ZKQ_EEXIST : error_of_rc(sweep->reply.rc);
-	if ((error = key_root_seal(sweep)) != ZKQ_OK || (error = key_root_write(sweep, false)) != ZKQ_OK)
+
+	error = key_root_seal(sweep);
+	if (error == ZKQ_OK)
+		error = key_root_write(sweep, false);
+	if (error != ZKQ_OK)
 		return error;
 	error = queue_create(sweep->call, "default");
 	return error == ZKQ_EEXIST ? ZKQ_OK : error; /* created by a dispatcher that was waiting for the tree */

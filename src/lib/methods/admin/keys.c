@@ -64,12 +64,13 @@ report_contested(struct sweep *sweep)
 static int
 secure_all(struct sweep *sweep)
 {
-	bool clean = false, keys_changed;
+	bool clean = false;
+	bool keys_changed;
 
 	if (sweep->dry_run)
 		return acl_sweep_run_pass(sweep);
 	sweep->pass = PASS_ORDINARY;
-	for (int passes = 0;; passes += !keys_changed) {
+	for (int passes = 0;;) {
 		const int64_t before = sweep->changed;
 		int error = key_root_refresh(sweep, &keys_changed);
 
@@ -78,9 +79,12 @@ secure_all(struct sweep *sweep)
 		if (sweep->pass == PASS_CONTESTED && !keys_changed)
 			return sweep->adopt ? ZKQ_EBUSY : ZKQ_OK;
 		sweep->pass = passes >= PASSES_MAX && !keys_changed ? PASS_CONTESTED : PASS_ORDINARY;
-		if ((error = acl_sweep_run_pass(sweep)) != ZKQ_OK)
+		error = acl_sweep_run_pass(sweep);
+		if (error != ZKQ_OK)
 			return error;
 		clean = sweep->changed == before;
+		if (!keys_changed)
+			passes++;
 	}
 }
 
@@ -91,7 +95,9 @@ finish_sweep(struct sweep *sweep)
 	const int error = key_root_write(sweep, false);
 
 	sweep->pass = PASS_ORDINARY;
-	return error == ZKQ_OK ? acl_sweep_wait_for_tokens(sweep) : error;
+	if (error != ZKQ_OK)
+		return error;
+	return acl_sweep_wait_for_tokens(sweep);
 }
 
 /* Removes the placeholder of a removed worker key, unless a znode that may have been created with that key remains. */
@@ -102,7 +108,9 @@ drop_placeholder(struct sweep *sweep)
 		return ZKQ_OK;
 	sweep->change.keep = 0;
 	const int error = key_root_write(sweep, false);
-	return error == ZKQ_OK ? secure_all(sweep) : error;
+	if (error != ZKQ_OK)
+		return error;
+	return secure_all(sweep);
 }
 
 static int
@@ -131,12 +139,21 @@ run_sweep(struct sweep *sweep)
 
 	if (error == ZKQ_OK)
 		error = secure_all(sweep);
-	if (error == ZKQ_OK && sweep->mode >= SWEEP_REVOKE && !sweep->dry_run &&
-	    (error = wait_for_sessions(sweep->call, settled_ms)) == ZKQ_OK)
-		error = secure_all(sweep);
-	if (error == ZKQ_OK && !sweep->dry_run && (error = drop_placeholder(sweep)) == ZKQ_OK)
-		error = finish_sweep(sweep);
-	return error == ZKQ_EBUSY ? report_contested(sweep) : error;
+	if (!sweep->dry_run) {
+		if (error == ZKQ_OK && sweep->mode >= SWEEP_REVOKE) {
+			error = wait_for_sessions(sweep->call, settled_ms);
+			if (error == ZKQ_OK)
+				error = secure_all(sweep);
+		}
+		if (error == ZKQ_OK)
+			error = drop_placeholder(sweep);
+		if (error == ZKQ_OK)
+			error = finish_sweep(sweep);
+	}
+
+	if (error == ZKQ_EBUSY)
+		return report_contested(sweep);
+	return error;
 }
 
 /* ---- methods ---- */
@@ -166,12 +183,40 @@ requested_mode(const json_t *request)
 	return mode;
 }
 
+/* Completes a change of the limited key with this name. The admin keys stay those of the handle. */
+static int
+read_limited_change(struct sweep *sweep, const json_t *request, const char *name)
+{
+	struct zkq_call *call = sweep->call;
+	struct key_change *change = &sweep->change;
+	struct key_change own;
+
+	if (sweep->mode < SWEEP_ROTATE)
+		return call_fail(call, ZKQ_EREQUEST, "'name' needs the mode rotate, revoke or remove");
+
+	key_change_split(&own, call->handle->auth, &call->arena);
+	change->name = name;
+	change->admin = own.admin;
+	if (sweep->mode != SWEEP_ROTATE || !get_string(request, "keys"))
+		change->limited = "";
+
+	acl_parse_name(name, &sweep->only);
+	change->placeholder = sweep->mode == SWEEP_REMOVE && sweep->only.role == ROLE_WORKER && sweep->only.queue[0];
+	if (sweep->mode == SWEEP_ROTATE)
+		change->keep = KEYS_MAX;
+	else if (sweep->mode == SWEEP_REVOKE || change->placeholder)
+		change->keep = 1;
+	else
+		change->keep = 0;
+	return ZKQ_OK;
+}
+
 /* Fills in the change from the request, and checks that this client does not lock itself out. */
 static int
 read_change(struct sweep *sweep, const json_t *request)
 {
 	struct zkq_call *call = sweep->call;
-	struct key_change *change = &sweep->change, own;
+	struct key_change *change = &sweep->change;
 	const char *name = has_string(request, "name", "admin") ? NULL : get_string(request, "name");
 
 	change->queue = get_string(request, "queue");
@@ -181,25 +226,13 @@ read_change(struct sweep *sweep, const json_t *request)
 	if (change->queue) /* of a queue's keys, only this one is used by daemons and needs a placeholder */
 		name = arena_printf(&call->arena, "%s.worker", change->queue);
 	key_change_split(change, requested_keys(call), &call->arena);
-	if (name) {
-		key_change_split(&own, call->handle->auth, &call->arena);
-		change->name = name;
-		change->admin = own.admin;
-		change->limited = sweep->mode == SWEEP_ROTATE && get_string(request, "keys") ? change->limited : "";
-		acl_parse_name(name, &sweep->only);
-		change->placeholder =
-		    sweep->mode == SWEEP_REMOVE && sweep->only.role == ROLE_WORKER && sweep->only.queue[0];
-		change->keep = sweep->mode == SWEEP_REVOKE || change->placeholder;
-		if (sweep->mode == SWEEP_ROTATE)
-			change->keep = KEYS_MAX;
-		return sweep->mode >= SWEEP_ROTATE
-		    ? ZKQ_OK
-		    : call_fail(call, ZKQ_EREQUEST, "'name' needs the mode rotate, revoke or remove");
-	}
+	if (name)
+		return read_limited_change(sweep, request, name);
 	if (sweep->mode == SWEEP_REMOVE)
 		return call_fail(call, ZKQ_EREQUEST, "the admin key cannot be removed, only replaced");
 	if (!*change->admin && *change->limited)
 		return call_fail(call, ZKQ_ENOAUTH, "not allowed: this needs the access key 'admin'");
+
 	const int error = key_root_load_admin_keys(sweep);
 	bool presented = false;
 	for (int i = 0; i < sweep->keys.count; i++)
@@ -233,6 +266,7 @@ secure_tree(struct zkq_call *call, const json_t *request)
 		error = key_root_examine(&sweep);
 	if (error == ZKQ_OK && careful)
 		error = key_root_compare_keys(&sweep);
+
 	/* Adding a key cannot lock any daemon out. */
 	const bool keeps_all =
 	    sweep.before.count && key_root_count_common(&sweep.before, &sweep.keys) == sweep.before.count;
@@ -251,8 +285,10 @@ secure_tree(struct zkq_call *call, const json_t *request)
 	acl_free_keys(&sweep.before);
 	acl_free_keys(&sweep.keys);
 	free(sweep.paths);
-	return error == ZKQ_OK && mode >= SWEEP_REVOKE && !sweep.refused ? key_daemons_report_lost_workers(call)
-									 : error;
+
+	if (error == ZKQ_OK && mode >= SWEEP_REVOKE && !sweep.refused)
+		error = key_daemons_report_lost_workers(call);
+	return error;
 }
 
 const char *
@@ -275,7 +311,8 @@ static json_t *
 describe_key(struct zkq_call *call, struct access_key *key, const struct daemons *daemons)
 {
 	static const char *const roles[] = { "worker", "queue", "read", "store", "admin" };
-	const char *secrets = requested_keys(call), *found = acl_find_key(secrets, key->id);
+	const char *secrets = requested_keys(call);
+	const char *found = acl_find_key(secrets, key->id);
 	const char *name = key->role == ROLE_ADMIN ? "admin" : key->id;
 	char mark[MARK_SIZE];
 	json_t *item = json_object();
@@ -295,6 +332,7 @@ describe_key(struct zkq_call *call, struct access_key *key, const struct daemons
 		put_int(item, "daemons_without_key", census.without_key);
 		put_format(item, "names_without_key", "%s", census.names);
 	}
+
 	put_bool(item, "first", found == secrets);
 	put_bool(item, "presented", key->ours);
 	return item;
@@ -321,6 +359,7 @@ list_keys(struct zkq_call *call, const json_t *request)
 		if (!name || acl_same_name(name, key->role == ROLE_ADMIN ? "admin" : key->id))
 			call_emit(call, describe_key(call, key, daemons.workers ? &daemons : NULL));
 	}
+
 	key_daemons_free(&daemons);
 	acl_free_keys(&sweep.keys);
 	return error;
@@ -331,9 +370,9 @@ check_key_name(const char *name)
 {
 	struct access_key key;
 
-	return strcmp(name, "admin") == 0 || (!strchr(name, ':') && acl_parse_name(name, &key))
-	    ? NULL
-	    : "admin, worker, store, read, QUEUE, QUEUE.read or QUEUE.worker";
+	if (strcmp(name, "admin") == 0 || (!strchr(name, ':') && acl_parse_name(name, &key)))
+		return NULL;
+	return "admin, worker, store, read, QUEUE, QUEUE.read or QUEUE.worker";
 }
 
 const struct method method_admin_keys = {
