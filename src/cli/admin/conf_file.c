@@ -58,15 +58,22 @@ write_value(FILE *out, const char *key, const char *text)
 	putc('\n', out);
 }
 
+static const char *
+skip_line(const char *text)
+{
+	const char *end = text + strcspn(text, "\n");
+
+	return *end ? end + 1 : end;
+}
+
 /* Returns the first line of text that begins with start, or NULL. */
 static const char *
 find_line(const char *text, const char *start)
 {
-	while (*text && !has_prefix(text, start)) {
-		text += strcspn(text, "\n");
-		text += *text == '\n';
-	}
-	return *text ? text : NULL;
+	for (; *text; text = skip_line(text))
+		if (has_prefix(text, start))
+			return text;
+	return NULL;
 }
 
 /*
@@ -76,8 +83,10 @@ find_line(const char *text, const char *start)
 static void
 write_text(FILE *out, const char *text)
 {
-	const char *section = find_line(text, SECTION), *body = section ? section + strlen(SECTION) : "";
-	const char *sample = find_line(body, SAMPLE), *next_section = find_line(body, "[");
+	const char *section = find_line(text, SECTION);
+	const char *body = section ? section + strlen(SECTION) : "";
+	const char *sample = find_line(body, SAMPLE);
+	const char *next_section = find_line(body, "[");
 	const char *at = text + strlen(text);
 
 	if (sample && next_section && next_section < sample)
@@ -93,7 +102,7 @@ write_text(FILE *out, const char *text)
 	if (strcmp(settings.root, ROOT) != 0)
 		write_value(out, "root", settings.root);
 	if (sample)
-		at += strcspn(at, "\n") + (strchr(at, '\n') != NULL);
+		at = skip_line(sample);
 	print_format(out, "%s", at);
 }
 
@@ -103,7 +112,8 @@ replace_file(const char *path, const char *text)
 	struct stat old;
 	mode_t mode = stat(path, &old) == 0 ? old.st_mode & 0777 : 0644;
 	char *part = xasprintf("%s.XXXXXX", path);
-	int fd = mkostemp(part, O_CLOEXEC), code = 0;
+	int fd = mkostemp(part, O_CLOEXEC);
+	int code = 0;
 	FILE *out = fd < 0 ? NULL : fdopen(fd, "w");
 
 	if (out)
@@ -114,29 +124,37 @@ replace_file(const char *path, const char *text)
 		    settings.zk);
 		unlink(part);
 	}
+
 	if (out)
 		fclose(out);
 	free(part);
-	return code ? code : cli_sync_parent(path);
+	if (code)
+		return code;
+	return cli_sync_parent(path);
 }
 
 int
 conf_file_set_servers(const char *path)
 {
 	struct conf conf = { 0 };
-	char why[1024], *text = NULL;
+	char why[1024];
+	char *text = NULL;
 	int code = 0;
 
 	if (!conf_read_trusted(&conf, path, true, why, sizeof why))
 		return cli_fail(EXIT_CONFIG, "Config", NULL, true, "%s", why);
 	const struct conf_value *there = conf_find(&conf, "zookeeper", "zk");
-	if (there && strcmp(there->text, settings.zk) != 0)
+	if (!there) {
+		text = read_text(path);
+		if (text)
+			code = replace_file(path, text);
+		else
+			code = cli_fail_file(EXIT_IO, "read", path);
+	} else if (strcmp(there->text, settings.zk) != 0) {
 		cli_message("%s:%d lists different servers, which the daemons on this machine will use: %s",
 		    there->file, there->line, there->text);
-	else if (!there && !(text = read_text(path)))
-		code = cli_fail_file(EXIT_IO, "read", path);
-	else if (!there)
-		code = replace_file(path, text);
+	}
+
 	if (!code && !settings.quiet && !settings.json)
 		print_out("Conf  %s, %s\n", path, there ? "unchanged" : "updated with the servers");
 	free(text);

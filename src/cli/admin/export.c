@@ -57,6 +57,7 @@ export_to(FILE *out)
 	progress_show(NULL);
 	if (error != ZKQ_OK)
 		return cli_report(reply);
+
 	errno = sink.error;
 	if (sink.error || fflush(out) != 0) /* main() reports an error of standard output */
 		return out == stdout ? EXIT_OK : cli_fail_file(EXIT_IO, "write", file);
@@ -66,6 +67,7 @@ export_to(FILE *out)
 		cli_message("the export does not include the file store; back up its directory or bucket separately");
 	if (!get_count(reply, "omitted"))
 		return EXIT_OK;
+
 	cli_message(
 	    "%lld could not be read and are missing: they need another access key (--auth-file), or are not trusted"
 	    " (see 'zkq admin fsck')",
@@ -98,6 +100,7 @@ export_to_file(void)
 	if (code)
 		return code;
 	char *part = xasprintf("%s.part", file);
+
 	/* Remove any old temporary file: reusing it would keep its owner, its mode, and readers that have it open. */
 	unlink(part);
 	int fd = open(part, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
@@ -110,10 +113,13 @@ export_to_file(void)
 		free(part);
 		return code;
 	}
+
 	code = export_to(out);
-	bool bad = fsync(fd) != 0;
-	bad = fclose(out) != 0 || bad;
-	if ((code == 0 || code == EXIT_NO) && (bad || rename(part, file)))
+	const bool synced = fsync(fd) == 0;
+	const bool closed = fclose(out) == 0;
+
+	/* With EXIT_NO, some znodes are missing, but the export is still worth keeping. */
+	if ((code == EXIT_OK || code == EXIT_NO) && (!synced || !closed || rename(part, file) != 0))
 		code = cli_fail_file(EXIT_IO, "write", file);
 	if (code && code != EXIT_NO)
 		unlink(part);
@@ -128,7 +134,9 @@ export_to_file(void)
 static int
 cmd_admin_export(int argc, char **argv)
 {
-	return file && strcmp(file, "-") ? export_to_file() : export_to(stdout);
+	if (!file || strcmp(file, "-") == 0)
+		return export_to(stdout);
+	return export_to_file();
 }
 
 const struct command command_admin_export = {

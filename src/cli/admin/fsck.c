@@ -31,15 +31,17 @@ static const struct option_row options[] = {
 static void
 print_remedy(const char *next)
 {
-	static const char own[] = "zkq admin fsck ", any[] = "zkq ";
+	static const char own[] = "zkq admin fsck ";
 	char tree[CLI_DAEMON_OPTIONS];
-	bool first = has_prefix(next, own), last = !first && has_prefix(next, any);
 
-	if (first)
+	if (has_prefix(next, own)) {
 		print_out("%s%s ", own, cli_daemon_options(tree));
-	next += first ? strlen(own) : 0;
+		terminal_print(next + strlen(own));
+		return;
+	}
+
 	terminal_print(next);
-	if (last)
+	if (has_prefix(next, "zkq "))
 		print_out(" %s", cli_daemon_options(tree));
 }
 
@@ -63,7 +65,8 @@ print_finding(void *context, json_t *item)
 static void
 print_summary(const json_t *reply)
 {
-	const long long errors = get_count(reply, "errors"), notes = get_count(reply, "notes");
+	const long long errors = get_count(reply, "errors");
+	const long long notes = get_count(reply, "notes");
 
 	print_out("%lld znodes, %lld live tasks, %lld claims, %lld results: ", get_count(reply, "znodes"),
 	    get_count(reply, "tasks"), get_count(reply, "claims"), get_count(reply, "results"));
@@ -75,7 +78,8 @@ print_summary(const json_t *reply)
 static int
 cmd_admin_fsck(int argc, char **argv)
 {
-	json_t *request = progress_request(), *reply;
+	json_t *request = progress_request();
+	json_t *reply;
 
 	put_bool(request, "repair", repair);
 	put_string(request, "delete", unwanted);

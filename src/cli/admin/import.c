@@ -47,6 +47,7 @@ read_lines(FILE *in, const char *name, json_t *lines)
 			code = cli_fail(EXIT_DATA, "Invalid", NULL, true, "%s: line %zu: invalid UTF-8", name,
 			    json_array_size(lines) + 1);
 	}
+
 	if (code == EXIT_OK && !feof(in))
 		code = cli_fail_file(EXIT_IO, "read", name);
 	free(line);
@@ -77,14 +78,16 @@ print_summary(const json_t *reply)
 static int
 cmd_admin_import(int argc, char **argv)
 {
-	const char *name = file && strcmp(file, "-") ? file : "standard input";
+	const bool from_file = file && strcmp(file, "-") != 0;
+	const char *name = from_file ? file : "standard input";
 	json_t *reply;
 
 	if (argc > 0)
 		return cli_usage("'%s': this command takes no arguments; name the file with --file", argv[0]);
-	FILE *in = name == file ? fopen(file, "re") : stdin;
+	FILE *in = from_file ? fopen(file, "re") : stdin;
 	if (!in)
 		return cli_fail_file(EXIT_NO_INPUT, "open", file);
+
 	json_t *request = json_object();
 	const int code = read_lines(in, name, put_value(request, "lines", json_array()));
 	if (in != stdin)
@@ -93,6 +96,7 @@ cmd_admin_import(int argc, char **argv)
 		json_decref(request);
 		return code;
 	}
+
 	/* Use the normal session timeout, because a killed import blocks the dispatchers until its session expires. */
 	const int error = cli_try("admin.import", request, NULL, NULL, &reply);
 	if (error == ZKQ_EINVAL)

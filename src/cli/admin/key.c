@@ -181,7 +181,8 @@ read_existing_key(struct key_file *file)
 static char *
 read_all_keys(const struct key_file *admin)
 {
-	char *limited = key_file_read_limited(admin), *keys = xasprintf("%s%s", admin->credential.keys, limited);
+	char *limited = key_file_read_limited(admin);
+	char *keys = xasprintf("%s%s", admin->credential.keys, limited);
 
 	free(limited);
 	return keys;
@@ -200,9 +201,11 @@ make_key(struct key_file *file)
 		admin_key_print("Key   %s, unchanged\n", file_name(file));
 		return 0;
 	}
+
 	if (!file->path)
 		return cli_fail(EXIT_CONFIG, "Config", NULL, true,
 		    "cannot determine the path of the key file; specify it with --auth-file");
+
 	code = key_file_write(file, true, 0);
 	made = !code;
 	if (!code)
@@ -217,7 +220,9 @@ make_key(struct key_file *file)
 static int
 make_daemon_key(struct key_file *file)
 {
-	return made && !settings.auth_file ? make_key(file) : 0;
+	if (!made || settings.auth_file)
+		return 0;
+	return make_key(file);
 }
 
 /* Removes the keys that this run has created, which would hide the right ones. Returns whether it did. */
@@ -256,6 +261,7 @@ print_existing_tree(const struct key_file *file, const struct key_file daemons[D
 		    "machine to %s%s",
 		    settings.root, file_name(file), removed ? "; the new key was removed" : "");
 	}
+
 	if (error != ZKQ_OK)
 		return cli_report(reply);
 	if (json_array_size(keys) == 0)
@@ -277,11 +283,14 @@ init_tree(const struct key_file *file, const struct key_file daemons[DAEMON_KEYS
 	free(keys);
 	if (error == ZKQ_EEXIST)
 		return print_existing_tree(file, daemons);
-	const int code = error == ZKQ_OK ? EXIT_OK : cli_report(reply);
-	if (error == ZKQ_OK)
+	if (error == ZKQ_OK) {
 		admin_key_print("Tree  %s, new; only %s access. It has the queue \"default\"\n", settings.root,
 		    daemons[0].path ? "these keys grant" : "this key grants");
-	else if (error == ZKQ_EUNREACHABLE)
+		return EXIT_OK;
+	}
+
+	const int code = cli_report(reply);
+	if (error == ZKQ_EUNREACHABLE)
 		cli_message("the key was created, but the tree was not; run the same command again when ZooKeeper is "
 			    "reachable");
 	return code;
@@ -294,9 +303,10 @@ init_tree(const struct key_file *file, const struct key_file daemons[DAEMON_KEYS
 static int
 save_servers(const struct key_file *file)
 {
-	char *path = settings.config
-	    ? xstrdup(settings.config)
-	    : xasprintf("%.*s/zkq.conf", (int)(strlen(file->path) - strlen("/keys/admin")), file->path);
+	if (settings.config)
+		return conf_file_set_servers(settings.config);
+
+	char *path = xasprintf("%.*s/zkq.conf", (int)(strlen(file->path) - strlen("/keys/admin")), file->path);
 	int code = conf_file_set_servers(path);
 
 	free(path);
@@ -358,7 +368,8 @@ const struct command command_admin_init = {
 static void
 print_sweep(const json_t *reply, double seconds)
 {
-	const long long znodes = get_count(reply, "znodes"), changed = get_count(reply, "changed");
+	const long long znodes = get_count(reply, "znodes");
+	const long long changed = get_count(reply, "changed");
 
 	if (settings.json)
 		cli_print_json(reply);
@@ -390,6 +401,7 @@ secure_and_report(json_t *request)
 		    settings.root);
 		return EXIT_NO;
 	}
+
 	if (!get_count(reply, "lost_workers") || force)
 		return EXIT_OK;
 	return cli_fail(EXIT_TEMPORARY, "WorkerLost", NULL, true,
@@ -500,7 +512,9 @@ make_admin_key(const json_t *keys, struct key_file *file)
 	if (json_array_size(keys) == 1 && any_key_is(keys, "first"))
 		code = key_file_write(file, true, 1);
 	cli_close(); /* the next session presents the new key */
-	return code ? code : secure_and_report(secure_request("rotate", NULL, file->credential.keys));
+	if (code)
+		return code;
+	return secure_and_report(secure_request("rotate", NULL, file->credential.keys));
 }
 
 /*
@@ -511,13 +525,18 @@ static int
 make_limited_key(const json_t *keys, struct key_file *file)
 {
 	const bool resume = json_array_size(keys) > 1 && get_bool(json_array_get(keys, 0), "first");
-	const int valid = any_key_is(keys, "known") ? file->credential.count : 0;
-	int code = !valid && has_only_own_keys(file) ? key_file_back_up(file) : EXIT_OK;
+	int keep = any_key_is(keys, "known") ? file->credential.count : 0;
+	int code = EXIT_OK;
 
+	if (keep > 1 && !resume && any_key_is(keys, "first"))
+		keep = 1;
+	if (keep == 0 && has_only_own_keys(file))
+		code = key_file_back_up(file);
 	if (!code)
-		code = key_file_write(file, !resume, valid > 1 && !resume && any_key_is(keys, "first") ? 1 : valid);
+		code = key_file_write(file, !resume, keep);
 	if (code)
 		return code;
+
 	char *newest = xstrndup(file->credential.keys, strcspn(file->credential.keys, "\n"));
 	code = secure_and_report(secure_request("rotate", file->name, newest));
 	free(newest);
@@ -533,31 +552,46 @@ require_queue(const char *name)
 	return cli_call("queue.list", json_pack("{ss#}", "queue", name, (int)strcspn(name, ".")), NULL);
 }
 
+static void
+print_rotation_steps(const struct key_file *file)
+{
+	const char *dot = strchr(file->name, '.');
+	const char *role = dot ? dot + 1 : file->name;
+	const char *step = "restart the programs that have the old key open";
+
+	if (is_admin(file) || has_word("store worker", role))
+		step = "reload the daemons on all machines (systemctl reload)";
+	admin_key_print("Both keys of %s grant access to the tree.\nNext: copy the file to the other machines,\n"
+			"%s, then run:\nzkq admin key %s%s--revoke-old\n",
+	    file->path, step, is_admin(file) ? "" : file->name, is_admin(file) ? "" : " ");
+}
+
 static int
 make_new_key(const json_t *keys, struct key_file *file)
 {
-	const char *dot = strchr(file->name, '.'), *role = dot ? dot + 1 : file->name;
-	const bool replaces = json_array_size(keys) > 0, for_daemons = is_admin(file) || has_word("store worker", role);
+	const bool replaces = json_array_size(keys) > 0;
 	const struct credential before = file->credential;
 	int code = require_path(file);
 
 	if (!code && !replaces)
 		code = require_queue(file->name);
-	if (!code)
-		code = is_admin(file) ? make_admin_key(keys, file) : make_limited_key(keys, file);
-	if (!code && strcmp(before.keys, file->credential.keys) == 0)
+	if (code)
+		return code;
+
+	if (is_admin(file))
+		code = make_admin_key(keys, file);
+	else
+		code = make_limited_key(keys, file);
+	if (code)
+		return code;
+
+	if (strcmp(before.keys, file->credential.keys) == 0)
 		cli_message("no new key was created, because an earlier replacement of key %s is unfinished; to get "
 			    "another key, finish it with --revoke-old first",
 		    file->name);
-	if (!code && replaces)
-		admin_key_print(
-		    "Both keys of %s grant access to the tree.\nNext: copy the file to the other machines,\n"
-		    "%s, then run:\nzkq admin key %s%s--revoke-old\n",
-		    file->path,
-		    for_daemons ? "reload the daemons on all machines (systemctl reload)"
-				: "restart the programs that have the old key open",
-		    is_admin(file) ? "" : file->name, is_admin(file) ? "" : " ");
-	else if (!code)
+	if (replaces)
+		print_rotation_steps(file);
+	else
 		admin_key_print("Key %s, new; %s can read it. Copy it to the machines where it is needed.\n",
 		    file->path, file->readers);
 	return code;
@@ -603,6 +637,12 @@ delete_key_file(const json_t *keys, const struct key_file *file)
 	return EXIT_OK;
 }
 
+static int
+fail_no_key(const struct key_file *file)
+{
+	return cli_fail(EXIT_NO, "NoKey", NULL, true, "%s: no such key; see 'zkq admin key'", file->name);
+}
+
 /* If the tree does not list the key, an earlier run may have been interrupted, so the ACLs are checked anyway. */
 static int
 remove_keys(const json_t *keys, const struct key_file *file)
@@ -612,7 +652,7 @@ remove_keys(const json_t *keys, const struct key_file *file)
 	if (!code)
 		code = delete_key_file(keys, file);
 	if (!code && json_array_size(keys) == 0)
-		return cli_fail(EXIT_NO, "NoKey", NULL, true, "%s: no such key; see 'zkq admin key'", file->name);
+		return fail_no_key(file);
 	return code;
 }
 
@@ -655,36 +695,71 @@ check_key_name(const char *name)
 {
 	json_t *reply;
 
-	return fetch_keys(&(struct key_file){ 0 }, name, false, &reply) == ZKQ_OK ? EXIT_OK : cli_report(reply);
+	if (fetch_keys(&(struct key_file){ 0 }, name, false, &reply) != ZKQ_OK)
+		return cli_report(reply);
+	return EXIT_OK;
 }
 
-/* Runs the action that the options select. name is NULL to list all keys. */
+/* name is NULL to list all keys. */
+static int
+show_keys(struct key_file *file, const char *name, bool has_admin)
+{
+	json_auto_t *keys = NULL;
+	int code = EXIT_OK;
+
+	if (has_admin)
+		code = key_file_read(file);
+	if (!code)
+		code = read_tree_keys(file, name, true, &keys);
+	if (code)
+		return code;
+
+	if (json_array_size(keys) == 0)
+		return fail_no_key(file);
+	list_keys(keys, file);
+	return EXIT_OK;
+}
+
+static int
+change_key(struct key_file *file)
+{
+	json_auto_t *keys = NULL;
+	int code;
+
+	if (is_admin(file))
+		code = read_existing_key(file);
+	else
+		code = key_file_read(file);
+	if (!code)
+		code = key_file_lock(file, new_key);
+	if (!code)
+		code = read_tree_keys(file, file->name, false, &keys);
+	if (code)
+		return code;
+
+	if (new_key)
+		return make_new_key(keys, file);
+	if (remove_key)
+		return remove_keys(keys, file);
+	if (json_array_size(keys) == 0)
+		return fail_no_key(file);
+	return revoke_other_keys(keys, file);
+}
+
+/* Runs the action that the options select, and frees the file. name is NULL if the user has given none. */
 static int
 manage_keys(struct key_file *file, const char *name)
 {
 	const bool changes = new_key || revoke_old || remove_key;
-	json_auto_t *keys = NULL;
 	bool has_admin;
 	int code = require_admin(changes, &has_admin);
 
 	if (!code && name)
 		code = check_key_name(name);
 	if (!code && changes)
-		code = is_admin(file) ? read_existing_key(file) : key_file_read(file);
-	else if (!code && has_admin)
-		code = key_file_read(file);
-	if (!code && changes)
-		code = key_file_lock(file, new_key);
-	if (!code)
-		code = read_tree_keys(file, changes ? file->name : name, !changes, &keys);
-	if (!code && !new_key && !remove_key && json_array_size(keys) == 0)
-		code = cli_fail(EXIT_NO, "NoKey", NULL, true, "%s: no such key; see 'zkq admin key'", file->name);
-	if (!code && new_key)
-		code = make_new_key(keys, file);
-	else if (!code && changes)
-		code = revoke_old ? revoke_other_keys(keys, file) : remove_keys(keys, file);
+		code = change_key(file);
 	else if (!code)
-		list_keys(keys, file);
+		code = show_keys(file, name, has_admin);
 	key_file_free(file);
 	return code;
 }
@@ -698,10 +773,15 @@ key_check_new(const char *name, const char *group)
 	if (has_word(CLUSTER_KEYS, name))
 		return cli_usage(
 		    "%s: a queue with this name cannot have a key, because the name is that of another key", name);
+
 	int code = key_file_check_group(group);
 	if (!code)
 		code = check_key_name(name);
-	if (!code && !(code = require_admin(true, &has_admin)) && !(code = key_file_read(&file)))
+	if (!code)
+		code = require_admin(true, &has_admin);
+	if (!code)
+		code = key_file_read(&file);
+	if (!code)
 		code = require_path(&file);
 	if (!code)
 		code = key_file_check_contents(&file);
@@ -729,19 +809,24 @@ lists_queue(const json_t *keys, const char *queue)
 static int
 revoke_queue_keys(const char *queue, bool needed)
 {
-	json_t *request = secure_request("remove", NULL, NULL), *reply = NULL;
+	json_t *request = secure_request("remove", NULL, NULL);
 
 	put_string(request, "queue", queue);
 	put_bool(request, "force", true);
-	put_bool(request, "dry_run", true);
-	int code = needed ? EXIT_OK : cli_call("admin.secure", json_copy(request), &reply);
-	if (code || (!needed && !get_count(reply, "changed"))) {
-		json_decref(request);
-		return code;
+	if (!needed) {
+		json_t *reply;
+
+		put_bool(request, "dry_run", true);
+		const int code = cli_call("admin.secure", json_copy(request), &reply);
+		if (code || !get_count(reply, "changed")) {
+			json_decref(request);
+			return code;
+		}
 	}
+
 	put_bool(request, "dry_run", false);
 	silent = force = true;
-	code = secure_and_report(request);
+	const int code = secure_and_report(request);
 	force = false;
 	return code;
 }
@@ -763,6 +848,7 @@ remove_queue_keys(const char *queue, bool listed)
 			code = read_tree_keys(&files[i], names[i], false, &keys[i]);
 		has_file |= has_only_own_keys(&files[i]);
 	}
+
 	if (!code)
 		code = revoke_queue_keys(queue, listed || has_file);
 	for (int i = 0; i < 3; i++) {
@@ -782,8 +868,11 @@ key_remove_of_queue(const char *queue)
 	bool has_admin;
 	int code = read_tree_keys(&(struct key_file){ 0 }, NULL, false, &keys);
 
-	if (!code && lists_queue(keys, queue) && !(code = require_admin(true, &has_admin)))
-		code = remove_queue_keys(queue, true);
+	if (!code && lists_queue(keys, queue)) {
+		code = require_admin(true, &has_admin);
+		if (!code)
+			code = remove_queue_keys(queue, true);
+	}
 	json_decref(keys);
 	return code;
 }
@@ -799,6 +888,7 @@ key_resume_removal(const char *queue, bool *found)
 		return cli_report(reply);
 	if (!any_key_is(json_object_get(reply, "items"), "presented"))
 		return EXIT_OK;
+
 	json_t *keys;
 	int code = read_tree_keys(&(struct key_file){ 0 }, NULL, false, &keys);
 	*found = lists_queue(keys, queue);
@@ -824,13 +914,15 @@ cmd_admin_key(int argc, char **argv)
 		return cli_usage("--file is for other keys; name the file of the admin key with --auth-file");
 	if (file_option && !*file_option)
 		return cli_usage("--file needs the path of a key file");
+
 	const int code = key_file_check_group(group_option);
 	if (code)
 		return code;
-	return manage_keys(&(struct key_file){ .name = argc ? argv[0] : "admin",
-			       .group = group_option,
-			       .path = xstrdup(file_option) },
-	    argv[0]);
+
+	struct key_file file = {
+		.name = argc ? argv[0] : "admin", .group = group_option, .path = xstrdup(file_option)
+	};
+	return manage_keys(&file, argv[0]);
 }
 
 const struct option_hint key_hints[] = { { "group", "--unix-group sets who may read the key file" }, { 0 } };

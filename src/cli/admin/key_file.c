@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * key_file.c: reads and atomically replaces key files.
+ *
+ * A file gets its permissions before any secret is written to it, and its name only when it is complete and on disk.
  */
 #include "config.h"
 
@@ -58,14 +60,19 @@ sibling_path(const char *path, const char *name)
 static char *
 key_file_find(const char *name)
 {
-	const char *const *directories = options_directories(), *given = getenv("ZKQ_AUTH");
+	const char *const *directories = options_directories();
+	const char *given = getenv("ZKQ_AUTH");
 
 	if (settings.auth_file)
 		return is_admin(name) ? xstrdup(settings.auth_file) : sibling_path(settings.auth_file, name);
 	if ((given && *given) || !directories[0])
 		return NULL;
-	while (geteuid() == 0 && directories[1])
-		directories++;
+
+	/* Root uses the last directory, which is that of the system. */
+	if (geteuid() == 0) {
+		while (directories[1])
+			directories++;
+	}
 	return xasprintf("%s/keys/%s", *directories, name);
 }
 
@@ -83,15 +90,21 @@ key_file_read(struct key_file *file)
 	char why[1024];
 
 	file->credential = (struct credential){ 0 };
-	if (!file->path && !(file->path = key_file_find(file->name)) && !is_admin(file->name))
+	if (!file->path)
+		file->path = key_file_find(file->name);
+	if (!file->path && !is_admin(file->name))
 		return 0;
+
 	/* Root would otherwise adopt a key that another user has placed there, or write through that user's links. */
 	if (file->path && trusted_path_check(file->path, why, sizeof why) == TRUST_REFUSED)
 		return cli_fail(EXIT_CONFIG, "Config", NULL, true, "cannot use the key file %s: %s", file->path, why);
 	if (file->path && access(file->path, F_OK) != 0 && errno == ENOENT)
 		return 0;
+
 	int code = credential_read(&file->credential, file->path, NULL, why, sizeof why);
-	return code ? cli_fail(code, "Config", NULL, true, "%s", why) : 0;
+	if (code)
+		return cli_fail(code, "Config", NULL, true, "%s", why);
+	return 0;
 }
 
 int
@@ -114,28 +127,48 @@ key_file_read_any(struct key_file *file)
 	return 0;
 }
 
+/* Returns false unless the path is a regular, trusted file that begins with a limited key. */
+static bool
+read_limited_file(const char *path, struct credential *found)
+{
+	struct stat status;
+	char why[1024];
+
+	if (stat(path, &status) != 0 || !S_ISREG(status.st_mode))
+		return false;
+	if (trusted_path_check(path, why, sizeof why) != TRUST_OK)
+		return false;
+	return credential_read(found, path, NULL, why, sizeof why) == 0 && credential_is_limited(found->keys);
+}
+
 char *
 key_file_read_limited(const struct key_file *admin)
 {
-	char *keys = xstrdup(""), *path = admin->path ? sibling_path(admin->path, ".") : NULL, why[1024];
-	DIR *directory = path ? opendir(path) : NULL;
-	struct credential found;
-	struct stat status;
+	char *keys = xstrdup("");
 
-	for (const struct dirent *entry; directory && (entry = readdir(directory));) {
-		char *file = sibling_path(path, entry->d_name), *before = keys;
+	if (!admin->path)
+		return keys;
 
-		if (credential_is_key_file(entry->d_name) && stat(file, &status) == 0 && S_ISREG(status.st_mode) &&
-		    trusted_path_check(file, why, sizeof why) == TRUST_OK &&
-		    credential_read(&found, file, NULL, why, sizeof why) == 0 && credential_is_limited(found.keys)) {
+	char *path = sibling_path(admin->path, ".");
+	DIR *directory = opendir(path);
+	free(path);
+	if (!directory)
+		return keys;
+
+	for (const struct dirent *entry; (entry = readdir(directory));) {
+		char *file = sibling_path(admin->path, entry->d_name);
+		struct credential found;
+
+		if (credential_is_key_file(entry->d_name) && read_limited_file(file, &found)) {
+			char *before = keys;
+
 			keys = xasprintf("%s\n%s", before, found.keys);
 			free(before);
 		}
 		free(file);
 	}
-	if (directory)
-		closedir(directory);
-	free(path);
+
+	closedir(directory);
 	return keys;
 }
 
@@ -191,7 +224,8 @@ key_file_back_up(const struct key_file *file)
 static int
 make_directory(const char *path)
 {
-	char *directory = xstrdup(path), why[1024];
+	char *directory = xstrdup(path);
+	char why[1024];
 	int code = 0;
 
 	for (char *slash = strchr(directory + 1, '/'); slash && !code; slash = strchr(slash + 1, '/')) {
@@ -219,11 +253,16 @@ make_directory(const char *path)
 int
 key_file_lock(struct key_file *file, bool create)
 {
-	int code = create && file->path && !file->credential.count ? make_directory(file->path) : 0;
 	struct stat status;
+	int code = 0;
 
-	if (code || !file->path)
+	if (!file->path)
+		return 0;
+	if (create && !file->credential.count)
+		code = make_directory(file->path);
+	if (code)
 		return code;
+
 	char *path = xasprintf("%s.lock", file->path);
 	const int fd = open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600);
 	if (fd >= 0 && fstat(fd, &status) == 0 && status.st_uid == geteuid() && !(status.st_mode & 077)) {
@@ -238,6 +277,7 @@ key_file_lock(struct key_file *file, bool create)
 		code = cli_fail(EXIT_TEMPORARY, "Contested", NULL, true,
 		    "%s: another command is changing this key; try again when it has finished", file->path);
 	}
+
 	if (fd >= 0)
 		close(fd);
 	free(path);
@@ -281,7 +321,9 @@ set_permissions(int fd, const struct key_file *file, const struct group *group)
 
 	if (!file->group && file->credential.count && stat(file->path, &old) == 0)
 		return fchown(fd, old.st_uid, old.st_gid) == 0 && fchmod(fd, old.st_mode & 0660) == 0;
-	return (!group || fchown(fd, (uid_t)-1, group->gr_gid) == 0) && fchmod(fd, group ? 0640 : 0600) == 0;
+	if (!group)
+		return fchmod(fd, 0600) == 0;
+	return fchown(fd, (uid_t)-1, group->gr_gid) == 0 && fchmod(fd, 0640) == 0;
 }
 
 /* Lets the group of a key file find it in a key directory that is closed to other users. */
@@ -289,7 +331,8 @@ static void
 open_directory(const struct key_file *file)
 {
 	char *path = sibling_path(file->path, ".");
-	const size_t len = strlen(path), suffix = strlen("/keys/.");
+	const size_t len = strlen(path);
+	const size_t suffix = strlen("/keys/.");
 	struct stat status;
 
 	if (len >= suffix && strcmp(path + len - suffix, "/keys/.") == 0 && stat(path, &status) == 0 &&
@@ -304,10 +347,15 @@ key_file_write(struct key_file *file, bool new_key, int keep)
 	const char *group_name = file->group ? file->group : default_group(file->name);
 	const struct group *group = file->group || geteuid() == 0 ? getgrnam(group_name) : NULL;
 	bool there = file->credential.count > 0;
-	int code = there ? key_file_check_contents(file) : make_directory(file->path);
+	int code;
 
+	if (there)
+		code = key_file_check_contents(file);
+	else
+		code = make_directory(file->path);
 	if (code)
 		return code;
+
 	/* The temporary name contains a dot, so it is never mistaken for a key file. */
 	char *part = xasprintf("%s.XXXXXX", file->path);
 	int fd = mkostemp(part, O_CLOEXEC);
@@ -317,17 +365,24 @@ key_file_write(struct key_file *file, bool new_key, int keep)
 	} else {
 		bool good = set_permissions(fd, file, group) && write_keys(out, file, new_key, keep);
 
-		if (!good || (there ? rename(part, file->path) : link(part, file->path)) != 0)
+		/* Unlike rename(), link() fails if another command has created the file meanwhile. */
+		if (good && there)
+			good = rename(part, file->path) == 0;
+		else if (good)
+			good = link(part, file->path) == 0;
+		if (!good)
 			code = key_file_fail("write", file->path);
 		fclose(out);
 		if (code || !there)
 			unlink(part);
 	}
+
 	free(part);
 	if (!code)
 		code = cli_sync_parent(file->path);
 	if (code)
 		return code;
+
 	snprintf(file->readers, sizeof file->readers, "%s%s%s", geteuid() == 0 ? "root" : "you",
 	    group ? " and group " : "", group ? group->gr_name : "");
 	if (file->group)

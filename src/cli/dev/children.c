@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Starting, watching and stopping the child processes of zkq dev. */
+/*
+ * children.c: starts, watches and stops the child processes of zkq dev.
+ *
+ * The pid of a child is set to 0 when it is reaped, so that no signal can reach a process that has reused the number.
+ */
 #include "config.h"
 
 #include "cli/dev/children.h"
@@ -59,6 +63,7 @@ children_start(const char *name, const char *directory, char *const *argv)
 		cli_message("cannot start %s: the limit is %d processes", name, CHILDREN_MAX);
 		return NULL;
 	}
+
 	struct child_process *child = &daemons[daemon_count];
 	memset(child, 0, sizeof *child);
 	snprintf(child->name, sizeof child->name, "%s", name);
@@ -73,6 +78,7 @@ children_start(const char *name, const char *directory, char *const *argv)
 			close(null);
 		return NULL;
 	}
+
 	child->pid = fork();
 	if (child->pid == 0) {
 		setsid(); /* Ctrl-C must reach only zkq dev, which stops the daemons in order */
@@ -84,6 +90,7 @@ children_start(const char *name, const char *directory, char *const *argv)
 		print_format(stderr, "cannot run %s: %s\n", argv[0], strerror(errno));
 		_exit(errno == ENOENT ? EXIT_NOT_FOUND : EXIT_NOT_EXECUTABLE);
 	}
+
 	close(log);
 	close(null);
 	if (child->pid < 0) {
@@ -187,6 +194,7 @@ children_show_log(const struct child_process *child)
 	fclose(in);
 	if (len == 0)
 		return;
+
 	print_format(stderr, "---- end of the log of %s\n", child->name);
 	terminal_write(stderr, text, len, true);
 	if (text[len - 1] != '\n')
@@ -275,6 +283,7 @@ children_stop(const char *order)
 		if (command_pid > 0)
 			kill(command_pid, SIGKILL);
 	}
+
 	for (; *order; order++) {
 		signal_all(*order, SIGTERM);
 		if (*order == 'w') {
@@ -288,6 +297,7 @@ children_stop(const char *order)
 		signal_all(*order, SIGKILL);
 		wait_for_all(*order, STOP_MS);
 	}
+
 	/* The children of a killed orphan are adopted in turn, so repeat until none is left. */
 	for (int i = 0; i < 100 && kill_orphans() > 0; i++)
 		children_wait(50, NULL, NULL, NULL);

@@ -47,6 +47,7 @@
 #define PORT_TRIES 3     /* another process may take the free port before ZooKeeper binds it */
 #define SESSION "2s"     /* short, so that the user soon sees the effect of killing a daemon */
 #define LOST_AFTER "2s"
+#define IGNORED '-' /* replaces the first letter in the name of a ZooKeeper that failed to start */
 #define TICK_MS 200 /* a session lasts 2 to 20 ticks */
 
 static int dispatcher_count, worker_count, slots;
@@ -192,9 +193,11 @@ remove_one(const char *path, const struct stat *stat, int type, struct FTW *wher
 static void
 remove_directory(void)
 {
-	if (dev.directory[0] && nftw(dev.directory, remove_one, 16, FTW_DEPTH | FTW_PHYS) != 0 && errno != ENOENT)
+	if (!dev.directory[0])
+		return;
+	if (nftw(dev.directory, remove_one, 16, FTW_DEPTH | FTW_PHYS) != 0 && errno != ENOENT)
 		cli_message("cannot remove %s: %s", dev.directory, strerror(errno));
-	else if (dev.directory[0] && access(dev.directory, F_OK) == 0)
+	else if (access(dev.directory, F_OK) == 0)
 		cli_message("cannot remove all files in %s", dev.directory);
 }
 
@@ -207,7 +210,10 @@ remove_stale_directories(const char *tmp)
 	struct stat stat;
 	char lock[PATH_MAX + 8];
 
-	while (listing && (entry = readdir(listing))) {
+	if (!listing)
+		return;
+
+	while ((entry = readdir(listing))) {
 		if (!has_prefix(entry->d_name, DIRECTORY_PREFIX) ||
 		    (size_t)snprintf(dev.directory, sizeof dev.directory, "%s/%s", tmp, entry->d_name) >=
 			sizeof dev.directory)
@@ -224,8 +230,7 @@ remove_stale_directories(const char *tmp)
 			remove_directory();
 		close(fd);
 	}
-	if (listing)
-		closedir(listing);
+	closedir(listing);
 	dev.directory[0] = '\0';
 }
 
@@ -246,7 +251,8 @@ make_directory(void)
 	const char *tmp = getenv("TMPDIR");
 	struct statfs fs;
 
-	tmp = tmp && *tmp == '/' ? tmp : "/tmp";
+	if (!tmp || *tmp != '/')
+		tmp = "/tmp";
 	remove_stale_directories(tmp);
 	snprintf(dev.directory, sizeof dev.directory, "%s/" DIRECTORY_PREFIX "XXXXXX", tmp);
 	if (!mkdtemp(dev.directory)) {
@@ -256,6 +262,7 @@ make_directory(void)
 		return cli_fail(EXIT_SYSTEM, "System", NULL, true, "cannot create a temporary directory: %s",
 		    strerror(saved));
 	}
+
 	if (!lock_directory())
 		cli_message("cannot lock %s: %s", dev.directory, strerror(errno));
 	dev.in_memory = statfs(dev.directory, &fs) == 0 && fs.f_type == TMPFS_MAGIC;
@@ -293,9 +300,11 @@ set_access_key(void)
 		unsetenv("ZKQ_AUTH");
 		return 0;
 	}
+
 	if (getrandom(random, sizeof random, 0) != (ssize_t)sizeof random)
 		return cli_fail(EXIT_SYSTEM, "System", NULL, true, "cannot generate an access key: %s",
 		    strerror(errno));
+
 	for (size_t i = 0; i < sizeof random; i++)
 		auth[used++] = letters[random[i] & 31];
 	auth[used] = '\0';
@@ -311,7 +320,8 @@ find_free_port(void)
 {
 	struct sockaddr_in address = { .sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
 	socklen_t len = sizeof address;
-	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), port = 0;
+	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	int port = 0;
 
 	if (fd >= 0 && bind(fd, (struct sockaddr *)&address, sizeof address) == 0 &&
 	    getsockname(fd, (struct sockaddr *)&address, &len) == 0)
@@ -369,6 +379,7 @@ launch_zookeeper(void)
 		"<encoder><pattern>%%d %%-5p %%c{0}: %%m%%n</pattern></encoder></appender>\n"
 		"<root level='INFO'><appender-ref ref='OUT'/></root></configuration>\n"))
 		return NULL;
+
 	snprintf(classes, sizeof classes, "%s:%s", dev.directory, dev.classes);
 	snprintf(config, sizeof config, "%s/zoo.cfg", dev.directory);
 	/*
@@ -419,7 +430,7 @@ start_zookeeper(void)
 	for (int try = 0; try < PORT_TRIES; try++) {
 		dev.port = find_free_port();
 		if (child)
-			child->name[0] = '-'; /* ignore the attempt that failed */
+			child->name[0] = IGNORED;
 		child = dev.port ? launch_zookeeper() : NULL;
 		if (!child)
 			return cli_fail(EXIT_SYSTEM, "System", NULL, true, "cannot start ZooKeeper");
@@ -432,12 +443,13 @@ start_zookeeper(void)
 		if (child->pid > 0)
 			break;
 	}
+
 	children_show_log(child);
-	return child->pid > 0
-	    ? cli_fail(EXIT_UNAVAILABLE, "NoZooKeeper", NULL, true,
-		  "ZooKeeper is running but has not responded within %d s; try again when this machine is less busy",
-		  READY_MS / 1000)
-	    : cli_fail(EXIT_UNAVAILABLE, "NoZooKeeper", NULL, true, "ZooKeeper failed to start; see its log above");
+	if (child->pid > 0)
+		return cli_fail(EXIT_UNAVAILABLE, "NoZooKeeper", NULL, true,
+		    "ZooKeeper is running but has not responded within %d s; try again when this machine is less busy",
+		    READY_MS / 1000);
+	return cli_fail(EXIT_UNAVAILABLE, "NoZooKeeper", NULL, true, "ZooKeeper failed to start; see its log above");
 }
 
 /* ---- tree ---- */
@@ -481,8 +493,12 @@ export_console_link(void)
 	if (!dev.console || dev.console->pid == 0)
 		return true;
 	FILE *log = fopen(dev.console->log, "re");
-	while (log && fgets(line, sizeof line, log)) {
-		char *fragment = strstr(line, "/#key="), *end = strchr(line, '\n');
+	if (!log)
+		return getenv("ZKQ_WEB_LINK") != NULL;
+
+	while (fgets(line, sizeof line, log)) {
+		char *fragment = strstr(line, "/#key=");
+		char *end = strchr(line, '\n');
 
 		if (!fragment || !end)
 			continue;
@@ -491,8 +507,7 @@ export_console_link(void)
 		*fragment = '\0';
 		setenv("ZKQ_WEB_URL", line, 1);
 	}
-	if (log)
-		fclose(log);
+	fclose(log);
 	return getenv("ZKQ_WEB_LINK") != NULL;
 }
 
@@ -502,7 +517,8 @@ export_console_link(void)
 static void
 start_store(void)
 {
-	char program[PATH_MAX], *directory = xasprintf("--directory=%s/store", dev.directory);
+	char program[PATH_MAX];
+	char *directory = xasprintf("--directory=%s/store", dev.directory);
 	char *argv[] = { program, directory, "--http-address=127.0.0.1:0", NULL };
 
 	if (dispatcher_count > 0 && locate_daemon("zkq-store", program))
@@ -513,14 +529,18 @@ start_store(void)
 static bool
 is_store_ready(void)
 {
-	FILE *log = dev.store ? fopen(dev.store->log, "re") : NULL;
-	bool ready = !dev.store;
+	bool ready = false;
 	char line[512];
 
-	while (log && !ready && fgets(line, sizeof line, log))
+	if (!dev.store)
+		return true;
+	FILE *log = fopen(dev.store->log, "re");
+	if (!log)
+		return false;
+
+	while (!ready && fgets(line, sizeof line, log))
 		ready = strstr(line, " store: serving ") != NULL;
-	if (log)
-		fclose(log);
+	fclose(log);
 	return ready;
 }
 
@@ -538,6 +558,7 @@ start_daemons(void)
 		if (!children_start(name, dev.directory, argv))
 			return false;
 	}
+
 	snprintf(slots_option, sizeof slots_option, "--slots=%d", slots);
 	for (int i = 1; i <= worker_count; i++) {
 		snprintf(name, sizeof name, "w%d", i);
@@ -564,7 +585,7 @@ static struct child_process *
 find_ended(void)
 {
 	for (int i = 0; i < children_count(); i++)
-		if (children_at(i)->pid == 0 && children_at(i)->name[0] != '-' && children_at(i) != dev.console)
+		if (children_at(i)->pid == 0 && children_at(i)->name[0] != IGNORED && children_at(i) != dev.console)
 			return children_at(i);
 	return NULL;
 }
@@ -595,9 +616,12 @@ is_ready(void)
 		return false;
 	if (dispatcher_count == 0)
 		return true;
+
 	snprintf(dev.leader, sizeof dev.leader, "%s", get_string(reply, "leader"));
-	const json_t *workers = query("worker.list", &reply) ? json_object_get(reply, "items") : NULL;
-	EACH_ITEM (worker, workers) {
+	if (!query("worker.list", &reply))
+		return worker_count == 0;
+
+	EACH_ITEM (worker, json_object_get(reply, "items")) {
 		up += has_string(worker, "state", "up");
 		slots = (int)get_int(worker, "slots", slots);
 	}
@@ -611,9 +635,16 @@ wait_until_ready(void)
 	struct child_process *ended;
 	bool ready = false;
 
-	while (!(ended = find_ended()) && !dev.signal && keep_waiting(&step) &&
-	    !(ready = is_store_ready() && export_console_link() && is_ready()))
+	for (;;) {
+		ended = find_ended();
+		if (ended || dev.signal || !keep_waiting(&step))
+			break;
+		ready = is_store_ready() && export_console_link() && is_ready();
+		if (ready)
+			break;
 		stop_requested(50);
+	}
+
 	cli_close();
 	if (dev.signal || ready)
 		return 0;
@@ -651,12 +682,14 @@ print_introduction(void)
 		print_out("; ");
 		print_names("dispatcher", "dispatchers", 'd', dispatcher_count, dev.leader);
 	}
+
 	if (worker_count > 0) {
 		print_out("; ");
 		print_names("worker", "workers", 'w', worker_count, NULL);
 		if (slots > 0)
 			print_out(", %d slot%s%s", slots, plural(slots), worker_count > 1 ? " each" : "");
 	}
+
 	if (!dev.store && dispatcher_count > 0)
 		print_out("\n         tasks can carry only small files, because zkq-store is not installed");
 	if (dev.in_memory)
@@ -683,13 +716,14 @@ static int
 run_until_stopped(bool command)
 {
 	int status = 0;
-	bool ended = false, reported[CHILDREN_MAX] = { false };
+	bool ended = false;
+	bool reported[CHILDREN_MAX] = { false };
 
 	for (;;) {
 		for (int i = 0; i < children_count(); i++) {
 			struct child_process *child = children_at(i);
 
-			if (child->pid > 0 || reported[i] || child->name[0] == '-')
+			if (child->pid > 0 || reported[i] || child->name[0] == IGNORED)
 				continue;
 			reported[i] = true;
 			if (!command || settings.verbose || child->name[0] == 'z')
@@ -751,26 +785,36 @@ start_and_run(char **command)
 {
 	int code = start_zookeeper();
 
-	if (code || dev.signal)
-		return code ? code : EXIT_SIGNAL + dev.signal;
+	if (code)
+		return code;
+	if (dev.signal)
+		return EXIT_SIGNAL + dev.signal;
+
 	set_environment();
 	code = make_tree();
 	if (code)
 		return code;
+
 	start_console();
 	start_store();
 	if (!start_daemons())
 		return EXIT_SYSTEM;
+
 	code = wait_until_ready();
-	if (code || dev.signal)
-		return code ? code : EXIT_SIGNAL + dev.signal;
+	if (code)
+		return code;
+	if (dev.signal)
+		return EXIT_SIGNAL + dev.signal;
 	if (pids_file && !children_write(pids_file))
 		return EXIT_IO;
 	if (!command[0]) {
 		print_introduction();
 		return run_until_stopped(false);
 	}
-	return children_run(command) > 0 ? run_until_stopped(true) : EXIT_SYSTEM;
+
+	if (children_run(command) > 0)
+		return run_until_stopped(true);
+	return EXIT_SYSTEM;
 }
 
 static int
@@ -781,14 +825,16 @@ cmd_dev(int argc, char **argv)
 		code = set_access_key();
 	if (code)
 		return code;
+
 	children_begin();
 	code = make_directory();
 	if (code)
 		return code;
+
 	code = start_and_run(argv);
 	if (!argv[0] && !settings.quiet)
 		print_format(stderr, "\nzkq dev: stopping\n");
-	children_stop("cwsdz");
+	children_stop("cwsdz"); /* console, workers, store, dispatchers, ZooKeeper */
 	if (pids_file)
 		unlink(pids_file);
 	remove_directory();

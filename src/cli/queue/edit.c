@@ -130,8 +130,10 @@ static json_t *
 new_request_with_hooks(const char *queue)
 {
 	json_t *request = cli_request("queue", queue);
-	json_t *notify = targets.count ? put_value(request, "notify", json_array()) : NULL;
+	json_t *notify = NULL;
 
+	if (targets.count)
+		notify = put_value(request, "notify", json_array());
 	put_string(request, "on_fail", on_fail);
 	put_string(request, "on_done", on_done);
 	put_string(request, "on_end", on_end);
@@ -146,14 +148,19 @@ new_request_with_hooks(const char *queue)
 static int
 create_queue(const char *queue)
 {
-	json_t *request = new_request_with_hooks(queue), *reply;
+	json_t *request = new_request_with_hooks(queue);
+	json_t *reply;
 	const int error = cli_try("queue.create", json_incref(request), NULL, NULL, &reply);
 	int code = EXIT_OK;
 
-	if (error != ZKQ_OK && !has_string(json_object_get(reply, "error"), "code", "InUse"))
+	if (error != ZKQ_OK && has_string(json_object_get(reply, "error"), "code", "InUse")) {
+		code = key_remove_of_queue(queue);
+		if (code == EXIT_OK)
+			code = cli_call("queue.create", json_incref(request), &reply);
+	} else if (error != ZKQ_OK) {
 		code = cli_report(reply);
-	else if (error != ZKQ_OK && (code = key_remove_of_queue(queue)) == EXIT_OK)
-		code = cli_call("queue.create", json_incref(request), &reply);
+	}
+
 	json_decref(request);
 	if (code == EXIT_OK && settings.json)
 		cli_print_json(reply);
@@ -168,12 +175,20 @@ create_queue(const char *queue)
 static int
 cmd_queue_create(int argc, char **argv)
 {
-	int code = group ? key_check_new(argv[0], group) : EXIT_OK;
+	if (!group)
+		return create_queue(argv[0]);
 
+	int code = key_check_new(argv[0], group);
 	if (code == EXIT_OK)
 		code = create_queue(argv[0]);
-	const bool incomplete = group && (code == EXIT_NO || (code == EXIT_OK && (code = key_create(argv[0], group))));
-	if (incomplete && !settings.json)
+
+	bool may_lack_key = code == EXIT_NO; /* as when the queue exists already */
+	if (code == EXIT_OK) {
+		code = key_create(argv[0], group);
+		may_lack_key = code != EXIT_OK;
+	}
+
+	if (may_lack_key && !settings.json)
 		cli_message("to create the key of an existing queue, run: zkq admin key %s --new --unix-group=%s",
 		    argv[0], group);
 	return code;
@@ -220,6 +235,7 @@ cmd_queue_set(int argc, char **argv)
 	const int code = cli_change("queue.set", request, "%s: changed; " TAKES_EFFECT, argv[0]);
 	if (code != EXIT_OK || !keep_ms || settings.json || settings.quiet)
 		return code;
+
 	cli_message("%s: results are kept for %s, as long as they fit into memory; see 'zkq doctor -v' for how many do",
 	    argv[0], duration_short(keep_ms, time));
 	return EXIT_OK;
@@ -254,7 +270,9 @@ handle_remove_error(const char *queue, int error, json_t *reply)
 	bool found = false;
 
 	json_incref(reply);
-	int code = error == ZKQ_ENOQUEUE ? key_resume_removal(queue, &found) : EXIT_OK;
+	int code = EXIT_OK;
+	if (error == ZKQ_ENOQUEUE)
+		code = key_resume_removal(queue, &found);
 	if (code == EXIT_OK && !found)
 		code = cli_report(reply);
 	else if (code == EXIT_OK && settings.json)
@@ -265,30 +283,48 @@ handle_remove_error(const char *queue, int error, json_t *reply)
 	return code;
 }
 
+static void
+report_removal(const char *queue, const json_t *reply)
+{
+	const char *when = "a dispatcher is running again";
+
+	if (get_bool(reply, "removed")) {
+		cli_message("%s: removed", queue);
+		return;
+	}
+	if (get_count(reply, "dispatchers"))
+		when = "its last task has ended and no task of another queue needs its results";
+	cli_message("%s: removal requested: the queue accepts no more tasks, and will be removed when %s", queue, when);
+}
+
 static int
 cmd_queue_remove(int argc, char **argv)
 {
-	const bool ask = force && !yes && isatty(STDIN_FILENO);
+	const char *queue = argv[0];
 	json_t *reply;
-	int error = ask ? try_remove(argv[0], true, &reply) : ZKQ_OK;
+	int error;
 
-	if (ask && error == ZKQ_OK && !get_bool(reply, "empty") &&
-	    !cli_confirm("Queue %s: %s. Running tasks are killed, and all of this is lost. Remove it?", argv[0],
-		get_string(json_object_get(reply, "contents"), "summary")))
-		return cli_fail(EXIT_NO, "NotConfirmed", NULL, true, "%s: not removed", argv[0]);
-	if (error != ZKQ_OK || (error = try_remove(argv[0], false, &reply)) != ZKQ_OK)
-		return handle_remove_error(argv[0], error, reply);
+	if (force && !yes && isatty(STDIN_FILENO)) {
+		error = try_remove(queue, true, &reply);
+		if (error != ZKQ_OK)
+			return handle_remove_error(queue, error, reply);
+		if (!get_bool(reply, "empty") &&
+		    !cli_confirm("Queue %s: %s. Running tasks are killed, and all of this is lost. Remove it?", queue,
+			get_string(json_object_get(reply, "contents"), "summary")))
+			return cli_fail(EXIT_NO, "NotConfirmed", NULL, true, "%s: not removed", queue);
+	}
+
+	error = try_remove(queue, false, &reply);
+	if (error != ZKQ_OK)
+		return handle_remove_error(queue, error, reply);
+
 	if (settings.json)
 		cli_print_json(reply);
-	else if (!settings.quiet && get_bool(reply, "removed"))
-		cli_message("%s: removed", argv[0]);
 	else if (!settings.quiet)
-		cli_message("%s: removal requested: the queue accepts no more tasks, and will be removed when %s",
-		    argv[0],
-		    get_count(reply, "dispatchers")
-			? "its last task has ended and no task of another queue needs its results"
-			: "a dispatcher is running again");
-	return get_bool(reply, "removed") ? key_remove_of_queue(argv[0]) : EXIT_TEMPORARY;
+		report_removal(queue, reply);
+	if (!get_bool(reply, "removed"))
+		return EXIT_TEMPORARY;
+	return key_remove_of_queue(queue);
 }
 
 const struct command command_queue_create = {

@@ -44,7 +44,9 @@ cmd_prune(int argc, char **argv)
 
 	put_ms(request, "unused_seconds", unused_ms);
 	put_bool(request, "dry_run", dry_run);
-	return code ? code : cli_show("store.prune", json_incref(request), print_queue);
+	if (code)
+		return code;
+	return cli_show("store.prune", json_incref(request), print_queue);
 }
 
 const struct command command_prune = {

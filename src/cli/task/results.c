@@ -66,11 +66,13 @@ on_task(void *context, json_t *task)
 		if (!settings.json)
 			put_string(task, "state", "unknown");
 	}
+
 	if (printer->csv && get_bool(task, "tail_masked") && csv_has_column(printer->csv, "tail"))
 		code = cli_fail(EXIT_NO, "OutputIncomplete", TASK_ID(task), true,
 		    "%s: the tail is left out because it contains part of a secret; 'zkq logs' prints the output",
 		    TASK_ID(task));
-	printer->code = printer->code ? printer->code : code;
+	if (printer->code == EXIT_OK)
+		printer->code = code;
 	if (settings.json)
 		cli_print_item("task.list", task);
 	else if (printer->table)
@@ -102,8 +104,8 @@ print_results(struct printer *printer, json_t *request)
 		cli_poll(-1, -1);
 	if (printer->error != ZKQ_OK && !output_broken())
 		return cli_report(printer->reply);
-	if (selector_report_unreadable(printer->reply))
-		printer->code = printer->code ? printer->code : EXIT_NO;
+	if (selector_report_unreadable(printer->reply) && printer->code == EXIT_OK)
+		printer->code = EXIT_NO;
 	if (printer->count == 0 && !ended)
 		return cli_fail(EXIT_NO, "NotFound", NULL, true, "no task matches");
 	if (printer->count == 0)

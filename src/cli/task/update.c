@@ -55,19 +55,21 @@ static const struct option_hint hints[] = { { "at", "use --start-at" }, { 0 } };
 static int
 cmd_update(int argc, char **argv)
 {
-	const bool now = start_at && strcmp(start_at, "now") == 0;
 	int64_t start_ms = 0;
-	const char *problem =
-	    start_at && !now ? timestamp_parse_next(start_at, settings.utc, cli_wall(), &start_ms) : NULL;
 
-	if (problem)
-		return cli_usage("option '--start-at': '%s': %s", start_at, problem);
+	if (start_at && strcmp(start_at, "now") != 0) {
+		const char *problem = timestamp_parse_next(start_at, settings.utc, cli_wall(), &start_ms);
+
+		if (problem)
+			return cli_usage("option '--start-at': '%s': %s", start_at, problem);
+	}
 	const bool of_tasks = priority >= 0 || time_limit_ms >= 0 || start_at || no_deps;
 
 	if (!of_tasks && max_running < 0)
 		return cli_usage("nothing to change: --priority, --time-limit, --start-at, --no-deps or -j is needed");
 	if (of_tasks && max_running >= 0)
 		return cli_usage("-j cannot be combined with other changes; use two commands");
+
 	json_t *request = json_object();
 	if (max_running >= 0)
 		put_int(request, "max_running", max_running);
