@@ -79,8 +79,9 @@ on_worker(void *context, json_t *item)
 		    get_bool(item, "registered") ? "" : " when it starts: no worker with this name is running");
 }
 
+/* unknown_advice is added to the hint for a worker that does not exist. It may be NULL. */
 static int
-change_workers(const char *method, json_t *request, char **names)
+change_workers(const char *method, json_t *request, char **names, const char *unknown_advice)
 {
 	json_t *workers = put_value(request, "workers", json_array());
 	json_t *reply;
@@ -101,9 +102,8 @@ change_workers(const char *method, json_t *request, char **names)
 		on_worker(&code, item);
 
 	json_t *object = json_object_get(reply, "error");
-	if (error == ZKQ_ENOENT && get_string(object, "hint") && strcmp(method, "worker.drain") == 0)
-		put_format(object, "hint", "%s (for one that will start later, use --absent)",
-		    get_string(object, "hint"));
+	if (error == ZKQ_ENOENT && get_string(object, "hint") && unknown_advice)
+		put_format(object, "hint", "%s (%s)", get_string(object, "hint"), unknown_advice);
 	if (error != ZKQ_OK)
 		return cli_report(reply);
 	if (settings.json)
@@ -123,19 +123,19 @@ cmd_worker_drain(int argc, char **argv)
 		put_ms(request, "deadline_seconds", deadline_ms);
 	put_bool(request, "absent", absent);
 	put_bool(request, "wait", wait_until_done);
-	return change_workers("worker.drain", request, argv);
+	return change_workers("worker.drain", request, argv, "for one that will start later, use --absent");
 }
 
 static int
 cmd_worker_resume(int argc, char **argv)
 {
-	return change_workers("worker.resume", json_object(), argv);
+	return change_workers("worker.resume", json_object(), argv, NULL);
 }
 
 static int
 cmd_worker_remove(int argc, char **argv)
 {
-	return change_workers("worker.remove", json_object(), argv);
+	return change_workers("worker.remove", json_object(), argv, NULL);
 }
 
 const struct command command_worker_drain = {

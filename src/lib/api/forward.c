@@ -3,7 +3,8 @@
  * forward.c: passes the calls of a handle with a URL to zkq-web, and decides how each survives a lost connection.
  *
  * Reads are repeated, and so are submissions, which get an idempotency key, and cancellations by id. Waits and
- * downloads continue where they were. Any other change ends with ZKQ_EUNKNOWN.
+ * downloads continue where they were. Any other change ends with ZKQ_EUNKNOWN. The table "rules" has all that
+ * depends on the method.
  */
 #include "config.h"
 
@@ -26,7 +27,6 @@
 
 /* The limit of concurrent calls that do not wait for tasks. zkq-web admits 128 requests from all of its clients. */
 #define SHORT_CALLS_MAX 16
-#define SUBMISSIONS "task.submit job.submit"
 
 struct forward {
 	struct remote_call remote; /* first, so that the callbacks can convert their argument */
@@ -40,15 +40,10 @@ struct forward {
 	/* task.output and task.files: */
 	int attempt;                       /* of the task, as the items have announced it; 0 = none has */
 	struct stream_prefix delivered[2]; /* of that attempt, for standard output and standard error */
+	bool encodes_data;                 /* the items arrive with raw bytes, which the caller cannot take */
 
 	bool disconnected; /* cluster.watch: the caller has got an item that reports it */
 };
-
-static bool
-is_method(const struct zkq_call *call, const char *names)
-{
-	return call->method && has_word(names, call->method->name);
-}
 
 static int
 emit_item(struct remote_call *remote, json_t *item)
@@ -106,6 +101,15 @@ on_wait_repeat(struct remote_call *remote)
 	return !(selects_live && remote->lost) && shorten_timeout((struct forward *)remote);
 }
 
+static int
+prepare_wait(struct forward *forward)
+{
+	forward->remote.repeat = REPEAT_STREAM;
+	forward->remote.on_item = on_wait_item;
+	forward->remote.on_repeat = on_wait_repeat;
+	return ZKQ_OK;
+}
+
 /* ---- task.output and task.files ---- */
 
 static int
@@ -123,8 +127,7 @@ on_output_item(struct remote_call *remote, json_t *item)
 	}
 
 	stream_prefix_extend(&forward->delivered[has_string(item, "stream", "stderr")], data, len);
-	/* The items of task.files are not encoded, unless they are collected in the reply. */
-	if (is_method(forward->call, "task.files") && !forward->call->on_item) {
+	if (forward->encodes_data) {
 		delete_members(item, "data data_base64");
 		put_bytes(item, "data", data, len);
 	}
@@ -161,6 +164,29 @@ on_lines_repeat(struct remote_call *remote)
 	return !forward->emitted && shorten_timeout(forward);
 }
 
+static int
+prepare_output(struct forward *forward)
+{
+	struct remote_call *remote = &forward->remote;
+
+	remote->repeat = REPEAT_STREAM;
+	if (get_bool(remote->request, "numbered")) {
+		remote->on_repeat = on_lines_repeat;
+	} else {
+		remote->on_item = on_output_item;
+		remote->on_repeat = on_output_repeat;
+	}
+	return ZKQ_OK;
+}
+
+static int
+prepare_files(struct forward *forward)
+{
+	/* The items of task.files are not encoded, unless they are collected in the reply. */
+	forward->encodes_data = !forward->call->on_item;
+	return prepare_output(forward);
+}
+
 /* ---- cluster.watch ---- */
 
 static int
@@ -187,6 +213,15 @@ on_watch_repeat(struct remote_call *remote)
 	put_int(remote->request, "timeout_seconds", -1);
 	put_value(remote->request, "request", watch_slide(forward->call->request, link_now_ms() - forward->began_ms));
 	return true;
+}
+
+static int
+prepare_watch(struct forward *forward)
+{
+	forward->remote.repeat = REPEAT_STREAM;
+	forward->remote.on_item = on_watch_item;
+	forward->remote.on_repeat = on_watch_repeat;
+	return ZKQ_OK;
 }
 
 /* ---- submissions ---- */
@@ -293,17 +328,25 @@ static int
 prepare_submission(struct forward *forward)
 {
 	struct remote_call *remote = &forward->remote;
-	const int error =
-	    is_method(forward->call, "task.submit") ? parse_tasks(forward->call, remote->request) : ZKQ_OK;
 
-	if (error != ZKQ_OK || remote->reads)
-		return error;
+	if (remote->reads)
+		return ZKQ_OK;
 	if (!has_keys(remote->request))
 		add_key(forward);
 	if (has_keys(remote->request))
 		remote->repeat = REPEAT_WHOLE;
 	remote->on_item = on_submit_item;
 	return ZKQ_OK;
+}
+
+static int
+prepare_tasks(struct forward *forward)
+{
+	const int error = parse_tasks(forward->call, forward->remote.request);
+
+	if (error != ZKQ_OK)
+		return error;
+	return prepare_submission(forward);
 }
 
 /* ---- task.cancel ---- */
@@ -333,12 +376,92 @@ on_cancel_item(struct remote_call *remote, json_t *item)
 	return emit_item(remote, item);
 }
 
+static int
+prepare_cancel(struct forward *forward)
+{
+	struct remote_call *remote = &forward->remote;
+
+	if (!remote->reads && has_only_complete_ids(remote->request)) {
+		remote->on_item = on_cancel_item;
+		remote->repeat = REPEAT_WHOLE;
+	}
+	return ZKQ_OK;
+}
+
+/* ---- schedules and cluster.ping ---- */
+
+/* The default time zone is that of the client. */
+static int
+prepare_schedule(struct forward *forward)
+{
+	return schedule_add_zone(forward->call, forward->remote.request);
+}
+
+static int
+prepare_schedule_change(struct forward *forward)
+{
+	if (!schedule_is_complete(forward->remote.request))
+		return ZKQ_OK;
+	return prepare_schedule(forward);
+}
+
+static int
+prepare_ping(struct forward *forward)
+{
+	forward->remote.repeat = REPEAT_STREAM;
+	return ZKQ_OK;
+}
+
 /* ---- all methods ---- */
+
+/* A method without a rule is repeated as a whole if it only reads, and otherwise not at all. */
+struct forward_rule {
+	const struct method *method;
+	/* Completes the request with what the server cannot know, and selects the callbacks. May be NULL. */
+	int (*prepare)(struct forward *forward);
+	bool waits;      /* may last for any time, and does not count towards SHORT_CALLS_MAX */
+	bool ordered;    /* starts only when the earlier calls with this flag have ended */
+	bool adds_tasks; /* even a caller that has cancelled the call must learn that its outcome is unknown */
+	bool idempotent; /* writes, but is as safe to repeat as a read */
+	bool served;     /* zkq-web runs it although it is marked .admin */
+};
+
+extern const struct method method_admin_keys, method_cluster_ping, method_input_put, method_job_submit,
+    method_schedule_check, method_schedule_run, method_schedule_set, method_task_cancel, method_task_files,
+    method_task_output, method_task_retry, method_task_submit, method_task_wait;
+
+static const struct forward_rule rules[] = {
+	{ &method_admin_keys, .served = true },
+	{ &method_cluster_ping, .prepare = prepare_ping },
+	{ &method_cluster_watch, .prepare = prepare_watch, .waits = true },
+	{ &method_input_put, .idempotent = true },
+	{ &method_job_submit, .prepare = prepare_submission, .ordered = true, .adds_tasks = true },
+	{ &method_schedule_check, .prepare = prepare_schedule },
+	{ &method_schedule_run, .adds_tasks = true },
+	{ &method_schedule_set, .prepare = prepare_schedule_change },
+	{ &method_task_cancel, .prepare = prepare_cancel },
+	{ &method_task_files, .prepare = prepare_files },
+	{ &method_task_output, .prepare = prepare_output },
+	{ &method_task_retry, .adds_tasks = true },
+	{ &method_task_submit, .prepare = prepare_tasks, .ordered = true, .adds_tasks = true },
+	{ &method_task_wait, .prepare = prepare_wait, .waits = true },
+};
+
+static const struct forward_rule *
+rule_of(const struct zkq_call *call)
+{
+	static const struct forward_rule none = { 0 };
+
+	for (size_t i = 0; i < sizeof rules / sizeof *rules; i++)
+		if (rules[i].method == call->method)
+			return &rules[i];
+	return &none;
+}
 
 static bool
 is_waiting(const struct zkq_call *call)
 {
-	return is_method(call, "task.wait cluster.watch") || get_bool(call->request, "follow");
+	return rule_of(call)->waits || get_bool(call->request, "follow");
 }
 
 /* Tasks run in the order of their submission, which separate connections would not keep. */
@@ -348,49 +471,28 @@ has_turn(const struct zkq_call *call)
 	int short_calls = 0;
 
 	for (const struct zkq_call *other = call->handle->running; other != call; other = other->next) {
-		if (is_method(other, SUBMISSIONS) && is_method(call, SUBMISSIONS))
+		if (rule_of(other)->ordered && rule_of(call)->ordered)
 			return false;
-		short_calls += other->forward && other->submitted && !is_waiting(other);
+		if (other->forward && other->submitted && !is_waiting(other))
+			short_calls++;
 	}
 	return short_calls < SHORT_CALLS_MAX || is_waiting(call);
 }
 
-/* Completes the request with what the server cannot know, and selects the callbacks. */
 static int
 prepare(struct forward *forward)
 {
 	struct zkq_call *call = forward->call;
 	struct remote_call *remote = &forward->remote;
+	const struct forward_rule *rule = rule_of(call);
 
-	if (has_prefix(remote->method, "admin.") && !is_method(call, "admin.keys"))
+	if (call->method->admin && !rule->served)
 		return call_fail(call, ZKQ_ECONFIG, "%s cannot use a URL; repeat the command with --zk",
 		    remote->method);
 	if (!call->method->timeout_ms && !get_ms(remote->request, "timeout_seconds", 0))
 		put_ms(remote->request, "timeout_seconds", MAX(call->handle->timeout_ms, -1000));
-	if (is_method(call, SUBMISSIONS))
-		return prepare_submission(forward);
-	if (is_method(call, "schedule.check") ||
-	    (is_method(call, "schedule.set") && schedule_is_complete(remote->request)))
-		return schedule_add_zone(call, remote->request);
-	if (is_method(call, "task.wait")) {
-		remote->on_item = on_wait_item;
-		remote->on_repeat = on_wait_repeat;
-	} else if (is_method(call, "cluster.watch")) {
-		remote->on_item = on_watch_item;
-		remote->on_repeat = on_watch_repeat;
-	} else if (is_method(call, "task.files task.output") && !get_bool(remote->request, "numbered")) {
-		remote->on_item = on_output_item;
-		remote->on_repeat = on_output_repeat;
-	} else if (is_method(call, "task.output")) {
-		remote->on_repeat = on_lines_repeat;
-	}
-
-	if (remote->on_repeat || is_method(call, "cluster.ping"))
-		remote->repeat = REPEAT_STREAM;
-	if (is_method(call, "task.cancel") && !remote->reads && has_only_complete_ids(remote->request)) {
-		remote->on_item = on_cancel_item;
-		remote->repeat = REPEAT_WHOLE;
-	}
+	if (rule->prepare)
+		return rule->prepare(forward);
 	return ZKQ_OK;
 }
 
@@ -402,7 +504,7 @@ fail_unknown(const struct forward *forward, int error)
 	const char *why = arena_string(&call->arena, get_string_or(call->error, "message", zkq_strerror(error)));
 	json_auto_t *id = json_incref(json_object_get(call->error, forward->own_key ? "existing_id" : "id"));
 
-	if (error == ZKQ_ECANCELLED && !is_method(call, SUBMISSIONS " schedule.run task.retry"))
+	if (error == ZKQ_ECANCELLED && !rule_of(call)->adds_tasks)
 		return error;
 	json_object_clear(call->error);
 	if (id)
@@ -433,7 +535,7 @@ finish(struct forward *forward, int error)
 int
 forward_call(struct zkq_call *call)
 {
-	const bool reads = call->reads || get_bool(call->request, "dry_run");
+	const bool reads = call->reads || get_bool(call->request, "dry_run") || rule_of(call)->idempotent;
 	json_auto_t *request = xcheck(json_copy(call->request));
 	json_auto_t *ends = json_object();
 	struct forward forward = { .call = call,
@@ -441,8 +543,8 @@ forward_call(struct zkq_call *call)
 		.ends = ends,
 		.remote = { .method = call->method->name,
 		    .request = request,
-		    .repeat = reads || is_method(call, "input.put") ? REPEAT_WHOLE : REPEAT_NEVER,
-		    .reads = reads || is_method(call, "input.put"),
+		    .repeat = reads ? REPEAT_WHOLE : REPEAT_NEVER,
+		    .reads = reads,
 		    .waits = is_waiting(call),
 		    .patience_ms = MAX(call->timeout_ms, get_ms(request, "wait_seconds", 0)),
 		    .on_item = emit_item } };

@@ -12,7 +12,6 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "base/words.h"
 #include "lib/api/api.h"
 #include "lib/handle/cache.h"
 
@@ -41,8 +40,7 @@ struct watch {
 static bool
 can_follow(const struct method *method)
 {
-	return method && method->reads && !method->offline && method->timeout_ms >= 0 &&
-	    !has_prefix(method->name, "admin.");
+	return method && method->reads && !method->offline && method->timeout_ms >= 0 && !method->admin;
 }
 
 /*

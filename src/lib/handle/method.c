@@ -108,10 +108,8 @@ run_method(struct zkq_call *call)
 		return error;
 
 	call_set_timeout(call, timeout_ms ? timeout_ms : call->handle->timeout_ms);
-	/* Decide whether the call reads through the cache. task.wait does not, because it sets watches of its own. */
-	if (call->watched ||
-	    (call->handle->flags & ZKQ_PACE_READS && method->reads && !method->offline &&
-		strcmp(method->name, "task.wait") != 0))
+	const bool can_be_paced = method->reads && !method->offline && !method->uncached;
+	if (call->watched || (can_be_paced && call->handle->flags & ZKQ_PACE_READS))
 		use_cache(call);
 	put_format(call->reply, "schema", "zkq.%s/1", method->name);
 	put_time(call->reply, "time", ensemble_clock_now(call->handle));

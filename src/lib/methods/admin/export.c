@@ -94,4 +94,5 @@ const struct method method_admin_export = {
 	.reads = true,
 	.items = true,
 	.timeout_ms = TREE_TIMEOUT_MS,
+	.admin = true,
 };

@@ -276,4 +276,5 @@ const struct method method_admin_fsck = {
 	.run = check_tree,
 	.items = true,
 	.timeout_ms = TREE_TIMEOUT_MS,
+	.admin = true,
 };

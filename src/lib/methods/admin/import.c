@@ -535,4 +535,5 @@ const struct method method_admin_import = {
 	.params = (const struct param[]){ { "lines", PARAM_STRINGS, .required = true }, { 0 } },
 	.run = import_tree,
 	.timeout_ms = TREE_TIMEOUT_MS,
+	.admin = true,
 };

@@ -389,6 +389,7 @@ const struct method method_admin_keys = {
 	.reads = true,
 	.items = true,
 	.timeout_ms = TREE_TIMEOUT_MS,
+	.admin = true,
 };
 
 const struct method method_admin_secure = {
@@ -408,4 +409,5 @@ const struct method method_admin_secure = {
 	.run = secure_tree,
 	.items = true,
 	.timeout_ms = TREE_TIMEOUT_MS,
+	.admin = true,
 };

@@ -34,4 +34,5 @@ reset_store(struct zkq_call *call, const json_t *request)
 const struct method method_admin_reset_store = {
 	.name = "admin.reset_store",
 	.run = reset_store,
+	.admin = true,
 };

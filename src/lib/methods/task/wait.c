@@ -377,4 +377,5 @@ const struct method method_task_wait = {
 	.reads = true,
 	.items = true,
 	.timeout_ms = -1,
+	.uncached = true,
 };
