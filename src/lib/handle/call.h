@@ -38,6 +38,7 @@ struct zkq_call {
 	int64_t deadline_ms; /* when the call times out, by link_now_ms() */
 	int64_t grace_ms;    /* while there is a connection, the call times out this much later */
 	bool reads;          /* the call changes nothing; see struct method */
+	bool queue_deleting; /* submit_tasks() has got ZKQ_ENOQUEUE for a queue that is still being deleted */
 	/* the transactions that call_read() and call_send() have sent */
 	enum {
 		WRITES_NONE,

@@ -634,7 +634,7 @@ read_removals(struct zkq_call *call, const char *queue, json_t *cache)
 }
 
 const char *
-describe_absence(struct zkq_call *call, const char *text, const char *usual, json_t *cache)
+find_removal_limit(struct zkq_call *call, const char *text, json_t *cache)
 {
 	static const struct {
 		const char *name, *text;
@@ -648,7 +648,7 @@ describe_absence(struct zkq_call *call, const char *text, const char *usual, jso
 	struct task_id id;
 
 	if (!id_parse(text, &id))
-		return usual;
+		return NULL;
 	EACH_ITEM (range, read_removals(call, id.queue, known)) {
 		const json_int_t first = json_integer_value(json_array_get(range, 0));
 		const json_int_t last = json_integer_value(json_array_get(range, 1));
@@ -658,9 +658,19 @@ describe_absence(struct zkq_call *call, const char *text, const char *usual, jso
 			continue;
 		for (size_t i = 0; i < sizeof limits / sizeof *limits; i++)
 			if (strcmp(limit, limits[i].name) == 0)
-				return arena_printf(&call->arena, "%s because of %s", usual, limits[i].text);
+				return limits[i].text;
 	}
-	return usual;
+	return NULL;
+}
+
+const char *
+describe_absence(struct zkq_call *call, const char *text, const char *usual, json_t *cache)
+{
+	const char *limit = find_removal_limit(call, text, cache);
+
+	if (!limit)
+		return usual;
+	return arena_printf(&call->arena, "%s because of %s", usual, limit);
 }
 
 /* ---- rounds ---- */
@@ -764,8 +774,8 @@ create_lookups(struct chunk *chunk, const char *const *ids)
 }
 
 int
-inspect_tasks(struct zkq_call *call, const char *const *ids, int count, inspect_fn *inspect, task_fn *each,
-    void *context)
+inspect_tasks_or_missing(struct zkq_call *call, const char *const *ids, int count, inspect_fn *inspect, task_fn *each,
+    missing_fn *on_missing, void *context)
 {
 	struct tree_snapshot snapshot = { 0 };
 	json_auto_t *removals = json_object();
@@ -784,6 +794,10 @@ inspect_tasks(struct zkq_call *call, const char *const *ids, int count, inspect_
 
 			if (error != ZKQ_OK)
 				continue; /* the object is only released */
+			if (!task && on_missing) {
+				on_missing(context, first + i);
+				continue;
+			}
 			if (!task)
 				task = error_item(call->handle, ids[first + i], ZKQ_ENOENT,
 				    describe_absence(call, ids[first + i], NO_TASK_MESSAGE, removals));
@@ -794,6 +808,13 @@ inspect_tasks(struct zkq_call *call, const char *const *ids, int count, inspect_
 
 	tree_snapshot_free(&snapshot);
 	return error;
+}
+
+int
+inspect_tasks(struct zkq_call *call, const char *const *ids, int count, inspect_fn *inspect, task_fn *each,
+    void *context)
+{
+	return inspect_tasks_or_missing(call, ids, count, inspect, each, NULL, context);
 }
 
 int

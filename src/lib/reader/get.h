@@ -49,10 +49,17 @@ typedef void inspect_fn(struct zkq_call *call, const struct found_task *found, v
 /* Like get_tasks(), but reads the whole of every queue, and passes each task that exists to inspect first. */
 int inspect_tasks(struct zkq_call *call, const char *const *ids, int count, inspect_fn *inspect, task_fn *each,
     void *context);
+typedef void missing_fn(void *context, int index);
+/* Like inspect_tasks(), but calls on_missing in place of each for an id that names nothing, unless it is NULL. */
+int inspect_tasks_or_missing(struct zkq_call *call, const char *const *ids, int count, inspect_fn *inspect,
+    task_fn *each, missing_fn *on_missing, void *context);
+
 /*
- * Returns the message usual for an id that has no result, with the limit that has removed its segment's results if that
- * is known. The text may be in the arena of the call. cache is an object that saves reads in further calls, or NULL.
+ * Describes the limit that has removed the results of the id's segment, or returns NULL if none is known. cache is an
+ * object that saves reads in further calls, or NULL.
  */
+const char *find_removal_limit(struct zkq_call *call, const char *id, json_t *cache);
+/* Returns the message usual for an id that has no result, with that limit. The text may be in the arena of the call. */
 const char *describe_absence(struct zkq_call *call, const char *id, const char *usual, json_t *cache);
 /* Sets the error of the call to such a message, and returns ZKQ_ENOENT. */
 int fail_no_task(struct zkq_call *call, const char *id);

@@ -83,8 +83,9 @@ describe_selected(const struct zkq_call *call, json_t *item, const struct select
 struct page_reader {
 	struct zkq_call *call;
 	const struct selection *page;
-	listed_fn *each;
+	listed_fn *each, *on_unknown;
 	void *context;
+	json_t *removals; /* the cache of describe_absence() */
 };
 
 static void
@@ -105,28 +106,49 @@ on_page_task(void *context, int index, json_t *task)
 	if (selected->problem) {
 		put_string(task, "id", selected->text);
 		put_string(error, "message", selected->problem);
-	} else if (selected->job_id && error) {
-		/* Keep the limit that describe_absence() has appended. */
-		const char *message = get_string(error, "message");
-		const char *limit = has_prefix(message, NO_TASK_MESSAGE) ? message + strlen(NO_TASK_MESSAGE) : "";
-
-		put_format(error, "message", NO_MEMBER_MESSAGE "%s", limit);
 	}
 
 	reader->each(reader->context, task);
 }
 
+/* An id with a problem must not be looked up: it may be that of a job whose members were meant. */
+static const char *
+text_to_look_up(const struct selected *selected)
+{
+	return selected->problem ? "" : selected->text;
+}
+
+static void
+on_page_missing(void *context, int index)
+{
+	const struct page_reader *reader = context;
+	const struct selected *selected = &reader->page->tasks[index];
+	struct zkq_call *call = reader->call;
+	const char *text = text_to_look_up(selected);
+	const char *usual = selected->job_id ? NO_MEMBER_MESSAGE : NO_TASK_MESSAGE;
+	json_auto_t *item =
+	    error_item(call->handle, text, ZKQ_ENOENT, describe_absence(call, text, usual, reader->removals));
+
+	if (selected->problem || selected->job_id || find_removal_limit(call, text, reader->removals)) {
+		on_page_task(context, index, item);
+	} else {
+		describe_selected(call, item, selected);
+		reader->on_unknown(reader->context, item);
+	}
+}
+
 int
 select_read_page(struct zkq_call *call, const struct selection *page, inspect_fn *inspect, listed_fn *each,
-    void *context)
+    listed_fn *on_unknown, void *context)
 {
 	const char **texts = xcalloc((size_t)page->count, sizeof *texts);
+	json_auto_t *removals = json_object();
+	struct page_reader reader = { call, page, each, on_unknown, context, removals };
 
-	/* An id with a problem must not be looked up: it may be that of a job whose members were meant. */
 	for (int i = 0; i < page->count; i++)
-		texts[i] = page->tasks[i].problem ? "" : page->tasks[i].text;
-	const int error = inspect_tasks(call, texts, page->count, inspect, on_page_task,
-	    &(struct page_reader){ call, page, each, context });
+		texts[i] = text_to_look_up(&page->tasks[i]);
+	const int error =
+	    inspect_tasks_or_missing(call, texts, page->count, inspect, on_page_task, on_page_missing, &reader);
 
 	free(texts);
 	return error;
@@ -137,7 +159,7 @@ select_read_page(struct zkq_call *call, const struct selection *page, inspect_fn
 struct matcher {
 	struct zkq_call *call;
 	const struct filter *filter;
-	listed_fn *each;
+	listed_fn *each, *on_unknown; /* as for select_read_page() */
 	void *context;
 };
 
@@ -150,24 +172,37 @@ pass_matching(void *context, json_t *task)
 		matcher->each(matcher->context, task);
 }
 
+static void
+pass_unknown(void *context, json_t *item)
+{
+	const struct matcher *matcher = context;
+
+	matcher->on_unknown(matcher->context, item);
+}
+
 static int
 match_page(void *context, const struct selection *page)
 {
 	const struct matcher *matcher = context;
 
-	return select_read_page(matcher->call, page, NULL, pass_matching, context);
+	return select_read_page(matcher->call, page, NULL, pass_matching, pass_unknown, context);
+}
+
+static int
+match_ids(struct zkq_call *call, const struct filter *filter, listed_fn *each, listed_fn *on_unknown, void *context)
+{
+	struct matcher matcher = { call, filter, each, on_unknown, context };
+	struct pager pager = { .each = match_page, .context = &matcher };
+	const int error = resolve_ids(call, filter, add_to_page, &pager);
+
+	return close_pager(&pager, error);
 }
 
 int
 select_objects(struct zkq_call *call, const struct filter *filter, bool brief, listed_fn *each, void *context)
 {
-	if (json_object_get(call->request, "ids")) {
-		struct matcher matcher = { .call = call, .filter = filter, .each = each, .context = context };
-		struct pager pager = { .each = match_page, .context = &matcher };
-		const int error = resolve_ids(call, filter, add_to_page, &pager);
-
-		return close_pager(&pager, error);
-	}
+	if (json_object_get(call->request, "ids"))
+		return match_ids(call, filter, each, each, context);
 
 	struct task_list list = { .call = call, .filter = *filter, .brief = brief, .each = each, .context = context };
 	const int error = list_tasks(&list);
@@ -180,11 +215,19 @@ static void
 add_object_to_page(void *pager, json_t *object)
 {
 	struct selected task = { .text = get_string(object, "id"), .job_id = get_string(object, "job_id") };
-	const char *message = get_string(json_object_get(object, "error"), "message");
 
-	if (message && strcmp(message, NO_TASK_MESSAGE) != 0)
-		task.problem = message;
+	task.problem = get_string(json_object_get(object, "error"), "message");
 	task.valid = !task.problem && id_parse(task.text, &task.id);
+	add_to_page(pager, &task);
+}
+
+/* The method deals with an unknown id as it does without a filter. */
+static void
+add_unknown_to_page(void *pager, json_t *item)
+{
+	struct selected task = { .text = get_string(item, "id") };
+
+	task.valid = id_parse(task.text, &task.id);
 	add_to_page(pager, &task);
 }
 
@@ -204,7 +247,9 @@ select_tasks(struct zkq_call *call, const struct filter *filter, page_fn *each, 
 
 	if (error != ZKQ_OK)
 		return error;
-	if (filter->given)
+	if (filter->given && json_object_get(call->request, "ids"))
+		error = match_ids(call, filter, add_object_to_page, add_unknown_to_page, &pager);
+	else if (filter->given)
 		error = select_objects(call, filter, true, add_object_to_page, &pager);
 	else
 		error = resolve_ids(call, filter, add_to_page, &pager);

@@ -727,14 +727,13 @@ explain_task(struct zkq_call *call, const struct found_task *found, void *contex
  * message.
  */
 static void
-emit_explanation(void *call, json_t *task)
+emit_unknown(void *call, json_t *task)
 {
 	json_t *error = json_object_get(task, "error");
 	struct job_info job = { 0 };
 	struct task_id id;
 
-	if (has_string(error, "message", NO_TASK_MESSAGE) && id_parse(get_string(task, "id"), &id) &&
-	    job_read(call, &id, &job) == ZKQ_OK && !job.summary)
+	if (id_parse(get_string(task, "id"), &id) && job_read(call, &id, &job) == ZKQ_OK && !job.summary)
 		put_string(error, "message", NO_ENTRY_MESSAGE);
 	job_info_free(&job);
 	emit_task(call, task);
@@ -743,7 +742,7 @@ emit_explanation(void *call, json_t *task)
 static int
 explain_page(void *call, const struct selection *page)
 {
-	return select_read_page(call, page, explain_task, emit_explanation, call);
+	return select_read_page(call, page, explain_task, emit_task, emit_unknown, call);
 }
 
 static int

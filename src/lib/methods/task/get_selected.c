@@ -49,7 +49,7 @@ emit_with_command(void *call, json_t *task)
 static int
 emit_page(void *call, const struct selection *page)
 {
-	return select_read_page(call, page, NULL, emit_with_command, call);
+	return select_read_page(call, page, NULL, emit_with_command, emit_with_command, call);
 }
 
 static int

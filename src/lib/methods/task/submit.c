@@ -70,6 +70,8 @@ on_answer(void *context, const struct answer *answer)
 	}
 
 	json_t *object = put_value(item, "error", error_object(outcomes->call->handle, error));
+	if (error == ZKQ_ENOQUEUE && answer->text)
+		outcomes->call->queue_deleting = true;
 	if (answer->code == REFUSED_KEY)
 		put_id(object, "existing_id", &answer->task_id);
 	if (error == ZKQ_EUNKNOWN)
@@ -152,7 +154,7 @@ submit_fail(struct zkq_call *call, const json_t *item, int error)
 	json_t *object = json_object_get(item, "error");
 
 	/* Without a message, the error reply suggests a queue with a similar name. */
-	if (error != ZKQ_ENOQUEUE || !has_string(object, "message", zkq_strerror(error)))
+	if (error != ZKQ_ENOQUEUE || call->queue_deleting)
 		json_object_update(call->error, object);
 	put_string(call->error, "id", get_string(item, "id"));
 	return error;
