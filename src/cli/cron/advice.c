@@ -178,7 +178,7 @@ take_tries(json_t *tries, const json_t *row)
 	const char *id;
 
 	json_object_foreach (tries, id, try)
-		if (has_prefix(get_string(row, "at"), get_string_or(try, "date", "")) &&
+		if (has_prefix(get_string_or(row, "at", ""), get_string_or(try, "date", "")) &&
 		    get_time(try, "scheduled_time") == at_ms)
 			json_array_append(taken, try);
 
