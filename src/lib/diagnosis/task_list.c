@@ -117,9 +117,12 @@ read_parts(struct task_list *list, struct cluster_parts *parts)
 
 	if (error == ZKQ_OK)
 		error = describe_dispatchers(list->call, &parts->dispatchers);
-	/* A user who may not read the schedules still gets the rest. */
-	if (error == ZKQ_OK && has_string(list->call->request, "scope", "recent") && !list->filter.worker)
-		describe_schedules(list->call, query, &parts->schedules);
+	if (error == ZKQ_OK && has_string(list->call->request, "scope", "recent") && !list->filter.worker) {
+		error = describe_schedules(list->call, query, &parts->schedules);
+		/* A user who may not read the schedules still gets the rest. */
+		if (error == ZKQ_ENOAUTH)
+			error = ZKQ_OK;
+	}
 	parts->workers = describe_workers(&list->snapshot);
 	return error;
 }
