@@ -21,7 +21,7 @@ parse(const char *text)
 
 	for (char *at = copy; (at = strchr(at, '\''));)
 		*at = '"';
-	json_t *value = parse_json(copy, 0, NULL);
+	json_t *value = parse_json(copy, JSON_ALLOW_NUL, NULL);
 	ck_assert_msg(value, "invalid JSON: %s", text);
 	free(copy);
 	return value;
@@ -80,6 +80,8 @@ START_TEST(rules)
 		{ "[{'files_digest':'d','inputs':[{'as':'archive'},{'as':'stdin'}]}, {'files_base64':'b'}]",
 		    "{'files_base64':'b','inputs':[{'as':'stdin'}]}", 0 },
 		/* Mistakes stay. */
+		{ "[{'inherited_env':{'A':'{\\u0000b'}}, {'array':'1'}]", "{'env':{'A':'{{}\\u0000b'},'array':'1'}",
+		    0 },
 		{ "[{'not_on':5,'typo':1}, {'not_on':['x']}]", "{'not_on':5,'typo':1}", 0 },
 	};
 

@@ -494,23 +494,27 @@ has_only_variables(json_t *object)
 	return is_object_if_given(object);
 }
 
-/* Returns a copy of string, with each occurrence of text replaced. The caller frees it. */
-static char *
-replace_text(const char *string, const char *text, const char *replacement)
+/* Changes a string in place. A NUL stays in it, so that validation can still reject it. */
+static void
+replace_text(json_t *string, const char *text, const char *replacement)
 {
-	assert(*text && *replacement);
-	char *result = xmalloc(strlen(string) * strlen(replacement) + 1);
-	char *end = result;
-	const char *rest = string;
+	const char *rest = json_string_value(string);
+	const char *limit = rest + json_string_length(string);
+	const char *at;
 
-	for (const char *at = strstr(rest, text); at; at = strstr(rest, text)) {
+	assert(*text && *replacement);
+	char *result = xmalloc(json_string_length(string) * strlen(replacement) + 1);
+	char *end = result;
+
+	while ((at = memmem(rest, (size_t)(limit - rest), text, strlen(text)))) {
 		end = mempcpy(end, rest, (size_t)(at - rest));
 		end = stpcpy(end, replacement);
 		rest = at + strlen(text);
 	}
+	end = mempcpy(end, rest, (size_t)(limit - rest));
 
-	strcpy(end, rest);
-	return result;
+	json_string_setn_nocheck(string, result, (size_t)(end - result));
+	free(result);
 }
 
 /* Returns a new copy of a value, with each occurrence of text in its strings replaced. */
@@ -528,10 +532,7 @@ replace_in_strings(const json_t *value, const char *text, const char *replacemen
 		json_object_foreach ((json_t *)value, name, member)
 			json_object_set_new_nocheck(copy, name, replace_in_strings(member, text, replacement));
 	} else if (json_is_string(value) && strstr(json_string_value(value), text)) {
-		char *result = replace_text(json_string_value(value), text, replacement);
-
-		json_string_set_nocheck(copy, result);
-		free(result);
+		replace_text(copy, text, replacement);
 	}
 	return copy;
 }
