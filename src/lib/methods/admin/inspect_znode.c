@@ -512,7 +512,8 @@ inspect_znode(const struct inspection *state, const struct tree_node *node)
 		report_denied(state, node);
 	else
 		check_trust(state, node);
-	check_owner(state, node);
+	if (!node->denied) /* a denied read returns no stat */
+		check_owner(state, node);
 	check_record(state, node);
 	if (node->node.kind == NODE_JOB || node->node.kind == NODE_JOB_DATA || node->node.task.job)
 		check_job_part(state, node);
