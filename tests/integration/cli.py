@@ -551,6 +551,7 @@ def cancelling():
                err_has="no task matches")
     for words in (["retry", "--failed"], ["dismiss", "--failed", "--yes"]):
         expect("%s: no such name" % words, run([*words, "--name=typo"]), 1, err_has="no task matches")
+        expect("%s: no such schedule" % words, run([*words, "--schedule=typo"]), 1, err_has="no task matches")
     tree, requests = Tree(CLUSTER, task={"by": "anna@desk3"}), QUEUE + "/requests"
     for user in ("anna", "anna@desk3"):
         expect("cancel --dry-run", run(["cancel", "--dry-run", "-u", user], tree=tree), 0, err="",

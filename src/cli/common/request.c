@@ -221,7 +221,8 @@ request_run(const struct request_command *command, char **operands, json_t *requ
 	clear_progress();
 
 	if (state.items == 0) {
-		const bool may_be_mistyped = choice.name || choice.user || choice.worker || choice.error;
+		const bool may_be_mistyped =
+		    choice.name || choice.user || choice.worker || choice.schedule || choice.error;
 
 		if (error != ZKQ_OK)
 			return cli_report(reply);
