@@ -103,8 +103,9 @@ static struct {
 	char version[32];              /* of ZooKeeper */
 	char leader[64];
 	int port;
-	bool in_memory; /* the temporary directory is on tmpfs */
-	int signal;     /* the signal that interrupted startup; 0 = none */
+	bool wrote_pids; /* otherwise the file of --pids is not ours to remove */
+	bool in_memory;  /* the temporary directory is on tmpfs */
+	int signal;      /* the signal that interrupted startup; 0 = none */
 } dev;
 
 /* ---- installed programs ---- */
@@ -805,8 +806,11 @@ start_and_run(char **command)
 		return code;
 	if (dev.signal)
 		return EXIT_SIGNAL + dev.signal;
-	if (pids_file && !children_write(pids_file))
-		return EXIT_IO;
+	if (pids_file) {
+		if (!children_write(pids_file))
+			return EXIT_IO;
+		dev.wrote_pids = true;
+	}
 	if (!command[0]) {
 		print_introduction();
 		return run_until_stopped(false);
@@ -835,7 +839,7 @@ cmd_dev(int argc, char **argv)
 	if (!argv[0] && !settings.quiet)
 		print_format(stderr, "\nzkq dev: stopping\n");
 	children_stop("cwsdz"); /* console, workers, store, dispatchers, ZooKeeper */
-	if (pids_file)
+	if (dev.wrote_pids)
 		unlink(pids_file);
 	remove_directory();
 	return code;
