@@ -33,7 +33,7 @@ lacks_worker(enum reason reason)
 	return reason >= REASON_CLASS_UNKNOWN && reason <= REASON_UNHEALTHY;
 }
 
-/* Returns whether there are workers for the task, but none of them has room for it now. */
+/* Returns whether there are workers for the task, but none of them takes it now. */
 static bool
 lacks_room(enum reason reason)
 {

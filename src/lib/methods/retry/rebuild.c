@@ -222,7 +222,7 @@ set_stored(struct rebuild *rebuild, json_t *stages)
 
 /*
  * Returns whether the "numbers" of the rows are valid, ascend throughout, and are few enough for one job. Subtracting
- * the "offset" of its row must turn each into a valid index.
+ * the "offset" of its row must turn each into an index that is not negative.
  */
 static bool
 has_valid_numbers(const json_t *rows)

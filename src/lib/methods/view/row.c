@@ -147,11 +147,11 @@ put_retry_step(json_t *row, const struct problem *problem)
 		PUT_COMMAND(row, "zkq", "explain", get_string(row, "id"));
 }
 
-/* A run without a date ends the problem of several missed times at once, but fills no gap. */
 static void
 put_missed_run_step(json_t *row, struct arena *arena, const struct problem *problem)
 {
 	put_schedule_step(row, problem->queue, problem->subject, "run");
+	/* A run without a date ends the problem of several missed times at once, but fills no gap. */
 	if (problem->count != 1)
 		return;
 
