@@ -20,16 +20,13 @@
 #include "web/settings.h"
 #include "web/spec.h"
 
-/* The methods that commands need besides those of POST /v1/METHOD. */
-#define MORE_METHODS "admin.keys cluster.watch task.files"
-
 static bool
 build_request(struct draft *draft)
 {
 	struct message message = { 0 };
 
 	draft->method = get_string(draft->parameters, "method");
-	if (!spec_serves_method(draft->method) && !has_word(MORE_METHODS, draft->method))
+	if (!spec_serves_method(draft->method) && !rules_of_method(draft->method)->for_libzkq)
 		return draft_fail(draft, "NotFound", "%.80s: no such method", draft->method);
 	if (message_find(draft->body, draft->body_len, &message) != draft->body_len || message.kind != MESSAGE_CALL)
 		return draft_fail(draft, "Usage", "this route is for libzkq; use POST /v1/%s", draft->method);
@@ -88,7 +85,7 @@ start_call(struct exchange *exchange, const char *method, json_t *request, excha
 		exchange_fail(exchange, "Overloaded", "zkq-web is stopping");
 		return;
 	}
-	if (exchange->caller != CALLER_ACCESS_KEY && strcmp(method, "cluster.doctor") == 0)
+	if (exchange->caller != CALLER_ACCESS_KEY && rules_of_method(method)->dry_without_key)
 		put_bool(request, "dry_run", true);
 	exchange->by = access_format_user(exchange);
 	exchange->on_item = on_item;

@@ -191,6 +191,7 @@ draft_start(struct exchange *exchange, draft_build_fn *build, draft_done_fn *on_
 	exchange->body = NULL;
 	draft->parameters = json_deep_copy(exchange->parameters);
 	draft->idempotency_key = xstrdup(http_request_header(exchange->http, "Idempotency-Key"));
+	draft->route = exchange->route;
 	draft->method = exchange->route->method;
 	draft->warnings = json_array();
 	draft->exchange = exchange;

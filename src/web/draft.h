@@ -25,6 +25,7 @@ struct draft {
 	json_t *parameters;    /* as in struct exchange */
 	char *idempotency_key; /* from the header; NULL = none */
 	const char *method;    /* static, or borrowed from parameters */
+	const struct route *route;
 	json_t *request, *warnings;
 
 	/* Private: */

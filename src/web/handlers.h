@@ -64,3 +64,14 @@ void serve_index(struct exchange *exchange);
 void serve_console_file(struct exchange *exchange);
 void serve_openapi(struct exchange *exchange);
 void serve_plain(struct exchange *exchange);
+
+/* What the routes that take the name of a method from the client must know about it, besides what spec.h says. */
+struct method_rules {
+	const char *name;
+	bool for_libzkq;      /* commands need it, although POST /v1/METHOD does not offer it */
+	bool dry_without_key; /* a caller without an access key gets only a dry run */
+	bool submits;         /* a client may expect the header Idempotency-Key to protect it */
+};
+
+/* Never returns NULL: most methods, and unknown ones, have no flag set. Any thread may call it. */
+const struct method_rules *rules_of_method(const char *method);

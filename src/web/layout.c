@@ -202,18 +202,36 @@ lay_out_explanations(const json_t *tasks, json_t *page)
 
 /* ---- the interface ---- */
 
-static bool
-has_layout(const char *method, const json_t *request)
+enum layout {
+	LAYOUT_NONE,
+	LAYOUT_JOB,
+	LAYOUT_EXPLANATIONS,
+	LAYOUT_WORKERS
+};
+
+static enum layout
+find_layout(const char *method, const json_t *request)
 {
-	if (strcmp(method, "task.explain") == 0)
-		return get_bool(request, "compact");
-	return strcmp(method, "job.get") == 0 || (strcmp(method, "worker.list") == 0 && get_bool(request, "brief"));
+	static const struct {
+		const char *method;
+		const char *flag; /* the parameter that asks for the layout; NULL = it is always used */
+		enum layout layout;
+	} table[] = {
+		{ "job.get", NULL, LAYOUT_JOB },
+		{ "task.explain", "compact", LAYOUT_EXPLANATIONS },
+		{ "worker.list", "brief", LAYOUT_WORKERS },
+	};
+
+	for (size_t i = 0; i < sizeof table / sizeof *table; i++)
+		if (strcmp(table[i].method, method) == 0 && (!table[i].flag || get_bool(request, table[i].flag)))
+			return table[i].layout;
+	return LAYOUT_NONE;
 }
 
 bool
 layout_prepare(const char *method, json_t *request)
 {
-	if (!has_layout(method, request))
+	if (find_layout(method, request) == LAYOUT_NONE)
 		return false;
 	json_object_del(request, "by");
 	json_object_del(request, "compact");
@@ -223,12 +241,14 @@ layout_prepare(const char *method, json_t *request)
 json_t *
 layout_apply(const char *method, const json_t *request, json_t *reply)
 {
-	if (!has_layout(method, request))
+	const enum layout layout = find_layout(method, request);
+
+	if (layout == LAYOUT_NONE)
 		return json_incref(reply);
 	json_t *page = xcheck(json_copy(reply));
-	if (strcmp(method, "job.get") == 0)
+	if (layout == LAYOUT_JOB)
 		lay_out_job(json_object_get(reply, "stages"), page);
-	else if (strcmp(method, "task.explain") == 0)
+	else if (layout == LAYOUT_EXPLANATIONS)
 		lay_out_explanations(json_object_get(reply, "items"), page);
 	else
 		lay_out_workers(json_object_get(reply, "items"), get_string(request, "by"), page);

@@ -24,6 +24,26 @@
 #define PIECE_BYTES_MAX (8 << 20) /* the limit of input.put */
 #define JSON_LINES "application/x-ndjson"
 
+const struct method_rules *
+rules_of_method(const char *method)
+{
+	static const struct method_rules none = { 0 };
+	static const struct method_rules table[] = {
+		{ "admin.keys", .for_libzkq = true },
+		{ "cluster.doctor", .dry_without_key = true },
+		{ "cluster.watch", .for_libzkq = true },
+		{ "job.submit", .submits = true },
+		{ "schedule.run", .submits = true },
+		{ "task.files", .for_libzkq = true },
+		{ "task.submit", .submits = true },
+	};
+
+	for (size_t i = 0; i < sizeof table / sizeof *table; i++)
+		if (strcmp(table[i].name, method) == 0)
+			return &table[i];
+	return &none;
+}
+
 /* An empty body counts as {}. */
 static bool
 parse_body(struct draft *draft)
@@ -159,7 +179,7 @@ build_method_request(struct draft *draft)
 {
 	draft->method = get_string(draft->parameters, "method");
 	/* An ignored key would let a retry submit twice. */
-	if (draft->idempotency_key && has_word("task.submit job.submit schedule.run", draft->method))
+	if (draft->idempotency_key && rules_of_method(draft->method)->submits)
 		return draft_fail(draft, "Usage",
 		    "only /v1/queues/QUEUE/tasks and /run support Idempotency-Key; a task or job can also have "
 		    "idempotency_key");
@@ -169,7 +189,7 @@ build_method_request(struct draft *draft)
 static void
 call_method(struct exchange *exchange, const char *method, json_t *request, exchange_step_fn *next_step)
 {
-	if (exchange->caller != CALLER_ACCESS_KEY && strcmp(method, "cluster.doctor") == 0)
+	if (exchange->caller != CALLER_ACCESS_KEY && rules_of_method(method)->dry_without_key)
 		put_bool(request, "dry_run", true);
 	copy_members(exchange->parameters, request, "brief by compact");
 	if (layout_prepare(method, request)) {
@@ -213,9 +233,9 @@ build_resource_request(struct draft *draft)
 
 	if (!parse_body(draft))
 		return false;
-	if (strcmp(draft->method, "task.manifest") != 0)
+	if (!draft->route->single_id)
 		rename_to_list(draft->parameters, "id", "ids");
-	if (has_word("worker.drain worker.resume", draft->method))
+	if (draft->route->worker_list)
 		rename_to_list(draft->parameters, "worker", "workers");
 	json_object_foreach (draft->parameters, name, value) {
 		const json_t *given = json_object_get(draft->request, name);

@@ -47,7 +47,7 @@ static const struct route routes[] = {
 	{ "GET", API "/tasks/{id}", serve_task, .method = "task.get" },
 	{ "GET", API "/tasks/{id}/explain", serve_item, .method = "task.explain" },
 	{ "GET", API "/tasks/{id}/files", serve_files, .method = "task.output", .download = true },
-	{ "GET", API "/tasks/{id}/manifest", serve_call, .method = "task.manifest" },
+	{ "GET", API "/tasks/{id}/manifest", serve_call, .method = "task.manifest", .single_id = true },
 	{ "GET", API "/tasks/{id}/output", serve_output, .method = "task.output", .download = true },
 	{ "POST", API "/tasks/{id}/cancel", serve_action, .method = "task.cancel" },
 	{ "POST", API "/tasks/{id}/hold", serve_action, .method = "task.hold" },
@@ -69,8 +69,8 @@ static const struct route routes[] = {
 
 	{ "GET", API "/workers", serve_call, .method = "worker.list" },
 	{ "GET", API "/workers/{worker}", serve_item, .method = "worker.list" },
-	{ "POST", API "/workers/{worker}/drain", serve_action, .method = "worker.drain" },
-	{ "POST", API "/workers/{worker}/resume", serve_action, .method = "worker.resume" },
+	{ "POST", API "/workers/{worker}/drain", serve_action, .method = "worker.drain", .worker_list = true },
+	{ "POST", API "/workers/{worker}/resume", serve_action, .method = "worker.resume", .worker_list = true },
 
 	{ "POST", API "/calls/{method}", serve_library_call, .method = NULL },
 	{ "POST", API "/{method}", serve_method, .method = NULL },

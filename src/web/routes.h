@@ -13,6 +13,9 @@ struct route {
 	const char *method; /* the method of libzkq that serve() calls; may be NULL */
 	bool public;        /* needs no credentials */
 	bool download;      /* accepts a ticket as credential */
+	/* For a resource, "{id}" is passed as the array "ids", and "{worker}" as it is. These are the exceptions: */
+	bool single_id;   /* the method takes "id" */
+	bool worker_list; /* the method takes the array "workers" */
 };
 
 /* The handler for http_server_new(). */
