@@ -12,6 +12,7 @@ EXTRA_DIST += \
 	%D%/arrays.py \
 	%D%/baselines.json \
 	%D%/compare.py \
+	%D%/distance.py \
 	%D%/executor.py \
 	%D%/large.py \
 	%D%/parts.py \

@@ -15,6 +15,7 @@ from storeserver import Client
 
 class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
 
     def log_message(self, *_):
         pass
@@ -56,6 +57,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 class Bucket(http.server.ThreadingHTTPServer):
     """requests has the methods of those for pieces. They fail with error, which is (status, code, message) or None."""
+
+    request_queue_size = 64     # each thread of the store has its own connection
 
     def __init__(self):
         super().__init__(("127.0.0.1", 0), Handler)
