@@ -30,6 +30,7 @@ libbase_a_SOURCES = \
 	%D%/options_find.c \
 	%D%/output.c %D%/output.h \
 	%D%/output_path.c %D%/output_path.h \
+	%D%/read_ahead.c %D%/read_ahead.h \
 	%D%/reason_text.c %D%/reason_text.h \
 	%D%/return_pattern.c %D%/return_pattern.h \
 	%D%/sha256.c %D%/sha256.h \

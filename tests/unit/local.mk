@@ -46,6 +46,7 @@ UNIT_TESTS = \
 	%D%/test_print \
 	%D%/test_process \
 	%D%/test_read \
+	%D%/test_read_ahead \
 	%D%/test_reason \
 	%D%/test_report \
 	%D%/test_restore \
