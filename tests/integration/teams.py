@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Several teams on one cluster: the table of rights, and what each kind of limited access key can and cannot do."""
+import concurrent.futures
 import contextlib
 import fcntl
 import grp
@@ -1008,8 +1009,10 @@ class Teams(TeamCase):
             for _ in range(128):
                 connections.enter_context(pinned.get(record, "/log/%s/1/stdout?follow=1" % running))
             self.assertEqual(len(self.zkq("sales", "logs", ended["sales"]).split()), 10000)
-            for arguments in ("get", ended["render"]), ("logs", ended["render"]), ("logs", running):
-                self.assertIn("too many downloads", self.run_with("render", *arguments).stderr)
+            commands = ("get", ended["render"]), ("logs", ended["render"]), ("logs", running)
+            with concurrent.futures.ThreadPoolExecutor() as pool:       # each keeps trying for some seconds
+                for done in pool.map(lambda arguments: self.run_with("render", *arguments), commands):
+                    self.assertIn("too many downloads", done.stderr)
             self.zkq("render", "cancel", running)
 
     def test_submitter_is_a_verified_key(self):

@@ -46,6 +46,7 @@ struct exchange {
 	int64_t silent_ms; /* if the request has timed out: for how long the server had been silent */
 	size_t scanned;    /* the length of the complete messages at the start of https->data */
 	bool delivered;    /* an item has been passed on */
+	bool is_throttled; /* the server exists, but has too many requests */
 	char why[HTTPS_MESSAGE_SIZE];
 };
 
@@ -206,6 +207,7 @@ take_refusal(struct exchange *exchange, json_t *error)
 
 	if (has_any(error, "code", "Cancelled NoAnswer Overloaded Unreachable")) {
 		refuse_exchange(exchange, message);
+		exchange->is_throttled = has_string(error, "code", "Overloaded");
 	} else if (has_string(error, "code", "Unauthorized")) {
 		const bool has_token = call->handle->remote->has_link_key || *call->handle->auth;
 
@@ -239,6 +241,7 @@ read_other_response(struct exchange *exchange)
 		lose_exchange(exchange, https->status >= 500 ? status : https->why);
 	} else if (https->status == 408 || https->status == 429) {
 		refuse_exchange(exchange, status);
+		exchange->is_throttled = https->status == 429;
 	} else if (https->status == 413) {
 		put_string(exchange->call->error, "hint", "raise its limit, in nginx with 'client_max_body_size 36m'");
 		end_exchange(exchange,
@@ -349,7 +352,7 @@ repeat_exchanges(struct zkq_call *call, struct remote_call *remote)
 		    (remote->waits && call->handle->remote->reached);
 
 		if (!is_patient || (remote->repeat == REPEAT_NEVER && remote->lost) ||
-		    (!remote->lost && fails_fast(call)))
+		    (!remote->lost && !exchange.is_throttled && fails_fast(call)))
 			return give_up(&exchange);
 		const int error = call_sleep(call, delay_ms);
 

@@ -18,6 +18,7 @@
 #define UPLOAD_DELAY_MS 5000   /* the time after the end of an attempt within which its upload usually arrives */
 #define POLL_MS 200
 #define NEW_KEY_MS 2000 /* the time within which a restarted HTTP process usually announces its key */
+#define BUSY_MS 5000    /* outlasts the bursts of small downloads with which other clients occupy a worker */
 
 void
 fetch_expect_more(struct fetch *fetch)
@@ -251,18 +252,27 @@ receive_all(struct zkq_call *call, struct fetch *fetch, int64_t silence_ms)
 	return error;
 }
 
-/* A worker's port stays open while its HTTP process restarts, and the new process has another key. */
+/* Returns for how long a request with this response is repeated. */
+static int64_t
+find_patience_ms(const struct http *http)
+{
+	/* A worker's port stays open while its HTTP process restarts, and the new process has another key. */
+	if (http->wrong_key)
+		return NEW_KEY_MS;
+	return http->status == 503 ? BUSY_MS : 0;
+}
+
 static int
 request_from_worker(struct zkq_call *call, struct fetch *fetch)
 {
-	const int64_t until_ms = link_now_ms() + NEW_KEY_MS;
+	const int64_t began_ms = link_now_ms();
 	int error;
 
 	do {
 		error = fetch_open(call, fetch);
 		if (error == ZKQ_OK && http_open_now(&fetch->http))
 			error = receive_all(call, fetch, FINAL_SILENCE_MS);
-	} while (error == ZKQ_OK && fetch->http.wrong_key && link_now_ms() < until_ms &&
+	} while (error == ZKQ_OK && link_now_ms() < began_ms + find_patience_ms(&fetch->http) &&
 	    (error = call_sleep(call, POLL_MS)) == ZKQ_OK);
 	return error;
 }
