@@ -78,6 +78,7 @@ libclient_a_SOURCES = \
 	%D%/methods/output/items.c %D%/methods/output/items.h \
 	%D%/methods/output/lines.c %D%/methods/output/lines.h \
 	%D%/methods/output/output.c \
+	%D%/methods/output/piece_window.c %D%/methods/output/piece_window.h \
 	%D%/methods/output/returned.c %D%/methods/output/returned.h \
 	%D%/methods/retry/actions.c %D%/methods/retry/actions.h \
 	%D%/methods/retry/changed.c %D%/methods/retry/changed.h \

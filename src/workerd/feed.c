@@ -267,6 +267,21 @@ add_hot(const struct cached_piece *piece)
 	replace_hot(&hot_pieces[count++ % HOT_MAX], hot);
 }
 
+static void
+format_cache_name(const char *space, const char *sha256, char name[NAME_MAX + 1])
+{
+	snprintf(name, NAME_MAX + 1, "%s.%s", space, sha256);
+}
+
+bool
+feed_has_piece(const struct feed *feed, const char *space, const char *sha256)
+{
+	char name[NAME_MAX + 1];
+
+	format_cache_name(space, sha256, name);
+	return directory_can_access(feed->cache_fd, name, F_OK);
+}
+
 int
 feed_get_piece(struct feed *feed, const char *sha256, const char **data, size_t *len)
 {
@@ -275,7 +290,7 @@ feed_get_piece(struct feed *feed, const char *sha256, const char **data, size_t 
 
 	if (!sha256_ok(sha256))
 		return call_fail(feed->call, ZKQ_EDAMAGED, "%s: invalid checksum", feed->object.name);
-	snprintf(name, sizeof name, "%s.%s", feed->supplier.space, sha256);
+	format_cache_name(feed->supplier.space, sha256, name);
 	if (find_hot(feed, name, data, len))
 		return ZKQ_OK;
 	if (!feed->piece)

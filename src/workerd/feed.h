@@ -61,6 +61,8 @@ int feed_expect(struct feed *feed, uint64_t bytes);
 int feed_begin(struct feed *feed, enum object_kind kind, const char *name, uint64_t size);
 /* Sets *data to a verified piece, which is valid until the next one is requested. */
 int feed_get_piece(struct feed *feed, const char *sha256, const char **data, size_t *len);
+/* Returns whether the cache has a file for a piece, without verifying it. */
+bool feed_has_piece(const struct feed *feed, const char *space, const char *sha256);
 /* Sends the next bytes of the object. */
 int feed_write(struct feed *feed, const char *data, size_t len);
 /* Reads from the transfer of any call of the stager. */

@@ -9,10 +9,11 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/manifest_merge.h"
 #include "core/util/utf8.h"
-#include "lib/methods/output/returned.h"
+#include "lib/methods/output/piece_window.h"
 #include "lib/reader/sources.h"
 
 #define PATHS_MAX 2000000 /* of all sources together; they take about 1 GB of memory */
@@ -20,12 +21,15 @@
 struct receiver {
 	struct feed *feed;
 	struct sources sources;
+	struct piece_window window;
 	struct manifest_merge merge;
 	struct manifest_report report;
 	/* The source that is being read: */
 	char id[ID_MAX + 1];
 	struct returned_tree tree;
 };
+
+static int receiver_count; /* the tasks that are receiving at once share the limit of requests */
 
 static int
 fail_source(const struct receiver *receiver, int error)
@@ -38,8 +42,9 @@ static int
 download_piece(struct feed *feed, const char *sha256, char *buffer, size_t *len)
 {
 	struct receiver *receiver = feed->supplier.context;
-	const int error = returned_get_piece(&receiver->tree, sha256, buffer, len);
 
+	receiver->window.reads.calls_max = MAX(READ_AHEAD_CALLS_MAX / receiver_count, 1);
+	const int error = piece_window_get(&receiver->window, &receiver->tree, sha256, buffer, len);
 	return error == ZKQ_OK ? ZKQ_OK : fail_source(receiver, error);
 }
 
@@ -51,6 +56,29 @@ get_piece(void *context, const char *sha256, size_t *len)
 
 	receiver->tree.error = feed_get_piece(receiver->feed, sha256, &data, len);
 	return receiver->tree.error == ZKQ_OK ? data : NULL;
+}
+
+/*
+ * Without a store, a piece is cached under its task, whose id is never reused. Otherwise a forged result could name a
+ * cached piece of a deleted queue.
+ */
+static const char *
+get_space(const struct feed *feed, const char *id)
+{
+	return feed->store.space[0] ? feed->store.space : id;
+}
+
+static bool
+find_source(void *context, int number, const char *sha256, struct piece_source *found)
+{
+	const struct receiver *receiver = context;
+	const struct source *source = &receiver->sources.list[number];
+
+	id_write(&source->id, found->id);
+	memcpy(found->worker, source->worker, sizeof found->worker);
+	found->attempt = (int)source->attempt;
+	return receiver->sources.count > 1 &&
+	    !feed_has_piece(receiver->feed, get_space(receiver->feed, found->id), sha256);
 }
 
 static void
@@ -66,13 +94,9 @@ select_source(struct receiver *receiver, int number)
 		.root = source->sha256,
 		.bytes = source->bytes,
 		.attempt = (int)source->attempt };
-	/*
-	 * Without a store, a piece is cached under its task, whose id is never reused. Otherwise a forged result could
-	 * name a cached piece of a deleted queue.
-	 */
-	feed->supplier = (struct piece_supplier){ .space = feed->store.space[0] ? feed->store.space : receiver->id,
-		.download = download_piece,
-		.context = receiver };
+	feed->supplier = (struct piece_supplier){
+		.space = get_space(feed, receiver->id), .download = download_piece, .context = receiver
+	};
 }
 
 /* ---- merging ---- */
@@ -143,15 +167,34 @@ merge_source(struct receiver *receiver, int number, const char *script)
 
 /* ---- sending ---- */
 
-static int
-send_source(struct receiver *receiver, int number)
+/* Moves the entries that a source contributes to an empty tree, and announces their downloads. */
+static void
+take_source(struct receiver *receiver, int number, struct manifest *tree)
 {
-	struct manifest tree = { 0 };
+	manifest_merge_take(&receiver->merge, number, tree);
+	EACH_ENTRY (entry, tree)
+		piece_window_add_file(&receiver->window, number, entry);
+}
 
-	select_source(receiver, number);
-	manifest_merge_take(&receiver->merge, number, &tree);
-	const int error = tree.count ? feed_send_tree(receiver->feed, OBJECT_RECEIVED, receiver->id, &tree) : ZKQ_OK;
-	manifest_free(&tree);
+static int
+send_sources(struct receiver *receiver)
+{
+	struct manifest upcoming[READ_AHEAD_DEPTH] = { 0 }; /* a ring */
+	const int count = receiver->sources.count;
+	int error = ZKQ_OK, taken = 0;
+
+	for (int i = 0; error == ZKQ_OK && i < count; i++) {
+		struct manifest *tree = &upcoming[i % READ_AHEAD_DEPTH];
+
+		for (; taken < MIN(i + READ_AHEAD_DEPTH, count); taken++)
+			take_source(receiver, taken, &upcoming[taken % READ_AHEAD_DEPTH]);
+		select_source(receiver, i);
+		if (tree->count > 0)
+			error = feed_send_tree(receiver->feed, OBJECT_RECEIVED, receiver->id, tree);
+		manifest_free(tree);
+	}
+	for (int i = 0; i < READ_AHEAD_DEPTH; i++)
+		manifest_free(&upcoming[i]);
 	return error;
 }
 
@@ -164,14 +207,20 @@ receive_feed(struct feed *feed, const json_t *request)
 
 	if (error == ZKQ_OK && !feed->store.space[0])
 		store_discover(&feed->store);
+	receiver_count++;
+	piece_window_open(&receiver.window, &feed->store, find_source, &receiver);
+	for (int i = 0; error == ZKQ_OK && i < receiver.sources.count; i++)
+		piece_window_add(&receiver.window, i, receiver.sources.list[i].sha256);
 	for (int i = 0; error == ZKQ_OK && i < receiver.sources.count; i++)
 		error = merge_source(&receiver, i, script);
 	if (error == ZKQ_OK && !manifest_merge_finish(&receiver.merge, &receiver.report))
 		error = fail_conflict(&receiver);
 	if (error == ZKQ_OK)
 		error = feed_expect(feed, receiver.merge.bytes);
-	for (int i = 0; error == ZKQ_OK && i < receiver.sources.count; i++)
-		error = send_source(&receiver, i);
+	if (error == ZKQ_OK)
+		error = send_sources(&receiver);
+	piece_window_close(&receiver.window);
+	receiver_count--;
 	manifest_merge_free(&receiver.merge);
 	free(receiver.sources.list);
 	free(script);

@@ -96,7 +96,8 @@ struct zkq {
 
 	/* methods/store: */
 	struct store_client *last_store; /* a copy of the client that has last found the store, or NULL */
-	struct json_t *last_manifest;    /* methods/output/files.c: a piece of text by its task and name, or NULL */
+	struct json_t *manifests;        /* methods/output/files.c: recent root pieces by task and name, or NULL */
+	size_t manifest_bytes;           /* their memory */
 	struct json_t *uploads;          /* for each recent input, when its upload began; or NULL */
 
 	/* reader/results.c: */

@@ -17,17 +17,21 @@
 #include "core/util/array.h"
 #include "core/util/utf8.h"
 #include "lib/handle/method.h"
-#include "lib/methods/output/returned.h"
+#include "lib/methods/output/piece_window.h"
 #include "lib/methods/store/input.h"
 #include "lib/reader/describe.h"
 #include "lib/reader/get.h"
 #include "lib/reader/select.h"
 
-#define DATA_ITEM_BYTES (128 * 1024) /* a slow consumer has no more than this waiting for it */
-#define REMEMBERED_MAX (64 * 1024)
+#define DATA_ITEM_BYTES (128 * 1024)   /* a slow consumer has no more than this waiting for it */
+#define SMALL_MANIFEST_MAX (64 * 1024) /* bytes of text; a longer manifest is stored in several pieces */
+#define REMEMBERED_BYTES_MAX (2 << 20) /* holds the manifests of about 5,000 results with one file */
+/* The caller may not need the contents that come with a manifest, so they must cost no more than a round trip. */
+#define INCLUDED_BYTES_MAX (256 * 1024)
 
 struct reading {
 	struct zkq_call *call;
+	struct piece_window *window; /* NULL unless the tree belongs to a job */
 	struct returned_tree tree;
 	struct manifest manifest;
 	struct manifest_report report;
@@ -52,36 +56,79 @@ get_piece(void *context, const char *sha256, size_t *len)
 {
 	struct reading *reading = context;
 
-	return returned_get_piece(&reading->tree, sha256, reading->piece, len) == ZKQ_OK ? reading->piece : NULL;
+	if (reading->window)
+		piece_window_get(reading->window, &reading->tree, sha256, reading->piece, len);
+	else
+		returned_get_piece(&reading->tree, sha256, reading->piece, len);
+	return reading->tree.error == ZKQ_OK ? reading->piece : NULL;
+}
+
+static void
+forget_root(struct zkq *handle, const char *key)
+{
+	const json_t *text = json_object_get(handle->manifests, key);
+
+	if (!text)
+		return;
+	handle->manifest_bytes -= strlen(key) + estimate_memory(text);
+	json_object_del(handle->manifests, key);
+}
+
+static void
+remember_root(struct zkq *handle, const char *key, const char *data, size_t len)
+{
+	if (!handle->manifests)
+		handle->manifests = json_object();
+	forget_root(handle, key);
+	const json_t *text = put_value(handle->manifests, key, json_stringn_nocheck(data, len));
+
+	handle->manifest_bytes += strlen(key) + estimate_memory(text);
+	while (handle->manifest_bytes > REMEMBERED_BYTES_MAX)
+		forget_root(handle, json_object_iter_key(json_object_iter(handle->manifests)));
+}
+
+/* A request for contents usually follows one for the manifest, so the handle remembers the root piece for it. */
+static const char *
+get_root(struct reading *reading, size_t *len)
+{
+	struct zkq_call *call = reading->call;
+	const char *key = arena_printf(&call->arena, "%s %s", reading->tree.id, reading->tree.root);
+	const json_t *text = json_object_get(call->handle->manifests, key);
+
+	if (text && (get_element(call->request, "entries", 0) || has_string(call->request, "read_ahead", "files"))) {
+		*len = json_string_length(text);
+		return memcpy(reading->piece, json_string_value(text), *len);
+	}
+	if (!get_piece(reading, reading->tree.root, len))
+		return NULL;
+	if (*len <= SMALL_MANIFEST_MAX && !reading->window)
+		remember_root(call->handle, key, reading->piece, *len);
+	return reading->piece;
 }
 
 static const char *
 get_text(void *context, const char *sha256, size_t *len)
 {
 	struct reading *reading = context;
-	json_t **last = &reading->call->handle->last_manifest;
-	const char *key = arena_printf(&reading->call->arena, "%s %s", reading->tree.id, sha256);
-	const json_t *text = get_element(reading->call->request, "entries", 0) ? json_object_get(*last, key) : NULL;
+	const bool is_root = strcmp(sha256, reading->tree.root) == 0;
+	const char *text = is_root ? get_root(reading, len) : NULL;
+	const bool is_large = !is_root || (text && *len > SMALL_MANIFEST_MAX);
 
-	if (text) {
-		*len = json_string_length(text);
-		memcpy(reading->piece, json_string_value(text), *len);
-	} else if (!get_piece(reading, sha256, len)) {
+	/* A caller that reads ahead keeps many replies in memory. */
+	if (is_large && get_string(reading->call->request, "read_ahead")) {
+		reading->tree.error =
+		    call_fail(reading->call, ZKQ_ESIZE, "read_ahead: the manifest is too large; omit this parameter");
 		return NULL;
 	}
-	json_decref(*last);
-	*last = NULL;
-	/* task.files usually follows task.manifest. */
-	if (!text && *len <= REMEMBERED_MAX)
-		*last = json_pack("{so}", key, json_stringn_nocheck(reading->piece, *len));
-	return reading->piece;
+	return is_root ? text : get_piece(reading, sha256, len);
 }
 
 /* Reads the manifest. Call close_tree() even after an error. */
 static int
-open_tree(struct reading *reading, struct store_client *store, const json_t *task)
+open_tree(struct reading *reading, struct store_client *store, struct piece_window *window, const json_t *task)
 {
 	*reading = (struct reading){ .call = store->call,
+		.window = window,
 		.tree = { .store = store,
 		    .id = get_string(task, "id"),
 		    .worker = get_string(task, "worker"),
@@ -143,6 +190,60 @@ describe_entry(const struct manifest_entry *entry)
 	if (entry->flags & ENTRY_COMPLETE)
 		put_bool(item, "complete", true);
 	return item;
+}
+
+static bool
+is_changed_file(const struct manifest_entry *entry)
+{
+	return entry->type == ENTRY_FILE && !(entry->flags & ENTRY_UNCHANGED);
+}
+
+static bool
+includes_contents(const struct reading *reading)
+{
+	uint64_t bytes = 0;
+
+	EACH_ENTRY (entry, &reading->manifest)
+		if (is_changed_file(entry))
+			bytes += MIN(entry->size, INCLUDED_BYTES_MAX + 1);
+	return has_string(reading->call->request, "read_ahead", "files") && bytes <= INCLUDED_BYTES_MAX;
+}
+
+static bool
+append_data(void *file, const char *data, size_t len)
+{
+	if (fwrite(data, 1, len, file) != len)
+		out_of_memory();
+	return true;
+}
+
+/* Adds the contents of a file to its item, or sets the error of reading->report. */
+static void
+put_contents(struct reading *reading, struct manifest_entry *entry, const struct extent_source *source, json_t *item)
+{
+	char *data;
+	size_t len;
+	FILE *file = xcheck(open_memstream(&data, &len));
+	const bool is_verified = manifest_read_contents(entry, source, append_data, file, &reading->report);
+
+	if (fclose(file) != 0)
+		out_of_memory();
+	if (is_verified)
+		put_bytes(item, "data", data, len);
+	free(data);
+}
+
+static int
+list_entries_with_contents(struct reading *reading, const struct extent_source *source)
+{
+	EACH_ENTRY (entry, &reading->manifest) {
+		json_t *item = describe_entry(entry);
+
+		if (is_changed_file(entry))
+			put_contents(reading, entry, source, item);
+		call_emit(reading->call, item);
+	}
+	return returned_check(&reading->tree, &reading->report);
 }
 
 static int
@@ -228,7 +329,7 @@ deliver_tree(struct reading *reading, const struct extent_source *source)
 	const char *path = get_string(reading->call->request, "path");
 
 	if (!reading->items)
-		return list_entries(reading);
+		return includes_contents(reading) ? list_entries_with_contents(reading, source) : list_entries(reading);
 	if (path)
 		return deliver_file(reading, path, source);
 	EACH_ENTRY (entry, &reading->manifest)
@@ -244,7 +345,7 @@ files_deliver(struct store_client *store, const json_t *task, const json_t *entr
 	struct reading reading;
 	const struct extent_source source = { piece_cache_get,
 		&(struct piece_cache){ .get = get_piece, .context = &reading } };
-	int error = open_tree(&reading, store, task);
+	int error = open_tree(&reading, store, NULL, task);
 
 	reading.items = items;
 	if (error == ZKQ_OK)
@@ -262,6 +363,7 @@ struct member_tree {
 
 struct job_reading {
 	struct reading reading; /* its tree is that of the member that was read last */
+	struct piece_window window;
 	struct manifest_merge merge;
 	struct member_tree *members;
 	int count, room;
@@ -312,8 +414,28 @@ get_member_piece(void *context, const char *sha256, size_t *len)
 	struct job_reading *job = context;
 	struct returned_tree *tree = &job->members[get_count(job->owners, sha256)].tree;
 
-	job->reading.tree.error = returned_get_piece(tree, sha256, job->reading.piece, len);
+	job->reading.tree.error = piece_window_get(&job->window, tree, sha256, job->reading.piece, len);
 	return job->reading.tree.error == ZKQ_OK ? job->reading.piece : NULL;
+}
+
+static bool
+find_source(void *context, int position, const char *sha256, struct piece_source *source)
+{
+	const json_t *task = ((struct job_reading *)context)->members[position].task;
+
+	snprintf(source->id, sizeof source->id, "%s", get_string(task, "id"));
+	snprintf(source->worker, sizeof source->worker, "%s", get_string_or(task, "worker", ""));
+	source->attempt = (int)get_count(task, "attempt");
+	return true;
+}
+
+static void
+announce_contents(struct job_reading *job)
+{
+	EACH_ENTRY (entry, &job->reading.manifest)
+		if (entry->extent_count > 0)
+			piece_window_add_file(&job->window, (int)get_count(job->owners, entry->extents[0].piece),
+			    entry);
 }
 
 /* Leaves the merged tree in job->reading.manifest. */
@@ -323,9 +445,11 @@ merge_members(struct job_reading *job, struct store_client *store)
 	struct reading *reading = &job->reading;
 	int error = ZKQ_OK;
 
+	for (int i = 0; i < job->count; i++)
+		piece_window_add(&job->window, i, get_string_or(job->members[i].task, "files_sha256", ""));
 	for (int i = 0; i < job->count && error == ZKQ_OK && reading->report.status == MANIFEST_OK; i++) {
 		close_tree(reading);
-		error = open_tree(reading, store, job->members[i].task);
+		error = open_tree(reading, store, &job->window, job->members[i].task);
 		job->members[i].tree = reading->tree;
 		if (error == ZKQ_OK)
 			merge_member(job, i);
@@ -372,11 +496,15 @@ files_deliver_job(struct store_client *store, const char *id, struct output_item
 			      : "it has returned no files that no later stage receives");
 		error = ZKQ_ENOENT;
 	}
+	piece_window_open(&job.window, store, find_source, &job);
 	if (error == ZKQ_OK)
 		error = merge_members(&job, store);
+	if (error == ZKQ_OK && items && !get_string(call->request, "path"))
+		announce_contents(&job);
 	job.reading.items = items;
 	if (error == ZKQ_OK)
 		error = deliver_tree(&job.reading, &source);
+	piece_window_close(&job.window);
 	close_tree(&job.reading);
 	manifest_merge_free(&job.merge);
 	for (int i = 0; i < job.count; i++)
@@ -429,6 +557,7 @@ const struct method method_task_manifest = {
 	.name = "task.manifest",
 	.params = (const struct param[]){ { "id", PARAM_STRING, .required = true },
 	    { "max_files", PARAM_INTEGER, .min = 1, .max = INT32_MAX, .console = true },
+	    { "read_ahead", PARAM_STRING, .words = "manifest files", .console = true },
 	    { "task", .type = PARAM_OBJECT }, { 0 } },
 	.run = get_manifest,
 	.reads = true,

@@ -16,7 +16,7 @@ struct download {
 	struct returned_tree *tree;
 	const char *sha256;
 	char *buffer;
-	size_t size;
+	size_t capacity, size;
 	struct fetch fetch; /* the last request to the worker, and the error of the store */
 };
 
@@ -39,7 +39,7 @@ ask_worker(struct download *download)
 	struct returned_tree *tree = download->tree;
 	struct fetch *fetch = &download->fetch;
 	struct output_items items = {
-		.file = "files", .declared_size = PIECE_MAX, .sink = on_worker_data, .context = download
+		.file = "files", .declared_size = download->capacity, .sink = on_worker_data, .context = download
 	};
 
 	download->size = 0;
@@ -60,7 +60,8 @@ ask_store(struct download *download, bool patient)
 	const int64_t patience_ms = store->patience_ms;
 
 	store->patience_ms = patient ? patience_ms : 0;
-	const int error = store_get_piece(store, download->sha256, download->buffer, PIECE_MAX, &download->size);
+	const int error =
+	    store_get_piece(store, download->sha256, download->buffer, download->capacity, &download->size);
 	store->patience_ms = patience_ms;
 	fetch_note_store(store->call, &download->fetch, error);
 	download->tree->error = error == ZKQ_OK ? ZKQ_OK : call_check(store->call);
@@ -116,6 +117,7 @@ returned_get_piece(struct returned_tree *tree, const char *sha256, char *buffer,
 	struct download download = { .tree = tree,
 		.sha256 = sha256,
 		.buffer = buffer,
+		.capacity = PIECE_MAX,
 		.fetch = { .options = &options, .attempt = tree->attempt } };
 	/* The store comes first, because the address of a dead worker costs a timeout. */
 	const bool store_first = !tree->worker_first && link_now_ms() >= store->call->handle->avoid_store_ms;
@@ -134,6 +136,31 @@ returned_get_piece(struct returned_tree *tree, const char *sha256, char *buffer,
 	else if (!found)
 		tree->error = explain_failure(&download.fetch);
 	return tree->error;
+}
+
+bool
+returned_try_piece(struct returned_tree *tree, const char *sha256, char *buffer, size_t capacity, size_t *size)
+{
+	struct store_client *store = tree->store;
+	const struct fetch_options options = { .id = tree->id, .piece = sha256, .wanted = { true }, .store = store };
+	struct download download = { .tree = tree,
+		.sha256 = sha256,
+		.buffer = buffer,
+		.capacity = capacity,
+		.fetch = { .options = &options, .attempt = tree->attempt } };
+
+	if (link_now_ms() >= store->call->handle->avoid_store_ms) {
+		store->patience_ms = 0;
+		const int error = store_read_piece(store, sha256, buffer, capacity, size);
+
+		if (error != ZKQ_ENOENT && error != ZKQ_ENOSTORE)
+			return error == ZKQ_OK;
+	}
+	snprintf(download.fetch.worker, sizeof download.fetch.worker, "%s", tree->worker);
+	const bool found = ask_worker(&download);
+
+	*size = download.size;
+	return found;
 }
 
 int

@@ -32,6 +32,11 @@ struct returned_tree {
 /* Downloads a piece into a buffer of PIECE_MAX bytes, and sets *size. Also sets tree->error. */
 int returned_get_piece(struct returned_tree *tree, const char *sha256, char *buffer, size_t *size);
 /*
+ * Makes one attempt to download a piece that may be larger than capacity, without waiting for the end of an outage.
+ * Returns whether it has got the piece. If not, only returned_get_piece() can report the reason.
+ */
+bool returned_try_piece(struct returned_tree *tree, const char *sha256, char *buffer, size_t capacity, size_t *size);
+/*
  * Reads the manifest into an empty one, which the caller frees even after an error. get must set tree->error if it
  * fails, as returned_get_piece() does.
  */

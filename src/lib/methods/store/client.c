@@ -260,7 +260,8 @@ run_request(struct store_client *client, struct store_request *request, struct h
 	reuse_endpoints(client);
 	/* A failure of remembered instances does not count, because their pins and tokens may be outdated. */
 	int error = try_instances(client, request, http, give);
-	for (int delay_ms = 0; error == ZKQ_EBUSY || (error == ZKQ_ESTOREDOWN && link_now_ms() < give_up_ms);) {
+	int delay_ms = error == ZKQ_EBUSY ? FIRST_DELAY_MS : 0;
+	while (error == ZKQ_EBUSY || (error == ZKQ_ESTOREDOWN && link_now_ms() < give_up_ms)) {
 		error = pause_until(client, MIN(link_now_ms() + delay_ms, give_up_ms));
 		if (error == ZKQ_OK)
 			error = store_discover(client);
@@ -381,8 +382,8 @@ store_put_piece(struct store_client *client, const char *sha256, const void *dat
 	return store_send(client, &request);
 }
 
-static int
-read_piece(struct store_client *client, const char *sha256, void *buffer, size_t capacity, size_t *size)
+int
+store_read_piece(struct store_client *client, const char *sha256, void *buffer, size_t capacity, size_t *size)
 {
 	char path[PATH_SIZE], actual[STORE_DIGEST_SIZE];
 	struct hasher hasher;
@@ -407,13 +408,13 @@ store_get_piece(struct store_client *client, const char *sha256, void *buffer, s
 
 	if (client->call->handle->remote)
 		return get_remote_piece(client, sha256, buffer, capacity, size);
-	int error = read_piece(client, sha256, buffer, capacity, size);
+	int error = store_read_piece(client, sha256, buffer, capacity, size);
 
 	if (error != ZKQ_EDAMAGED)
 		return error;
 	format_piece_path(client, sha256, path);
 	error = store_send(client, &(struct store_request){ .method = "HEAD", .path = strcat(path, VERIFY) });
 	if (error == ZKQ_OK)
-		return read_piece(client, sha256, buffer, capacity, size); /* only the first read was bad */
+		return store_read_piece(client, sha256, buffer, capacity, size); /* only the first read was bad */
 	return error == ZKQ_ENOENT ? fail_plainly(client, ZKQ_EDAMAGED) : error;
 }

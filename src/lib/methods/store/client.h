@@ -71,6 +71,8 @@ int store_send(struct store_client *client, struct store_request *request);
  * caller continues with http_work() and http_close(). If the connection breaks, call this again with a new offset.
  */
 int store_open(struct store_client *client, const char *path, struct http *http);
+/* Like store_get_piece(), but reports nothing to the store, so ZKQ_EDAMAGED may only mean that it exceeds capacity. */
+int store_read_piece(struct store_client *client, const char *sha256, void *buffer, size_t capacity, size_t *size);
 
 /*
  * Pieces of input, which are named by their SHA-256 in hexadecimal. With a URL, only these functions may be used; they
