@@ -19,6 +19,7 @@ libcli_a_SOURCES = \
 	%D%/common/cli.c %D%/common/cli.h \
 	%D%/common/complete.c %D%/common/complete.h \
 	%D%/common/configuration.c %D%/common/configuration.h \
+	%D%/common/early_call.c %D%/common/early_call.h \
 	%D%/common/fatal.c %D%/common/fatal.h \
 	%D%/common/ids.c %D%/common/ids.h \
 	%D%/common/line_reader.c %D%/common/line_reader.h \

@@ -111,6 +111,7 @@ EXTRA_DIST += \
 	%D%/proposals.py \
 	%D%/proxy.py \
 	%D%/randomized.py \
+	%D%/readahead.py \
 	%D%/recipes.py \
 	%D%/recovery.py \
 	%D%/remote.py \

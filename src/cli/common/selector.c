@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "base/exit_codes.h"
+#include "base/read_ahead.h"
 #include "base/timestamp.h"
 #include "cli/common/ids.h"
 #include "cli/common/line_reader.h"
@@ -156,29 +157,34 @@ spool_item(void *context, json_t *item)
 
 /* Passes every item to each, and returns its first nonzero result. */
 static int
-replay_items(struct spool *spool, int (*each)(const json_t *item))
+replay_items(FILE *file, int64_t count, void (*announce)(const json_t *item), int (*each)(const json_t *item))
 {
-	FILE *items = spill_rewind(&spool->spill);
-	int first_code = EXIT_OK;
+	json_auto_t *upcoming = json_array();
+	int64_t unread = count;
+	int code = EXIT_OK;
 
-	for (int64_t i = 0; i < *spool->count; i++) {
-		json_auto_t *item = json_loadf(items, JSON_DISABLE_EOF_CHECK | JSON_ALLOW_NUL, NULL);
-		int code;
+	for (int64_t i = 0; i < count; i++) {
+		for (; unread > 0 && json_array_size(upcoming) < READ_AHEAD_DEPTH; unread--) {
+			json_t *item = json_loadf(file, JSON_DISABLE_EOF_CHECK | JSON_ALLOW_NUL, NULL);
 
-		if (item)
-			code = each(item);
-		else
-			code = cli_fail_file(EXIT_IO, "read", "a temporary file");
-		if (first_code == EXIT_OK)
-			first_code = code;
-		if (!item)
-			break;
+			if (!item)
+				return cli_fail_file(EXIT_IO, "read", "a temporary file");
+			add_value(upcoming, item);
+			if (announce && count > 1)
+				announce(item);
+		}
+		const int own_code = each(json_array_get(upcoming, 0));
+
+		if (code == EXIT_OK)
+			code = own_code;
+		json_array_remove(upcoming, 0);
 	}
-	return first_code;
+	return code;
 }
 
 int
-selector_each(const char *method, json_t *request, int (*each)(const json_t *item), int64_t *count)
+selector_each_announced(const char *method, json_t *request, void (*announce)(const json_t *item),
+    int (*each)(const json_t *item), int64_t *count)
 {
 	struct spool spool = { .count = count };
 	int code = EXIT_OK;
@@ -188,9 +194,15 @@ selector_each(const char *method, json_t *request, int (*each)(const json_t *ite
 	if (cli_try(method, request, spool_item, &spool, &reply) != ZKQ_OK)
 		code = cli_report(reply);
 	else if (*count > 0)
-		code = replay_items(&spool, each);
+		code = replay_items(spill_rewind(&spool.spill), *count, announce, each);
 	spill_free(&spool.spill);
 	return code;
+}
+
+int
+selector_each(const char *method, json_t *request, int (*each)(const json_t *item), int64_t *count)
+{
+	return selector_each_announced(method, request, NULL, each, count);
 }
 
 bool

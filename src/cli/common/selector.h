@@ -60,6 +60,12 @@ int selector_missing(void);
  * *count receives the number of items, before the first is passed on.
  */
 int selector_each(const char *method, json_t *request, int (*each)(const json_t *item), int64_t *count);
+/*
+ * Like selector_each(). If there are several items, also passes each one to announce, a few items before its turn, so
+ * that its downloads can begin early (early_call.h). announce may be NULL.
+ */
+int selector_each_announced(const char *method, json_t *request, void (*announce)(const json_t *item),
+    int (*each)(const json_t *item), int64_t *count);
 /* Prints a message for each queue that a reply of task.list names as unreadable. Returns whether there is one. */
 bool selector_report_unreadable(const json_t *reply);
 /* Prints the message for an item that has the member "error", and returns its exit code. */

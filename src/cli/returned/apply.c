@@ -264,12 +264,8 @@ advance(struct work *work)
 }
 
 static void
-on_data(void *context, json_t *item)
+write_data(struct work *work, const char *data, size_t len)
 {
-	struct work *work = context;
-	size_t len = 0;
-	char *data = get_bytes(item, "data", &len);
-
 	for (size_t at = 0; at < len && work->left > 0 && !work->error;) {
 		const ssize_t written = write(work->fd, data + at, MIN(len - at, work->left));
 
@@ -280,6 +276,26 @@ on_data(void *context, json_t *item)
 		advance(work);
 	}
 	work->received += len;
+}
+
+/* Writes the next files for as long as their contents have come with the manifest. */
+static void
+write_fetched_files(struct work *work)
+{
+	const char *data;
+
+	while (work->left > 0 && !work->error && (data = fetch_find_contents(work->current->entry)))
+		write_data(work, data, work->left);
+}
+
+static void
+on_data(void *context, json_t *item)
+{
+	struct work *work = context;
+	size_t len = 0;
+	char *data = get_bytes(item, "data", &len);
+
+	write_data(work, data, len);
 	files_show_progress("receiving", "files", (int64_t)work->received, (int64_t)work->expected);
 	free(data);
 }
@@ -297,13 +313,14 @@ download(struct work *work)
 	const char *id = work->delivery->id;
 	json_auto_t *request = fetch_request(work->delivery->ended);
 
-	EACH_CHANGE (change, work->delivery)
-		if (writes(change, ENTRY_FILE) && change->entry->size > 0)
-			add_value(ensure_array(request, "entries"), json_integer(change - work->delivery->changes));
 	work->current = work->delivery->changes;
 	advance(work);
+	write_fetched_files(work);
 	if (work->left == 0 || work->error)
 		return 0;
+	EACH_CHANGE (change, work->delivery)
+		if (change >= work->current && writes(change, ENTRY_FILE) && change->entry->size > 0)
+			add_value(ensure_array(request, "entries"), json_integer(change - work->delivery->changes));
 	files_reset_progress();
 	for (struct zkq_call *call = cli_start("task.files", json_incref(request), on_data, on_reply, work);
 	     !work->reply; cli_poll(-1, -1)) {

@@ -11,10 +11,13 @@
 #include <utlist.h>
 
 #include "base/exit_codes.h"
+#include "cli/common/early_call.h"
 #include "cli/submit/files_stored.h"
 #include "core/util/alloc.h"
 
 #define NS_PER_S 1000000000
+
+static json_t *contents; /* by checksum: the files that have come with the last manifest */
 
 /* Returns 0, which is no valid type, for an unknown name. */
 static enum entry_type
@@ -44,6 +47,17 @@ parse_flags(const json_t *item)
 }
 
 static void
+keep_contents(const char *checksum, const json_t *item)
+{
+	size_t len;
+	char *data = get_bytes(item, "data", &len);
+
+	if (data)
+		json_object_set_new_nocheck(contents, checksum, json_stringn_nocheck(data, len));
+	free(data);
+}
+
+static void
 on_entry(void *manifest, json_t *item)
 {
 	const int64_t ns = get_int(item, "mtime_ns", 0), rest = (ns % NS_PER_S + NS_PER_S) % NS_PER_S;
@@ -61,6 +75,7 @@ on_entry(void *manifest, json_t *item)
 		entry.path = xstrdup("");
 	snprintf(entry.checksum, sizeof entry.checksum, "%s", get_string_or(item, "sha256", ""));
 	manifest_add(manifest, &entry);
+	keep_contents(entry.checksum, item);
 	manifest_free_entry(&entry);
 }
 
@@ -92,10 +107,22 @@ fetch_request(const json_t *ended)
 {
 	json_t *request = cli_request("id", get_string(ended, "id"));
 
-	put_value(request, "task", json_incref((json_t *)ended));
+	put_value(request, "task",
+	    copy_members(json_object(), ended, "id state worker attempt files_bytes files_sha256"));
 	if (settings.timeout_given)
 		put_ms(request, "timeout_seconds", cli_left());
 	return request;
+}
+
+void
+fetch_announce(const json_t *ended, enum fetch_scope scope)
+{
+	if (get_count(ended, "files_bytes") == 0)
+		return;
+	json_t *request = fetch_request(ended);
+
+	put_string(request, "read_ahead", scope == FETCH_FILES ? "files" : "manifest");
+	early_call_announce("task.manifest", request);
 }
 
 int
@@ -104,7 +131,9 @@ fetch_returned(const json_t *ended, struct manifest *returned, bool is_silent)
 	const char *id = get_string(ended, "id");
 	json_t *reply;
 
-	if (cli_try("task.manifest", fetch_request(ended), on_entry, returned, &reply) == ZKQ_OK)
+	json_decref(contents);
+	contents = json_object();
+	if (early_call_try("task.manifest", fetch_request(ended), on_entry, returned, &reply) == ZKQ_OK)
 		return validate_entries(id, returned, is_silent);
 	json_t *error = json_object_get(reply, "error");
 	if (is_silent)
@@ -116,6 +145,14 @@ fetch_returned(const json_t *ended, struct manifest *returned, bool is_silent)
 		return cli_fail(EXIT_NO, "OutputIncomplete", id, !cli_has_accepted(), "%s",
 		    print_advice(get_string(error, "message")));
 	return cli_report(reply);
+}
+
+const char *
+fetch_find_contents(const struct manifest_entry *entry)
+{
+	const json_t *data = json_object_get(contents, entry->checksum);
+
+	return json_string_length(data) == entry->size ? json_string_value(data) : NULL;
 }
 
 int

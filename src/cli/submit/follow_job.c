@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * follow_job.c: follows a job until it ends. The output of a member is fetched only when the member has ended, and for
- * one member at a time, so outputs do not mix, only the last attempt is shown, and nothing has to be buffered. The
- * exception is a pipeline on a terminal, whose stages with one member are shown as they write; see stage_output.h.
+ * follow_job.c: follows a job until it ends. The output of a member is fetched only when the member has ended, and is
+ * shown for one member at a time, so outputs do not mix, and only the last attempt is shown. The exception is
+ * a pipeline on a terminal, whose stages with one member are shown as they write; see stage_output.h.
  */
 #include "config.h"
 
@@ -16,10 +16,12 @@
 #include "base/exit_codes.h"
 #include "base/output.h"
 #include "base/words.h"
+#include "cli/common/early_call.h"
 #include "cli/common/ids.h"
 #include "cli/common/number.h"
 #include "cli/common/output_stream.h"
 #include "cli/common/selector.h"
+#include "cli/returned/fetch.h"
 #include "cli/returned/path_list.h"
 #include "cli/returned/permit.h"
 #include "cli/returned/returned.h"
@@ -38,8 +40,9 @@ static struct {
 	const struct follow_options *options;
 	const json_t *shared; /* has the files that the members share */
 	json_t *members;      /* by number, ascending: "tag", and "expected" of returned_expect(); NULL if not needed */
-	void *next;           /* with keep_order, the iterator of members that is to be shown next */
-	json_t *ended;        /* the results of members that were not shown yet, by number, in the order of arrival */
+	void *next;           /* with keep_order, the iterator of members that is to be queued next */
+	json_t *ended;        /* the results of members that are not queued yet, by number, in the order of arrival */
+	json_t *queue;        /* the array of the results that are shown next; their downloads have been announced */
 	json_t *job;          /* the last item of the wait for the job; NULL until then */
 	json_t *failure;      /* the reply of a wait that has failed */
 	json_t *received;     /* the set of the names of the returned files */
@@ -55,7 +58,7 @@ static struct {
 	bool has_kept_results;         /* a retry keeps the results of members that had another definition */
 	json_t *repeated;              /* in a retry, the set of the numbers of the members that run again */
 	json_t *declared;              /* from follow_job_declare(), or NULL */
-	json_t *shown_below;           /* by list of predecessors: the number below which all of them have been shown */
+	json_t *shown_below;           /* by list of predecessors: the number below which all of them are queued */
 	enum {
 		DISPLAY_NONE,
 		DISPLAY_LINES, /* when a stage starts or ends */
@@ -215,13 +218,35 @@ check_output(const json_t *member, const json_t *reply)
 		report_incomplete(member, problem);
 }
 
+static bool
+has_unknown_sizes(const json_t *member)
+{
+	return has_string(member, "state", "done") && !get_bool(member, "log_complete");
+}
+
+/* The result holds all of a short output, but does not separate the streams. */
+static bool
+needs_output_download(const json_t *member)
+{
+	const size_t out = (size_t)get_count(member, "stdout_bytes"), err = (size_t)get_count(member, "stderr_bytes");
+	size_t len;
+
+	free(get_exact_tail(member, &len));
+	return out + err != len || (out && err) || has_unknown_sizes(member);
+}
+
+static json_t *
+make_output_request(const json_t *member)
+{
+	return json_pack("{ss sb}", "id", get_string(member, "id"), "raw", true);
+}
+
 static void
 fetch_output(const json_t *member, struct shown *shown)
 {
-	json_t *request = json_pack("{ss sb}", "id", get_string(member, "id"), "raw", true), *reply;
+	json_t *reply;
 
-	cli_limit_wait(request);
-	cli_try("task.output", request, on_output, shown, &reply);
+	early_call_try("task.output", make_output_request(member), on_output, shown, &reply);
 	check_output(member, reply);
 }
 
@@ -232,13 +257,11 @@ show_output(const json_t *member, const char *tag)
 	struct shown shown = { .member = member, .tag = settings.json ? NULL : tag };
 	size_t len;
 	char *tail = get_exact_tail(member, &len);
-	const bool sizes_unknown = has_string(member, "state", "done") && !get_bool(member, "log_complete");
 	json_auto_t *followed = stage_output_finish(member);
 
-	/* The result holds all of a short output, but does not separate the streams. */
 	if (followed)
-		check_output(member, out + err || sizes_unknown ? followed : NULL);
-	else if (out + err != len || (out && err) || sizes_unknown)
+		check_output(member, out + err || has_unknown_sizes(member) ? followed : NULL);
+	else if (needs_output_download(member))
 		fetch_output(member, &shown);
 	else if (len)
 		show_data(&shown, err > 0, tail, len);
@@ -296,16 +319,37 @@ receive_files(const json_t *member, bool has_succeeded)
 }
 
 static void
+announce_files(const json_t *member)
+{
+	char number[NUMBER_SIZE];
+	const json_t *known = json_object_get(state.members, format_number(member, number));
+
+	if (json_object_get(known, "expected") && has_string(member, "state", "done"))
+		fetch_announce(member, FETCH_FILES);
+}
+
+/* Receives the files of one element of an array, and announces the next ones. Call this for each position, in order. */
+static void
+receive_element(const json_t *members, size_t position, bool has_succeeded)
+{
+	const size_t end = position + READ_AHEAD_DEPTH;
+
+	for (size_t i = position == 0 ? 0 : end - 1; i < MIN(end, json_array_size(members)); i++)
+		announce_files(json_array_get(members, i));
+	receive_files(json_array_get(members, position), has_succeeded);
+}
+
+static void
 write_postponed(void)
 {
 	const size_t files_before = json_object_size(state.received);
 
 	follow_record_signals();
-	EACH_ITEM (member, state.postponed) {
+	for (size_t i = 0; i < json_array_size(state.postponed); i++) {
 		if (follow_interrupted())
 			state.incomplete++;
 		else
-			receive_files(member, true);
+			receive_element(state.postponed, i, true);
 	}
 	if (state.incomplete && json_object_size(state.received) > files_before)
 		cli_message("the input of the job has changed here, so a new run would process some files twice; "
@@ -334,13 +378,13 @@ receive_postponed(void)
 		cli_message("they are written here when a retry with --follow completes the job");
 }
 
-/* Returns whether a member belongs to this try of the job, and has not been shown. */
+/* Returns whether a member belongs to this try of the job, and has not been queued. */
 static bool
 is_pending(const char *number)
 {
 	const json_t *known = json_object_get(state.members, number);
 
-	return known && !get_bool(known, "is_shown") && (!state.repeated || get_bool(state.repeated, number));
+	return known && !get_bool(known, "is_queued") && (!state.repeated || get_bool(state.repeated, number));
 }
 
 /*
@@ -371,7 +415,7 @@ find_predecessor(char number[NUMBER_SIZE], const char *field)
 }
 
 /*
- * Returns the iterator of state.ended to show next, or NULL. Results that exist at the same time arrive in any order.
+ * Returns the iterator of state.ended to queue next, or NULL. Results that exist at the same time arrive in any order.
  * If a member has run, its predecessors have ended, so their results are about to arrive, unless one was unreadable.
  */
 static void *
@@ -391,9 +435,9 @@ find_earliest_result(void)
 	return entry;
 }
 
-/* Shows one member, and returns false if none is ready. */
+/* Moves one member from state.ended to state.queue, and returns false if none is ready. */
 static bool
-show_next_member(void)
+queue_next_member(void)
 {
 	/*
 	 * With keep_order, wait for the next member by number. Once all waits have ended, skip a member that has no
@@ -407,8 +451,28 @@ show_next_member(void)
 		state.next = json_object_iter_next(state.members, state.next);
 	if (!entry)
 		return ordered && state.waits == 0;
-	const json_t *member = json_object_iter_value(entry);
+	json_t *member = json_object_iter_value(entry);
 
+	if (!output_broken() && needs_output_download(member) && early_call_fits_output(member))
+		early_call_announce("task.output", make_output_request(member));
+	announce_files(member);
+	json_array_append(state.queue, member);
+	json_object_set(json_object_get(state.members, json_object_iter_key(entry)), "is_queued", json_true());
+	json_object_del(state.ended, json_object_iter_key(entry));
+	return true;
+}
+
+/* Shows one member, and returns false if none is ready. */
+static bool
+show_next_member(void)
+{
+	while (json_array_size(state.queue) < READ_AHEAD_DEPTH && queue_next_member())
+		continue;
+	const json_t *member = json_array_get(state.queue, 0);
+
+	if (!member)
+		return false;
+	early_call_reserve(state.waits + (state.running.call != NULL));
 	stage_progress_note_start(member);
 	if (!output_broken())
 		show_output(member, get_tag(member));
@@ -425,8 +489,7 @@ show_next_member(void)
 	if (get_bool(member, "orphans_killed"))
 		job_progress_erase();
 	follow_warn_of_orphans(member);
-	json_object_set(json_object_get(state.members, json_object_iter_key(entry)), "is_shown", json_true());
-	json_object_del(state.ended, json_object_iter_key(entry));
+	json_array_remove(state.queue, 0);
 	return true;
 }
 
@@ -548,8 +611,8 @@ read_stored_job(const json_t *job)
 	    add_earlier_member, &count);
 	if (code == 0 && state.has_removed_results)
 		report_removed_results();
-	EACH_ITEM (member, state.kept)
-		receive_files(member, false);
+	for (size_t i = 0; i < json_array_size(state.kept); i++)
+		receive_element(state.kept, i, false);
 	return code;
 }
 
@@ -566,7 +629,8 @@ on_running(void *context, int error, json_t *reply)
 			json_array_append(members, member);
 	state.running.call = NULL;
 	state.running.members = members;
-	state.running.backlog = state.options->keep_order ? 0 : json_object_size(state.ended);
+	state.running.backlog =
+	    state.options->keep_order ? 0 : json_object_size(state.ended) + json_array_size(state.queue);
 	state.running.allowed_ms =
 	    now_ms + (members ? QUERY_PAUSE_FACTOR * (now_ms - state.running.sent_ms) : RECHECK_MS);
 	if (state.running.due_ms && (int64_t)json_array_size(members) != state.running.expected)
@@ -726,6 +790,7 @@ await_job(const json_t *job)
 	while (state.running.call)
 		cli_poll(-1, -1);
 	json_decref(state.running.members);
+	early_call_reserve(0);
 	stage_output_end();
 	job_progress_erase();
 	stage_progress_end();
@@ -738,6 +803,7 @@ follow_job(const char *id, const json_t *job, const struct follow_options *optio
 	state.options = options;
 	state.next = json_object_iter(state.members);
 	state.ended = json_object();
+	state.queue = json_array();
 	state.received = json_object();
 	state.shown_below = json_object();
 	state.kept = json_array();
@@ -760,6 +826,7 @@ follow_job(const char *id, const json_t *job, const struct follow_options *optio
 	/* The caller may follow another job. */
 	json_decref(state.members);
 	json_decref(state.ended);
+	json_decref(state.queue);
 	json_decref(state.job);
 	json_decref(state.received);
 	json_decref(state.repeated);

@@ -184,6 +184,20 @@ has_wanted_files(const json_t *member)
 	    (!state.is_whole || state.is_separate || has_string(member, "state", "done"));
 }
 
+static void
+announce_manifest(const json_t *task)
+{
+	if (has_wanted_files(task))
+		fetch_announce(task, FETCH_MANIFEST);
+}
+
+static void
+announce_files(const json_t *task)
+{
+	if (!result && has_wanted_files(task))
+		fetch_announce(task, FETCH_FILES);
+}
+
 static int
 merge_selected(const json_t *task)
 {
@@ -249,10 +263,12 @@ get_selected(json_t *request)
 	if (state.is_separate)
 		download.directory = top;
 	else if (state.many && !result &&
-	    (code = selector_each("task.get", json_incref(request), merge_selected, &state.selected)) == EXIT_OK)
+	    (code = selector_each_announced("task.get", json_incref(request), announce_manifest, merge_selected,
+		 &state.selected)) == EXIT_OK)
 		code = returned_merge(NULL);
 	if (code == EXIT_OK)
-		code = selector_each("task.get", json_incref(request), get_from_selected, &state.selected);
+		code = selector_each_announced("task.get", json_incref(request), announce_files, get_from_selected,
+		    &state.selected);
 	free(top);
 	return code;
 }

@@ -6,6 +6,7 @@
 
 #include "base/exit_codes.h"
 #include "base/output.h"
+#include "cli/common/early_call.h"
 #include "cli/common/ids.h"
 #include "cli/common/output_stream.h"
 #include "cli/common/selector.h"
@@ -128,7 +129,6 @@ make_request(const char *id)
 		put_int(request, "lines", lines);
 	if (only_stdout != only_stderr)
 		put_string(request, "stream", only_stdout ? "stdout" : "stderr");
-	cli_limit_wait(request);
 	return request;
 }
 
@@ -157,7 +157,7 @@ show_output(const json_t *task)
 	json_t *reply;
 
 	output_stream_begin(raw);
-	const int error = cli_try("task.output", make_request(get_string(task, "id")), on_output, NULL, &reply);
+	const int error = early_call_try("task.output", make_request(get_string(task, "id")), on_output, NULL, &reply);
 	output_stream_end();
 	if (error == ZKQ_ETIMEOUT)
 		return cli_fail(EXIT_TEMPORARY, "NoAnswer", id, true, "%s: timed out; the task continues", id);
@@ -178,6 +178,13 @@ show_output(const json_t *task)
 		return code;
 	return cli_fail(has_string(problem, "code", "WorkerUnreachable") ? EXIT_UNAVAILABLE : EXIT_NO,
 	    get_string(problem, "code"), id, true, "%s: %s", id, print_advice(get_string(problem, "message")));
+}
+
+static void
+announce_output(const json_t *task)
+{
+	if (get_count(task, "attempt") > 0 && task_has_ended(task) && (lines || early_call_fits_output(task)))
+		early_call_announce("task.output", make_request(get_string(task, "id")));
 }
 
 static int
@@ -224,7 +231,8 @@ cmd_logs(int argc, char **argv)
 	int code = selector_request(argv, request);
 
 	if (code == EXIT_OK)
-		code = selector_each("task.select", json_incref(request), show_selected, &state.selected);
+		code = selector_each_announced("task.select", json_incref(request), announce_output, show_selected,
+		    &state.selected);
 	if (code != EXIT_OK)
 		return code;
 	if (state.waiting)
