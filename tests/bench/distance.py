@@ -9,14 +9,21 @@ Run it in a private cluster, of which it uses only ZooKeeper:  BUILD/zkq dev -- 
     bucket      20 ms between zkq-store and an imitated S3 bucket
     zookeeper   5 ms between all processes and ZooKeeper, as with servers in three zones
 
-"trips" is the added time divided by the delay: the number of round trips that were made one after another. On a busy
-machine, choose a --delay-ms that dominates the noise. "MiB" is the peak memory of the largest client process in the
-run with delay, as GNU time reports it. Every result is checked.
+The columns after the times without and with the delay are:
+
+    added       their difference, divided by the delay. It needs an idle machine.
+    chain       the longest series of round trips in the proxy of which each began after the previous one had ended.
+                It is an upper bound for the round trips that the work has waited for, even on a busy machine, and
+                approaches their number as --delay-ms grows.
+    MiB         the peak memory of the largest client process, as GNU time reports it
+
+Every result is checked.
 """
 import argparse
 import asyncio
 import collections
 import contextlib
+import math
 import os
 import socket
 import subprocess
@@ -24,6 +31,7 @@ import sys
 import tempfile
 import threading
 import time
+import types
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "integration"))
 from storebucket import Bucket
@@ -81,6 +89,7 @@ class Link:
 
     def __init__(self):
         self.round_trip_s = 0
+        self.chain = 0              # a logical clock, which a request carries to the server, and its reply back
         self.connections = set()    # the event loop has only weak references to its tasks
         self.loop = asyncio.new_event_loop()
         self.loop.set_exception_handler(lambda *_: None)
@@ -93,24 +102,29 @@ class Link:
 
     async def serve(self, port, reader, writer):
         self.connections.add(asyncio.current_task())
+        server = types.SimpleNamespace(chain=self.chain + 1)
         await asyncio.sleep(self.round_trip_s)      # the TCP handshake
+        self.chain = max(self.chain, server.chain)
         with contextlib.closing(writer), contextlib.suppress(OSError):
             far_reader, far_writer = await asyncio.open_connection("127.0.0.1", port, limit=READ_BYTES)
-            await asyncio.gather(self.forward(reader, far_writer), self.forward(far_reader, writer))
+            await asyncio.gather(self.forward(reader, far_writer, self, server),
+                                 self.forward(far_reader, writer, server, self))
         self.connections.remove(asyncio.current_task())
 
-    async def forward(self, reader, writer):
+    async def forward(self, reader, writer, sender, receiver):
+        """Copies one direction. sender and receiver have the logical clocks, to which it adds half a round trip."""
         queue = asyncio.Queue(READS_QUEUED_MAX)
 
         async def receive():
             while data := await reader.read(READ_BYTES):
-                await queue.put((self.loop.time() + self.round_trip_s / 2, data))
+                await queue.put((self.loop.time() + self.round_trip_s / 2, sender.chain + 0.5, data))
             await queue.put(None)
 
         async def deliver():
             while item := await queue.get():
-                due, data = item
+                due, chain, data = item
                 await asyncio.sleep(due - self.loop.time())
+                receiver.chain = max(receiver.chain, chain)
                 writer.write(data)
                 await writer.drain()
 
@@ -189,21 +203,24 @@ class Site:
         return time.monotonic() - began, int(done.stderr.split()[-1]) / 1024
 
     def measure(self, row, delay_s):
+        """Returns the seconds, the peak memory in MiB, and the chain."""
         self.link.round_trip_s = 0
         self.run(row.prepare)
         self.link.round_trip_s = delay_s
-        return self.run(row.command)
+        chain = self.link.chain
+        return *self.run(row.command), self.link.chain - chain
 
 
-def print_table(site, names, delay_ms):
-    print("%-20s  near, s   far, s    trips      MiB" % ("%s, %d ms" % (site.name, delay_ms)))
+def print_table(site, options):
+    names, delay_ms = options.rows, options.delay_ms or DELAYS_MS[site.name]
+    print("%-20s  near, s   far, s    added    chain      MiB" % ("%s, %d ms" % (site.name, delay_ms)))
     sources = [ROWS[name].source for name in names]
     for name, row in ROWS.items():
         if name in names:
-            near_s, _ = site.measure(row, 0)
-            far_s, mebibytes = site.measure(row, delay_ms / 1000)
-            trips = (far_s - near_s) * 1000 / delay_ms
-            print("  %-18s%9.2f%9.2f%9.0f%9.1f" % (name, near_s, far_s, trips, mebibytes), flush=True)
+            near_s = math.nan if options.far_only else site.measure(row, 0)[0]
+            far_s, mebibytes, chain = site.measure(row, delay_ms / 1000)
+            added = (far_s - near_s) * 1000 / delay_ms
+            print("  %-18s%9.2f%9.2f%9.0f%9.0f%9.1f" % (name, near_s, far_s, added, chain, mebibytes), flush=True)
         elif name in sources:
             site.measure(row, 0)
 
@@ -214,12 +231,13 @@ def main():
     parser.add_argument("--rows", nargs="+", choices=ROWS, default=ROWS, metavar="ROW", help=", ".join(ROWS))
     parser.add_argument("--members", type=int, default=200)
     parser.add_argument("--delay-ms", type=int, help="the round-trip time of every link")
+    parser.add_argument("--far-only", action="store_true", help="omit the runs without delay")
     options = parser.parse_args()
     if "ZKQ_ZK" not in os.environ:
         parser.error("ZKQ_ZK is not set; run this script with 'zkq dev --'")
     for name in options.links:
         with tempfile.TemporaryDirectory(prefix="zkq-distance-") as top, contextlib.ExitStack() as stack:
-            print_table(Site(name, options.members, top, stack), options.rows, options.delay_ms or DELAYS_MS[name])
+            print_table(Site(name, options.members, top, stack), options)
 
 
 if __name__ == "__main__":
