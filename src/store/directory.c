@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -27,9 +28,12 @@
 /* The disk often also holds ZooKeeper's log or a worker's output, so the smaller of these amounts stays free. */
 #define RESERVE_PERCENT 5
 #define RESERVE_MAX (1 << 30)
-#define PUBLISH_TRIES 5 /* a removal may delete an empty directory that has just been created */
+#define PUBLISH_TRIES 5  /* a removal may delete an empty directory that has just been created */
+#define DURABLE_MAX 8192 /* a queue has 256 directories of pieces */
 
 static int root = -1;
+/* A hash table of directories whose whole path is known to be on disk; see identify_directory(). */
+static _Atomic uint64_t durable[DURABLE_MAX];
 
 static enum backend_status
 fail_with_errno(const char *action)
@@ -106,6 +110,52 @@ sync_directory(const char *name)
 	return close(fd) == 0 && synced;
 }
 
+/*
+ * Returns a hash that identifies a directory, or 0 if the file system cannot. Any instance may remove a directory and
+ * create it again. The new one may have the same inode number, but it has another file handle.
+ */
+static uint64_t
+identify_directory(const char *name)
+{
+	struct file_handle *handle = xcalloc(1, sizeof *handle + MAX_HANDLE_SZ);
+	char sha256[SHA256_TEXT_SIZE];
+	uint64_t identity = 0;
+	int mount_id;
+
+	handle->handle_bytes = MAX_HANDLE_SZ;
+	if (name_to_handle_at(root, name, handle, &mount_id, 0) == 0) {
+		sha256_hex(handle, sizeof *handle + handle->handle_bytes, sha256);
+		sscanf(sha256, "%16" SCNx64, &identity);
+	}
+	free(handle);
+	return identity;
+}
+
+/*
+ * Makes the path of a file or directory durable. Syncing a directory flushes the disk's cache even if nothing has
+ * changed, so the directories above the parent are synced only once. This relies on directories never being renamed.
+ */
+static bool
+sync_path(const char *name)
+{
+	const char *slash = strrchr(name, '/');
+	char parent[OBJECT_NAME_SIZE];
+
+	if (!slash)
+		return sync_directory(".");
+	snprintf(parent, sizeof parent, "%.*s", (int)(slash - name), name);
+	const uint64_t identity = identify_directory(parent);
+
+	if (!sync_directory(parent))
+		return false;
+	if (identity != 0 && durable[identity % DURABLE_MAX] == identity)
+		return true;
+	if (!sync_path(parent))
+		return false;
+	durable[identity % DURABLE_MAX] = identity;
+	return true;
+}
+
 /* Calls visit for each directory on the path to name, from the root on. */
 static bool
 visit_parents(const char *name, bool (*visit)(const char *parent))
@@ -158,7 +208,7 @@ put_verified(const char *name, const void *data, size_t len, const char *sha256)
 	}
 	unlinkat(root, scratch, 0);
 	/* Another writer may have created the file or a parent, and not have synced it yet. */
-	if ((status == BACKEND_OK || status == BACKEND_EXISTS) && !visit_parents(name, sync_directory))
+	if ((status == BACKEND_OK || status == BACKEND_EXISTS) && !sync_path(name))
 		return fail_with_errno("write to");
 	return status;
 }

@@ -2,11 +2,14 @@
 """Tests zkq-store through its HTTP interface: pieces, bad requests, limits and failing backends."""
 import concurrent.futures
 import contextlib
+import ctypes
 import hashlib
 import http.client
 import os
 import random
 import re
+import shutil
+import subprocess
 import unittest
 
 import backends
@@ -82,7 +85,40 @@ def announced_problems(cluster):
                    for name in cluster.children(cluster.root + "/store"))
 
 
+def has_file_handles(directory):
+    handle = (ctypes.c_uint * 34)(128)      # struct file_handle, with room for MAX_HANDLE_SZ
+    return ctypes.CDLL(None).name_to_handle_at(-1, directory.encode(), handle, (ctypes.c_int * 1)(), 0) == 0
+
+
 class Server(unittest.TestCase):
+    def trace_syncs(self, store, client, data):
+        """Uploads a piece, and returns the paths that the store has synced."""
+        command = ["strace", "-fy", "-e", "trace=fsync", "-p", str(store.pid)]
+        with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as tracer:
+            try:
+                if "attached" not in tracer.stderr.readline():
+                    self.skipTest("may not trace the store")
+                self.assertEqual(client.put(data), 200)
+            finally:
+                tracer.terminate()
+            return set(re.findall(r"fsync\(\d+<(.*?)>", tracer.stderr.read()))
+
+    @unittest.skipIf(backends.BUCKET or not shutil.which("strace"), "needs a directory and strace")
+    def test_each_new_directory_is_synced_once(self):
+        with started() as (cluster, store, client):
+            candidates = (b"%d" % number for number in range(10000))
+            neighbors = (data for data in candidates if hashlib.sha256(data).hexdigest().startswith("00"))
+            for _ in "new directories", "directories that another instance has removed and created again":
+                synced = self.trace_syncs(store, client, next(neighbors))
+                top = os.path.realpath(cluster.objects.path)
+                space = top + "/" + cluster.objects.names()[0].partition("/")[0]
+                self.assertLessEqual({top, space, space + "/in", space + "/in/00"}, synced)
+                synced = self.trace_syncs(store, client, next(neighbors))
+                self.assertIn(space + "/in/00", synced)
+                self.assertEqual(space + "/in" in synced, not has_file_handles(top))
+                shutil.rmtree(space)
+                os.makedirs(space + "/in/00")
+
     @stories.short
     @stories.sanitized
     def test_instances_share_pieces(self):
