@@ -135,12 +135,10 @@ input_get(struct exchange *exchange, const char *path)
 
 /* ---- PUT ---- */
 
-/* Returns BACKEND_MISSING if the body is not the piece that the path names. */
+/* Keeps a piece that has just been found, or replaces it if it is damaged. The body must have been verified. */
 static enum backend_status
-write_piece(struct exchange *exchange)
+write_existing_piece(struct exchange *exchange)
 {
-	if (!matches_name(exchange->data, exchange->len, exchange->name))
-		return BACKEND_MISSING;
 	enum backend_status status = sweep_keep_piece(exchange->name);
 	if (status == BACKEND_OK || status == BACKEND_MISSING)
 		status = backend_put_once(exchange->name, exchange->data, exchange->len, &exchange->created);
@@ -150,16 +148,23 @@ write_piece(struct exchange *exchange)
 	return backend_put_once(exchange->name, exchange->data, exchange->len, &exchange->created);
 }
 
-/* A new piece is verified while it is being written, if the backend can do that. */
+/* Returns BACKEND_MISSING if the body is not the piece that the path names. Most pieces are new. */
 static enum backend_status
-write_new_piece(struct exchange *exchange)
+write_piece(struct exchange *exchange)
 {
-	const enum backend_status status = backend.put_verified
-	    ? backend.put_verified(exchange->name, exchange->data, exchange->len, strrchr(exchange->name, '/') + 1)
-	    : BACKEND_EXISTS;
+	const char *name = exchange->name;
+	enum backend_status status = BACKEND_MISSING;
 
+	if (backend.put_verified) {
+		/* It verifies a new piece while it writes it, and ignores the body for an existing one. */
+		status = backend.put_verified(name, exchange->data, exchange->len, strrchr(name, '/') + 1);
+		if (status == BACKEND_EXISTS && !matches_name(exchange->data, exchange->len, name))
+			return BACKEND_MISSING;
+	} else if (matches_name(exchange->data, exchange->len, name)) {
+		status = backend.put(name, exchange->data, exchange->len);
+	}
 	exchange->created = status == BACKEND_OK;
-	return status == BACKEND_EXISTS ? write_piece(exchange) : status;
+	return status == BACKEND_EXISTS ? write_existing_piece(exchange) : status;
 }
 
 static void
@@ -180,5 +185,5 @@ input_put(struct exchange *exchange, const char *path)
 	if (exchange->grant.right == STORE_READ)
 		exchange_reply(exchange, 403, "this token cannot write files; use the access key of the queue");
 	else if (parse_path(exchange, path))
-		exchange_receive(exchange, write_new_piece, on_written);
+		exchange_receive(exchange, write_piece, on_written);
 }

@@ -96,6 +96,13 @@ class StoreBucket(unittest.TestCase):
             bucket.age_s = 3600
             self.assertGreaterEqual(submit().count("COPY"), 2)
 
+    def test_a_new_piece_costs_two_requests(self):
+        with started() as (cluster, bucket, client):
+            self.assertEqual(client.request("PUT", client.path(b"x"), b"y")[0], 422)
+            self.assertEqual((client.put(b"x"), bucket.requests), (200, ["HEAD", "PUT"]))
+            self.assertEqual(client.put(b"x"), 200)
+            self.assertIn("COPY", bucket.requests)      # which postpones its deletion
+
     def test_throttling_is_waited_out(self):
         with started() as (cluster, bucket, client), concurrent.futures.ThreadPoolExecutor() as pool:
             for bucket.error in (429, "TooManyRequests", ""), (503, "SlowDown", "Please reduce your request rate."):
