@@ -57,12 +57,17 @@ libcli_a_SOURCES = \
 	%D%/queue/prune.c \
 	%D%/returned/apply.c \
 	%D%/returned/declared.c %D%/returned/declared.h \
-	%D%/returned/delivery.h \
+	%D%/returned/delivery.c %D%/returned/delivery.h \
+	%D%/returned/download.c %D%/returned/download.h \
 	%D%/returned/edits.c %D%/returned/edits.h \
+	%D%/returned/exclusion.c %D%/returned/exclusion.h \
 	%D%/returned/fetch.c %D%/returned/fetch.h \
+	%D%/returned/leftovers.c %D%/returned/leftovers.h \
+	%D%/returned/messages.c %D%/returned/messages.h \
 	%D%/returned/path_list.c %D%/returned/path_list.h \
 	%D%/returned/permit.c %D%/returned/permit.h \
 	%D%/returned/plan.c \
+	%D%/returned/postponement.c %D%/returned/postponement.h \
 	%D%/returned/returned.c %D%/returned/returned.h \
 	%D%/returned/rule.c %D%/returned/rule.h \
 	%D%/returned/snapshot.c %D%/returned/snapshot.h \

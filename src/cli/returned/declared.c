@@ -120,7 +120,8 @@ add_given_variables(json_t *declared, json_t *variables)
 void
 declared_add(json_t *declared, const json_t *definition)
 {
-	json_auto_t *layers = list_layers(definition, json_array()), *items = json_object();
+	json_auto_t *layers = list_layers(definition, json_array());
+	json_auto_t *items = json_object();
 	char hash[DECLARED_HASH_SIZE];
 	const char *name;
 	json_t *values;
@@ -149,7 +150,8 @@ declared_add(json_t *declared, const json_t *definition)
 void
 declared_add_member(json_t *declared, const json_t *task)
 {
-	json_auto_t *checked = copy_members(json_object(), task, "return script_returns"), *names = json_object();
+	json_auto_t *checked = copy_members(json_object(), task, "return script_returns");
+	json_auto_t *names = json_object();
 	const char *name;
 	const json_t *unused;
 
@@ -198,7 +200,8 @@ fits_template(const char *text, const char *template)
 	if (!first)
 		return false;
 	const char *end = strrchr(first, '}') + 1;
-	const size_t start_len = (size_t)(first - template), len = strlen(text);
+	const size_t start_len = (size_t)(first - template);
+	const size_t len = strlen(text);
 
 	if (len < start_len + strlen(end))
 		return false;
@@ -325,7 +328,8 @@ declared_has_templates(const json_t *declared)
 bool
 declared_covers(const json_t *declared, const json_t *holder, bool any_items)
 {
-	const json_t *job = json_object_get(holder, "job"), *stages = json_object_get(job, "stages");
+	const json_t *job = json_object_get(holder, "job");
+	const json_t *stages = json_object_get(job, "stages");
 	/* The stages of a retry have only a part of the items of its definition. */
 	const json_t *whole = json_object_get(job, "definition") ? json_object_get(job, "definition") : stages;
 	enum items items = ITEMS_FOREIGN;

@@ -20,6 +20,7 @@ struct place {
 struct change {
 	const struct manifest_entry *entry;
 	const struct manifest_entry *earlier; /* as in struct versions; set by the caller */
+	const char *earlier_id;               /* of the task that has returned it; likewise */
 	const struct timespec *submitted;     /* if an earlier try has made the entry, its start; likewise */
 	bool is_decided;                      /* the caller has set the decision */
 	enum decision decision;
@@ -36,6 +37,7 @@ struct change {
 struct delivery {
 	const json_t *ended; /* the task */
 	const char *id;
+	bool has_succeeded;
 	int directory_fd;
 	bool is_nested; /* the directory is below the one that the user has named */
 	struct manifest returned;
@@ -47,7 +49,7 @@ struct delivery {
 
 	/* For zkq get, and for following a definition that is not the user's own (permit.h): */
 	bool is_download, force, is_foreign;
-	bool spares_inputs; /* as in struct download */
+	bool spares_inputs; /* as in struct download_options */
 	/* Otherwise: */
 	struct manifest sent;
 	const json_t *excludes, *shared; /* the arrays of --exclude and --share, or NULL */
@@ -58,11 +60,28 @@ struct delivery {
 	/* Returns whether this process has created a directory or, with is_foreign, a file. */
 	bool (*has_created)(const char *path);
 	const char *hidden; /* set to a path that was left out because only a script's pattern covers it */
+	bool is_applied;    /* set unless an error has prevented all changes */
 };
 
 #define EACH_CHANGE(change, delivery) \
 	for (struct change *change = (delivery)->changes; change < (delivery)->changes + (delivery)->returned.count; \
 	     change++)
+
+/* Reads the result of a task, which it borrows. Returns 0, or the exit code after printing an error. */
+int delivery_load(const json_t *ended, struct delivery *delivery);
+/* Borrows "return" and "script_returns" from a definition. */
+void delivery_set_patterns(struct delivery *delivery, const json_t *task);
+/*
+ * Plans, applies and reports a loaded delivery. place names its directory in messages. Appends the paths of the files
+ * that are in place to the array names. Returns 0, or the exit code after printing an error.
+ */
+int delivery_run(struct delivery *delivery, const char *place, json_t *names);
+/* Tells edits.h which files an applied delivery has accounted for. */
+void delivery_record_for_edits(const struct delivery *delivery);
+/* Frees the manifests and the changes, and closes directory_fd unless it is -1. */
+void delivery_free(struct delivery *delivery);
+
+/* ---- the parts of delivery_run() ---- */
 
 /*
  * Opens (O_PATH) the last directory that exists within the first limit bytes of a path, and describes it in *place.

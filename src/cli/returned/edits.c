@@ -32,9 +32,7 @@ settle(const char *path)
 {
 	if (json_object_get(state.settled, path))
 		return false;
-	if (!state.settled)
-		state.settled = json_object();
-	json_object_set_new_nocheck(state.settled, path, json_true());
+	path_set_add(&state.settled, path);
 	return true;
 }
 

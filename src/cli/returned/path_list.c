@@ -9,15 +9,21 @@
 #include "base/words.h"
 
 void
+path_set_add(json_t **set, const char *path)
+{
+	if (!*set)
+		*set = json_object();
+	json_object_set_new_nocheck(*set, path, json_true());
+}
+
+void
 path_list_add(struct path_list *list, const char *path)
 {
 	const size_t count = path_list_count(list);
 
 	if (json_object_get(list->set, path))
 		return;
-	if (!list->set)
-		list->set = json_object();
-	json_object_set_new_nocheck(list->set, path, json_true());
+	path_set_add(&list->set, path);
 	if (count <= PATHS_SHOWN)
 		append_format(list->text, sizeof list->text, ", ", "%s", count < PATHS_SHOWN ? path : "...");
 }

@@ -269,7 +269,8 @@ permit_load_schedule(const json_t *item)
 void
 permit_inherit_schedule(const json_t *item, const json_t *earlier)
 {
-	json_auto_t *key = identify_schedule(item), *earlier_key = identify_schedule(earlier);
+	json_auto_t *key = identify_schedule(item);
+	json_auto_t *earlier_key = identify_schedule(earlier);
 	json_auto_t *note = read_note(PERMIT_SCHEDULE, earlier_key);
 
 	if (json_object_size(note))

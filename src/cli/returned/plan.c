@@ -69,9 +69,8 @@ is_named(const struct delivery *delivery, const char *path, size_t len, const ch
 	bool found = false;
 
 	for (size_t i = first; i < json_array_size(named) && !found; i++) {
-		char *pattern = path_normalize(json_is_string(json_array_get(named, i))
-			? json_string_value(json_array_get(named, i))
-			: "");
+		const char *text = json_string_value(json_array_get(named, i));
+		char *pattern = path_normalize(text ? text : "");
 
 		found = strncmp(pattern, path, len) == 0 && (pattern[len] == '/' || !pattern[len]) &&
 		    (!wanted || return_pattern_covers(pattern, wanted));
@@ -84,9 +83,12 @@ is_named(const struct delivery *delivery, const char *path, size_t len, const ch
 static bool
 is_protected(const struct delivery *delivery, const char *path)
 {
-	return !settings.trust_file &&
-	    (path[0] ? confine_is_protected(path, !delivery->is_nested) : !delivery->is_nested) &&
-	    !is_covered_by_named(delivery, path);
+	if (settings.trust_file)
+		return false;
+	const bool is_at_top = !delivery->is_nested;
+	const bool needs_permission = path[0] ? confine_is_protected(path, is_at_top) : is_at_top;
+
+	return needs_permission && !is_covered_by_named(delivery, path);
 }
 
 static bool
@@ -163,14 +165,20 @@ delivery_open(const struct delivery *delivery, const char *path, size_t limit, s
 		return -1;
 	}
 	int fd = openat(delivery->directory_fd, ".", flags);
-	for (const char *slash; fd >= 0 && place->name_at < limit && (slash = strchr(path + place->name_at, '/'));) {
+	while (fd >= 0 && place->name_at < limit) {
+		const char *slash = strchr(path + place->name_at, '/');
+
+		if (!slash)
+			break;
 		const size_t len = (size_t)(slash - path);
 		char *name = xstrndup(path + place->name_at, len - place->name_at);
 		int next = openat(fd, name, flags | O_NOFOLLOW);
 
-		if (next < 0 && errno == ENOTDIR && may_follow(delivery, path, len) &&
-		    (next = openat(fd, name, flags)) >= 0)
-			place->followed_len = len;
+		if (next < 0 && errno == ENOTDIR && may_follow(delivery, path, len)) {
+			next = openat(fd, name, flags);
+			if (next >= 0)
+				place->followed_len = len;
+		}
 		free(name);
 		if (next < 0 && (errno == ENOENT || errno == ENOTDIR || errno == ELOOP))
 			break;
@@ -187,7 +195,8 @@ delivery_open(const struct delivery *delivery, const char *path, size_t limit, s
 static bool
 read_local(const struct delivery *delivery, struct change *change, int parent, struct manifest_entry *local)
 {
-	const char *path = change->entry->path, *name = path + change->place.name_at;
+	const char *path = change->entry->path;
+	const char *name = path + change->place.name_at;
 	struct stat target;
 
 	if (fstatat(parent, name, &change->seen, AT_SYMLINK_NOFOLLOW) != 0)
@@ -237,8 +246,10 @@ get_umask(void)
 {
 	static mode_t mask = (mode_t)-1;
 
-	if (mask == (mode_t)-1)
-		umask(mask = umask(S_IRWXG | S_IRWXO));
+	if (mask == (mode_t)-1) {
+		mask = umask(S_IRWXG | S_IRWXO);
+		umask(mask);
+	}
 	return mask;
 }
 
@@ -284,6 +295,40 @@ is_received_deletion(const struct delivery *delivery, const struct versions *ver
 	    versions->local->type != ENTRY_DIRECTORY && history_is_based_on(versions->returned, versions->local);
 }
 
+static bool
+has_parent(const struct change *change)
+{
+	return !strchr(change->entry->path + change->place.name_at, '/');
+}
+
+/* Returns whether the local file is a link whose target was sent in its place. */
+static bool
+is_sent_target(const struct versions *versions)
+{
+	return versions->local->type == ENTRY_LINK && versions->is_untouched && versions->sent &&
+	    versions->sent->type != ENTRY_LINK;
+}
+
+/* parent is the last directory of the path that exists. */
+static enum decision
+decide(const struct delivery *delivery, const struct change *change, const struct versions *versions, int parent)
+{
+	enum decision decision;
+
+	if (delivery->is_download)
+		decision = rule_download(versions, may_replace(delivery, versions));
+	else
+		decision = rule_write_back(versions);
+
+	if (decision == DECISION_KEEP && is_received_deletion(delivery, versions))
+		decision = DECISION_SUCCESSOR;
+	if (!has_parent(change))
+		decision = decide_without_parent(delivery, change, parent, decision);
+	if (decision == DECISION_CONFLICT && is_sent_target(versions))
+		decision = DECISION_SENT_TARGET;
+	return decision;
+}
+
 /* Applies the rule. Returns false with errno if the local file cannot be read. */
 static bool
 compare(const struct delivery *delivery, struct change *change)
@@ -307,22 +352,14 @@ compare(const struct delivery *delivery, struct change *change)
 	const int parent = delivery_open(delivery, path, SIZE_MAX, &change->place);
 	if (parent < 0)
 		return false;
-	const bool has_parent = !strchr(path + change->place.name_at, '/');
-	const int error = has_parent && !read_local(delivery, change, parent, &local) ? errno : 0;
+	int error = 0;
+
+	if (has_parent(change) && !read_local(delivery, change, parent, &local))
+		error = errno;
 
 	versions.is_untouched = snapshot_matches(path, &change->seen, &local);
 	versions.is_outdated = is_outdated(delivery, change, &local);
-	change->decision = delivery->is_download ? rule_download(&versions, may_replace(delivery, &versions))
-						 : rule_write_back(&versions);
-	if (change->decision == DECISION_KEEP && is_received_deletion(delivery, &versions))
-		change->decision = DECISION_SUCCESSOR;
-	if (!has_parent)
-		change->decision = decide_without_parent(delivery, change, parent, change->decision);
-	if (change->decision == DECISION_CONFLICT && local.type == ENTRY_LINK && versions.is_untouched &&
-	    versions.sent && versions.sent->type != ENTRY_LINK)
-		change->decision = DECISION_SENT_TARGET;
-	if (error == ENOTSUP)
-		change->decision = DECISION_OBSTACLE;
+	change->decision = error == ENOTSUP ? DECISION_OBSTACLE : decide(delivery, change, &versions, parent);
 	change->mode = rule_replace_mode(&versions, get_umask());
 	change->local = (struct manifest_entry){ .type = local.type, .mode = local.mode };
 	strcpy(change->local.checksum, local.checksum);
@@ -337,7 +374,8 @@ compare(const struct delivery *delivery, struct change *change)
 bool
 change_is_deletion(const struct change *change)
 {
-	const enum entry_type old = change->local.type, new = change->entry->type;
+	const enum entry_type old = change->local.type;
+	const enum entry_type new = change->entry->type;
 
 	if (!is_effective(change) || old == ENTRY_DELETED || old == new)
 		return false;
@@ -374,7 +412,8 @@ limit_change(struct delivery *delivery, struct change *change)
 	if (change->decision == DECISION_KEEP || change->decision == DECISION_SKIP)
 		return;
 	if (is_hidden_from_script(delivery, path)) {
-		delivery->hidden = is_harmless ? delivery->hidden : path;
+		if (!is_harmless)
+			delivery->hidden = path;
 		change->decision = DECISION_KEEP;
 	} else if (is_protected(delivery, path)) {
 		change->decision = is_harmless ? DECISION_KEEP : DECISION_PROTECTED;
@@ -392,7 +431,8 @@ static char *
 read_future_link(const struct delivery *delivery, const char *path, size_t len)
 {
 	const struct change *change = find_change(delivery, path, len);
-	char *prefix = xstrndup(path, len), target[PATH_MAX];
+	char *prefix = xstrndup(path, len);
+	char target[PATH_MAX];
 	const ssize_t target_len = readlinkat(delivery->directory_fd, prefix, target, sizeof target);
 
 	free(prefix);
@@ -420,7 +460,8 @@ check_target(const struct delivery *delivery, char *path, size_t skip)
 		}
 		if (!target)
 			break;
-		char *link = xstrndup(path, len), *resolved = path_resolve_link(link, target);
+		char *link = xstrndup(path, len);
+		char *resolved = path_resolve_link(link, target);
 		char *joined = resolved ? xasprintf("%s%s", resolved, path + len) : NULL;
 
 		free(path);
@@ -442,7 +483,8 @@ check_target(const struct delivery *delivery, char *path, size_t skip)
 static enum decision
 check_link(struct delivery *delivery, const struct change *change)
 {
-	const char *path = change->entry->path, *text = change->entry->link;
+	const char *path = change->entry->path;
+	const char *text = change->entry->link;
 	const size_t skip = change->place.followed_len;
 	/* Above a link that was followed, ".." leads elsewhere. */
 	char *inner = path_resolve_link(path + skip + (skip > 0), text);
@@ -452,10 +494,14 @@ check_link(struct delivery *delivery, const struct change *change)
 	if (!target)
 		return DECISION_LINK_LEAVES;
 	const struct manifest_entry *sent = manifest_find(&delivery->sent, target);
+	bool is_requested;
+
 	/* Files are written through a link that the user names, so no other pattern may choose where it leads. */
-	const bool is_requested = is_named(delivery, path, strlen(path), NULL)
-	    ? is_covered_by_named(delivery, target)
-	    : return_patterns_cover(delivery->patterns, 0, target) && !is_hidden_from_script(delivery, target);
+	if (is_named(delivery, path, strlen(path), NULL))
+		is_requested = is_covered_by_named(delivery, target);
+	else
+		is_requested =
+		    return_patterns_cover(delivery->patterns, 0, target) && !is_hidden_from_script(delivery, target);
 
 	if (is_requested || settings.trust_file || (sent && sent->type == ENTRY_FILE))
 		return check_target(delivery, target, skip);
@@ -469,9 +515,12 @@ limit_links(struct delivery *delivery)
 {
 	for (bool again = true; again;) {
 		again = false;
-		EACH_CHANGE (change, delivery)
-			if (change->decision == DECISION_WRITE && change->entry->type == ENTRY_LINK)
-				again |= (change->decision = check_link(delivery, change)) != DECISION_WRITE;
+		EACH_CHANGE (change, delivery) {
+			if (change->decision != DECISION_WRITE || change->entry->type != ENTRY_LINK)
+				continue;
+			change->decision = check_link(delivery, change);
+			again |= change->decision != DECISION_WRITE;
+		}
 	}
 }
 
@@ -616,9 +665,11 @@ delivery_plan(struct delivery *delivery)
 	}
 	limit_links(delivery);
 	limit_hard_links(delivery);
-	/* A link that stays changes where others lead. */
-	while (!delivery->is_download && protect_only_copies(delivery))
-		limit_links(delivery);
+	if (!delivery->is_download) {
+		/* A link that stays changes where others lead. */
+		while (protect_only_copies(delivery))
+			limit_links(delivery);
+	}
 	limit_deletions(delivery);
 	return 0;
 }

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * returned.h: writes the files that tasks have returned to a local directory. All members of a job, and all tasks of
- * one command, share one layout, in which two of them must not change a path differently.
+ * returned.h: the write-back of zkq run and --follow, which applies what tasks have changed to the current directory.
+ * All members of a job, and all tasks of one command, share one layout, in which two of them must not change a path
+ * differently.
  *
  * ended is a task object with "files_bytes". Functions that return an int return 0, or the exit code after printing an
  * error. They call methods, which releases the previous reply. They append the paths of the files that are in place,
@@ -10,8 +11,6 @@
 #pragma once
 
 #include "cli/common/call.h"
-
-/* ---- zkq run and --follow ---- */
 
 #define RETURNED_POSTPONED (-1)
 #define RETURNED_UNREADABLE (-2)
@@ -46,18 +45,3 @@ int returned_write_back(const json_t *ended, const json_t *expected, const struc
  * that remain among the returned ones, and those that the user has edited (edits.h). queue is as in struct write_back.
  */
 void returned_finish(const char *queue);
-
-/* ---- zkq get ---- */
-
-struct download {
-	const char *directory;    /* created if it is missing */
-	const char *subdirectory; /* the one below it that receives the files, or NULL */
-	bool force;               /* replace files, unless the task has not succeeded */
-	bool spares_inputs;       /* the job has not succeeded, so its input stays as it is for a retry */
-};
-
-/* Chooses among the versions of several members. Call it for all of them, and then with NULL, before the downloads. */
-int returned_merge(const json_t *ended);
-int returned_download(const json_t *ended, const struct download *options, json_t *names);
-/* Call this after the downloads. In the directory of the submission, it keeps edits visible to make (edits.h). */
-void returned_finish_downloads(void);

@@ -126,6 +126,15 @@ decide_unsent(const struct versions *versions)
 	return versions->is_untouched ? DECISION_WRITE : DECISION_CONFLICT;
 }
 
+/* Returns whether the task has touched a file, and the user has not. */
+static bool
+needs_new_time(const struct manifest_entry *sent, const struct manifest_entry *returned,
+    const struct manifest_entry *local)
+{
+	return sent->type == ENTRY_FILE && is_as_sent(sent, local) && has_same_time(sent, local) &&
+	    !has_same_time(sent, returned);
+}
+
 enum decision
 rule_write_back(const struct versions *versions)
 {
@@ -144,10 +153,7 @@ rule_write_back(const struct versions *versions)
 	if (!sent)
 		return decide_unsent(versions);
 	if (manifest_same(sent, returned))
-		return sent->type == ENTRY_FILE && is_as_sent(sent, local) && has_same_time(sent, local) &&
-			!has_same_time(sent, returned)
-		    ? DECISION_TOUCH
-		    : DECISION_KEEP;
+		return needs_new_time(sent, returned, local) ? DECISION_TOUCH : DECISION_KEEP;
 	/* A stored definition may be followed in a directory that never had its files. */
 	if (is_as_sent(sent, local) || (local->type == ENTRY_DELETED && versions->is_untouched))
 		return DECISION_WRITE;

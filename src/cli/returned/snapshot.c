@@ -39,9 +39,12 @@ static void
 walk_directory(int parent, const char *name, int flags, const char *path, visit_fn *visit, void *context)
 {
 	const int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC | flags);
-	DIR *directory = fd >= 0 ? xcheck(fdopendir(fd)) : NULL;
 
-	for (struct dirent *item; directory && (item = readdir(directory));) {
+	if (fd < 0)
+		return;
+	DIR *directory = xcheck(fdopendir(fd));
+
+	for (struct dirent *item = readdir(directory); item; item = readdir(directory)) {
 		if (strcmp(item->d_name, ".") == 0 || strcmp(item->d_name, "..") == 0)
 			continue;
 		char *below = xasprintf("%s%s%s", path, *path ? "/" : "", item->d_name);
@@ -49,8 +52,7 @@ walk_directory(int parent, const char *name, int flags, const char *path, visit_
 		walk_file(fd, item->d_name, below, visit, context);
 		free(below);
 	}
-	if (directory)
-		closedir(directory);
+	closedir(directory);
 }
 
 void
@@ -66,7 +68,8 @@ walk_file(int parent, const char *name, const char *path, visit_fn *visit, void 
 static void
 walk_path(const char *path, bool follow, visit_fn *visit, void *context)
 {
-	const char *slash = strrchr(path, '/'), *name = slash ? slash + 1 : path;
+	const char *slash = strrchr(path, '/');
+	const char *name = slash ? slash + 1 : path;
 	char *directory = slash ? xstrndup(path, (size_t)(slash - path)) : xstrdup(".");
 	const int parent = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
 	struct stat file;
@@ -82,14 +85,16 @@ walk_path(const char *path, bool follow, visit_fn *visit, void *context)
 void
 walk_pattern(const char *pattern, visit_fn *visit, void *context)
 {
+	if (!path_is_below(pattern))
+		return;
 	char *plain = path_normalize(pattern);
 	glob_t found = { 0 };
 
-	if (path_is_below(pattern))
-		walk_path(plain, true, visit, context);
-	if (path_is_below(pattern) && strpbrk(plain, "*?[\\") && glob(plain, 0, NULL, &found) == 0) {
+	walk_path(plain, true, visit, context);
+	if (strpbrk(plain, "*?[\\") && glob(plain, 0, NULL, &found) == 0) {
 		for (size_t i = 0; i < found.gl_pathc; i++) {
-			const char *path = found.gl_pathv[i], *slash = strrchr(path, '/');
+			const char *path = found.gl_pathv[i];
+			const char *slash = strrchr(path, '/');
 
 			/* The pattern ".*" also matches "." and "..". */
 			if (path_is_below(path) && strcmp(slash ? slash + 1 : path, ".") != 0)
@@ -114,10 +119,12 @@ compare_times(struct timespec one, struct timespec other)
 bool
 is_same_version(const struct stat *file, const struct stat *other)
 {
-	return file->st_ino == other->st_ino && file->st_mode == other->st_mode &&
-	    (S_ISDIR(file->st_mode) ||
-		(file->st_size == other->st_size && compare_times(file->st_mtim, other->st_mtim) == 0 &&
-		    compare_times(file->st_ctim, other->st_ctim) == 0));
+	if (file->st_ino != other->st_ino || file->st_mode != other->st_mode)
+		return false;
+	if (S_ISDIR(file->st_mode))
+		return true;
+	return file->st_size == other->st_size && compare_times(file->st_mtim, other->st_mtim) == 0 &&
+	    compare_times(file->st_ctim, other->st_ctim) == 0;
 }
 
 bool
@@ -182,6 +189,7 @@ record_file(void *context, int parent, const char *name, const char *path, const
 
 	if (find_record(path))
 		return true;
+	/* Zeros match no file, so that such a change counts as an edit. */
 	snapshot_update(path, has_changed_since_start(file) ? &(struct stat){ 0 } : file);
 	if (is_racy(file) && manifest_read_local(parent, name, &entry)) {
 		strcpy(find_record(path)->checksum, entry.checksum);

@@ -31,6 +31,7 @@
 #define MEMBERS_PER_DELAY_MS 10 /* the state of a large job is queried later, because that costs more */
 #define KILL_GRACE_MS 30000     /* the default kill grace of a task */
 #define SUBMIT_GRACE_S 2        /* how long a signal waits for the id of a task that is being submitted */
+#define CANCEL_FIXED_ARGS 7     /* see request_cancel() */
 /* The reasons for waiting that pass within moments, and are not worth a call of task.explain. */
 #define TRANSIENT_REASONS "Cancelling Inbox NotStarted Ready Submitting TakingOver"
 
@@ -71,8 +72,10 @@ request_cancel(const char *reason)
 		{ "--auth-file", settings.auth_file }, { "--config", settings.config },
 		{ "--kerberos-service", settings.kerberos_service },
 		{ "--kerberos-keytab", settings.kerberos_keytab } };
-	char *argv[26] = { "zkq", "cancel", "--quiet", "--no-wait", state.cancel_timeout, "--reason", (char *)reason };
-	int count = 7;
+	/* The fixed arguments, the options with their values, and then "--", the id and NULL. */
+	char *argv[CANCEL_FIXED_ARGS + 2 * (sizeof optional / sizeof *optional) + 3] = { "zkq", "cancel", "--quiet",
+		"--no-wait", state.cancel_timeout, "--reason", (char *)reason };
+	int count = CANCEL_FIXED_ARGS;
 
 	for (size_t i = 0; i < sizeof optional / sizeof *optional; i++) {
 		if (!optional[i][1])
@@ -109,10 +112,10 @@ write_message(const char *before, const char *after)
 static void __attribute__((noreturn)) exit_before_end(int code)
 {
 	char text[ZKQ_ID_SIZE + 96];
+	char *end = stpcpy(text, " has not ended; to repeat the cancellation and see its state: zkq cancel ");
 
-	stpcpy(stpcpy(stpcpy(text, " has not ended; to repeat the cancellation and see its state: zkq cancel "),
-		   state.id),
-	    "\n");
+	end = stpcpy(end, state.id);
+	stpcpy(end, "\n");
 	write_message("the ", text);
 	_exit(code);
 }
@@ -193,12 +196,13 @@ bytes_shown(void)
 void
 follow_warn_of_orphans(const json_t *task)
 {
-	if (get_bool(task, "orphans_killed"))
-		cli_message("%s: warning: processes that outlived the main process were killed, so their work may be "
-			    "incomplete; make the task wait for them, or let systemd start a daemon, with systemctl or "
-			    "systemd-run (see ORPHANED PROCESSES in zkq-guarantees(7))",
-		    TASK_ID(task));
-	if (get_bool(task, "orphans_killed") && json_object_get(task, "job"))
+	if (!get_bool(task, "orphans_killed"))
+		return;
+	cli_message("%s: warning: processes that outlived the main process were killed, so their work may be "
+		    "incomplete; make the task wait for them, or let systemd start a daemon, with systemctl or "
+		    "systemd-run (see ORPHANED PROCESSES in zkq-guarantees(7))",
+	    TASK_ID(task));
+	if (json_object_get(task, "job"))
 		cli_message("to see which members are affected: zkq results %s", TASK_ID(task));
 }
 
@@ -262,8 +266,9 @@ on_explained(void *context, int error, json_t *reply)
 	EACH_ITEM (task, json_object_get(reply, "items")) {
 		const char *notice = get_string(task, "notice");
 
-		if (!notice || state.interrupted || get_bool(state.notices, notice) ||
-		    ((settings.quiet || state.has_progress_line) && !get_bool(task, "needs_attention")))
+		if (!notice || state.interrupted || get_bool(state.notices, notice))
+			continue;
+		if ((settings.quiet || state.has_progress_line) && !get_bool(task, "needs_attention"))
 			continue;
 		put_bool(state.notices, notice, true);
 		job_progress_erase();
@@ -290,7 +295,8 @@ may_wait(const json_t *task)
 static bool
 needs_explanation(const json_t *task)
 {
-	const json_t *job = json_object_get(task, "job"), *attempts = json_object_get(task, "attempts");
+	const json_t *job = json_object_get(task, "job");
+	const json_t *attempts = json_object_get(task, "attempts");
 	const json_t *last = json_array_get(attempts, json_array_size(attempts) - 1);
 	const char *reason = get_string(task, "reason_code");
 	char situation[64];
@@ -378,7 +384,6 @@ follow_begin(const char *id, const char *noun, const struct follow_options *opti
 	follow_waiting(ids, false);
 }
 
-/* Cancelling mirrors a local command, which would die of SIGPIPE at this point, as yes(1) does in "yes | head". */
 static void
 on_late_signal(int signal_number)
 {
@@ -393,6 +398,7 @@ follow_record_signals(void)
 	catch_signals(on_late_signal, on_alarm);
 }
 
+/* Cancelling mirrors a local command, which would die of SIGPIPE at this point, as yes(1) does in "yes | head". */
 void
 follow_check_reader(void)
 {
@@ -491,7 +497,8 @@ static char *
 find_missing_output(const json_t *reply)
 {
 	const json_t *task = json_object_get(reply, "task");
-	const uint64_t out = (uint64_t)get_count(task, "stdout_bytes"), err = (uint64_t)get_count(task, "stderr_bytes");
+	const uint64_t out = (uint64_t)get_count(task, "stdout_bytes");
+	const uint64_t err = (uint64_t)get_count(task, "stderr_bytes");
 	const int64_t dropped = get_count(task, "dropped_bytes");
 	const char *worker = get_string(task, "worker");
 	/* Each stream is compared separately, because the tail in a result mixes the two. */
@@ -559,6 +566,17 @@ report_result(const json_t *task)
 	return task_exit_code(task);
 }
 
+static void
+print_received(const json_t *names)
+{
+	const size_t count = json_array_size(names);
+
+	for (size_t i = 0; i < MIN(count, NAMES_SHOWN); i++)
+		cli_message("received %s", json_string_value(json_array_get(names, i)));
+	if (count > NAMES_SHOWN)
+		cli_message("received %zu files in total", count);
+}
+
 /* Returns code, or EXIT_ZKQ_ERROR if the files cannot be written back. */
 static int
 receive_files(const json_t *expected, json_t *ended, int code)
@@ -574,24 +592,29 @@ receive_files(const json_t *expected, json_t *ended, int code)
 	json_incref(ended); /* it is part of a reply, which the next call releases */
 	const int failure = returned_write_back(ended, expected, &options, names);
 	json_decref(ended);
-	const size_t count = settings.quiet ? 0 : json_array_size(names);
-	for (size_t i = 0; i < count && i < NAMES_SHOWN; i++)
-		cli_message("received %s", json_string_value(json_array_get(names, i)));
-	if (count > NAMES_SHOWN)
-		cli_message("received %zu files in total", count);
+	if (!settings.quiet)
+		print_received(names);
 	returned_finish(state.options.queue);
 	return failure ? EXIT_ZKQ_ERROR : code;
 }
 
 static int
-call_method(bool output, json_t **reply)
+await_output(json_t **reply)
 {
-	json_t *request = output ? json_pack("{ss sb sb sb}", "id", state.id, "follow", true, "raw", !settings.json,
-				       "service", state.service)
-				 : json_pack("{s[s] sb}", "ids", state.id, "literal_ids", true);
+	json_t *request =
+	    json_pack("{ss sb sb sb}", "id", state.id, "follow", true, "raw", !settings.json, "service", state.service);
 
 	cli_limit_wait(request);
-	return cli_try(output ? "task.output" : "task.wait", request, output ? on_output : NULL, NULL, reply);
+	return cli_try("task.output", request, on_output, NULL, reply);
+}
+
+static int
+await_result(json_t **reply)
+{
+	json_t *request = json_pack("{s[s] sb}", "ids", state.id, "literal_ids", true);
+
+	cli_limit_wait(request);
+	return cli_try("task.wait", request, NULL, NULL, reply);
 }
 
 int
@@ -601,15 +624,18 @@ follow_task(const char *id, const json_t *task, const struct follow_options *opt
 	json_t *reply;
 
 	follow_begin(id, "task", options, task);
-	task = task ? task : json_object_get(options->stored, "task");
+	if (!task)
+		task = json_object_get(options->stored, "task");
 	state.service = get_string(task, "restart") != NULL;
+
 	json_auto_t *expected = output ? returned_expect(task, NULL) : NULL;
-	const int error = call_method(output, &reply);
+	const int error = output ? await_output(&reply) : await_result(&reply);
 	const int failure = follow_end(error, reply);
 	if (failure)
 		return failure;
 	if (!output)
 		return report_result(get_element(reply, "items", 0));
+
 	json_t *ended = json_object_get(reply, "task");
 	const int code = check_output(reply, report_result(ended));
 	if (state.interrupted || !expected || get_count(ended, "files_bytes") == 0)

@@ -10,13 +10,13 @@
 #include "cli/common/local_files.h"
 #include "cli/common/selector.h"
 #include "cli/common/task_view.h"
+#include "cli/returned/download.h"
 #include "cli/returned/fetch.h"
-#include "cli/returned/returned.h"
 #include "core/util/alloc.h"
 
 #define MEMBER_SUFFIX "{}" /* the last component of a directory that each member has for itself */
 
-static struct download download;
+static struct download_options download;
 static bool result;
 
 static struct {
@@ -123,7 +123,7 @@ fetch_files(const json_t *task)
 	json_auto_t *names = json_array();
 
 	download.subdirectory = is_separate ? member : NULL;
-	const int code = returned_download(task, &download, names);
+	const int code = download_result(task, &download, names);
 
 	EACH_ITEM (name, names) {
 		json_auto_t *item = json_object();
@@ -205,7 +205,7 @@ merge_selected(const json_t *task)
 
 	download.spares_inputs |= !has_any(task, "state", "done skipped");
 	if (code == EXIT_OK && state.selected > 1 && has_wanted_files(task))
-		code = returned_merge(task);
+		code = download_merge(task);
 	return code;
 }
 
@@ -265,7 +265,7 @@ get_selected(json_t *request)
 	else if (state.many && !result &&
 	    (code = selector_each_announced("task.get", json_incref(request), announce_manifest, merge_selected,
 		 &state.selected)) == EXIT_OK)
-		code = returned_merge(NULL);
+		code = download_merge(NULL);
 	if (code == EXIT_OK)
 		code = selector_each_announced("task.get", json_incref(request), announce_files, get_from_selected,
 		    &state.selected);
@@ -293,7 +293,7 @@ cmd_get(int argc, char **argv)
 		state.is_stage = strchr(id, '/') != NULL;
 		state.is_whole = !brackets && !state.is_stage;
 		code = get_selected(request);
-		returned_finish_downloads();
+		download_finish();
 	}
 	return code == EXIT_OK && state.many ? report_members(argv[0]) : code;
 }

@@ -1,0 +1,140 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * download.c: see download.h.
+ */
+#include "config.h"
+
+#include "cli/returned/download.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/exit_codes.h"
+#include "base/manifest_merge.h"
+#include "cli/common/task_view.h"
+#include "cli/returned/delivery.h"
+#include "cli/returned/edits.h"
+#include "cli/returned/fetch.h"
+#include "cli/returned/permit.h"
+#include "cli/returned/snapshot.h"
+#include "cli/submit/files_stored.h"
+#include "core/util/alloc.h"
+
+static struct {
+	struct manifest_merge chosen; /* the newest version of each path */
+	json_t *ids;                  /* the array of the ids of its sources */
+	struct timespec submitted;    /* the start of the earliest try that came from this directory */
+} state;
+
+/* Returns the number of a new source of state.chosen. */
+static int
+add_source(const char *id)
+{
+	if (!state.ids)
+		state.ids = json_array();
+	add_string(state.ids, id);
+	return (int)json_array_size(state.ids) - 1;
+}
+
+static const char *
+get_source_id(int source)
+{
+	return json_string_value(json_array_get(state.ids, (size_t)source));
+}
+
+static int
+fail_merge(const struct manifest_report *report)
+{
+	return cli_fail(EXIT_NO, "Conflict", NULL, true,
+	    "%s and %s: %s, so nothing was written; add --directory='DIR/{}' to give each member its own directory",
+	    get_source_id(state.chosen.conflict[0]), get_source_id(state.chosen.conflict[1]), report->message);
+}
+
+int
+download_merge(const json_t *ended)
+{
+	struct manifest_report report = { 0 };
+	struct manifest returned = { 0 };
+
+	state.chosen.submitted_ms = get_time(ended, "submitted");
+	/* download_result() reports a result that cannot be read. */
+	if (!ended)
+		manifest_merge_finish(&state.chosen, &report);
+	else if (fetch_returned(ended, &returned, true) == 0)
+		manifest_merge_add(&state.chosen, &returned, add_source(TASK_ID(ended)), &report);
+	manifest_free(&returned);
+	return report.status == MANIFEST_OK ? 0 : fail_merge(&report);
+}
+
+/* Leaves out the versions of which another member has a newer one. Its directories may be needed for other files. */
+static void
+choose_versions(struct delivery *delivery)
+{
+	EACH_CHANGE (change, delivery) {
+		struct manifest_entry *entry = &delivery->returned.entries[change - delivery->changes];
+		int source;
+		const struct manifest_entry *chosen = manifest_merge_find(&state.chosen, entry->path, &source);
+
+		if (chosen && entry->type == ENTRY_DIRECTORY && chosen->type == ENTRY_DIRECTORY)
+			entry->mode = chosen->mode;
+		else
+			change->is_decided = chosen && strcmp(get_source_id(source), TASK_ID(delivery->ended)) != 0;
+	}
+}
+
+/* Returns whether a download goes to the directory from which the task was submitted, and if so, loads its inputs. */
+static bool
+load_submission(const json_t *ended, const char *place)
+{
+	const char *id = get_string_or(ended, "job_id", get_string(ended, "id"));
+	char *relative = path_relative_to(".", place);
+	const bool is_current = relative && !relative[0];
+
+	free(relative);
+	if (!is_current)
+		return false;
+	const struct timespec submitted = permit_get_start(id);
+
+	if (submitted.tv_sec == 0)
+		return false;
+	if (state.submitted.tv_sec == 0 || compare_times(submitted, state.submitted) < 0) {
+		state.submitted = submitted;
+		permit_load_inputs(id);
+	}
+	return true;
+}
+
+int
+download_result(const json_t *ended, const struct download_options *options, json_t *names)
+{
+	const bool is_done = has_string(ended, "state", "done");
+	struct delivery delivery = { .directory_fd = -1,
+		.is_nested = options->subdirectory != NULL,
+		.has_succeeded = is_done,
+		.is_download = true,
+		.force = options->force && is_done };
+	char *place = xasprintf("%s/%s", options->directory, options->subdirectory ? options->subdirectory : "");
+	int code = files_open_directory(options->directory, options->subdirectory, &delivery.directory_fd);
+
+	delivery.is_from_here = load_submission(ended, place);
+	delivery.spares_inputs = options->spares_inputs && delivery.is_from_here;
+	delivery_set_patterns(&delivery, json_object_get(ended, "return_spec"));
+
+	if (code == 0)
+		code = delivery_load(ended, &delivery);
+	if (code == 0) {
+		choose_versions(&delivery);
+		code = delivery_run(&delivery, place, names);
+	}
+	if (delivery.is_applied && delivery.is_from_here)
+		delivery_record_for_edits(&delivery);
+	delivery_free(&delivery);
+	free(place);
+	return code;
+}
+
+void
+download_finish(void)
+{
+	edits_finish(state.submitted);
+}

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * download.h: writes returned files for zkq get, which deletes nothing, and replaces files only on request.
+ *
+ * The arguments ended and names, and the return values, are as in returned.h.
+ */
+#pragma once
+
+#include "cli/common/call.h"
+
+struct download_options {
+	const char *directory;    /* created if it is missing */
+	const char *subdirectory; /* the one below it that receives the files, or NULL */
+	bool force;               /* replace files, unless the task has not succeeded */
+	bool spares_inputs;       /* the job has not succeeded, so its input stays as it is for a retry */
+};
+
+/* Chooses among the versions of several members. Call it for all of them, and then with NULL, before the downloads. */
+int download_merge(const json_t *ended);
+int download_result(const json_t *ended, const struct download_options *options, json_t *names);
+/* Call this after the downloads. In the directory of the submission, it keeps edits visible to make (edits.h). */
+void download_finish(void);

@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * exclusion.c: see exclusion.h.
+ */
+#include "config.h"
+
+#include "cli/returned/exclusion.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/confine.h"
+#include "base/return_pattern.h"
+#include "cli/common/cli.h"
+#include "cli/returned/path_list.h"
+#include "core/util/alloc.h"
+
+static struct path_list skipped_paths;
+
+/* path is or is below a .git. */
+static bool
+is_repository_excluded(const struct delivery *delivery, const char *path)
+{
+	for (size_t len = strcspn(path, "/");; len += 1 + strcspn(path + len + 1, "/")) {
+		char *top = xstrndup(path, len);
+		const bool is_repository = confine_is_protected(top, false);
+		const bool is_excluded = path_is_excluded(delivery->excludes, top);
+
+		free(top);
+		if (is_repository || !path[len])
+			return is_excluded;
+	}
+}
+
+bool
+exclusion_skips(const struct delivery *delivery, const char *path)
+{
+	bool is_requested = false;
+
+	if (!path_is_excluded(delivery->excludes, path) || manifest_find(&delivery->sent, path))
+		return false;
+	/* A repository needs all of its files, even that of a branch with the name "build". */
+	if (confine_is_protected(path, false) && !is_repository_excluded(delivery, path))
+		return false;
+	EACH_ITEM (item, delivery->patterns) {
+		char *pattern = path_normalize(json_string_value(item));
+
+		if (pattern[0] && return_pattern_covers(pattern, path))
+			is_requested |= path_is_excluded(delivery->excludes, pattern) ||
+			    contains_string(delivery->excludes, pattern);
+		free(pattern);
+	}
+	return !is_requested;
+}
+
+void
+exclusion_check_pattern(struct delivery *delivery, const char *pattern)
+{
+	struct change *skipped = NULL;
+
+	EACH_CHANGE (change, delivery) {
+		if (change->entry->type == ENTRY_DIRECTORY || !return_pattern_covers(pattern, change->entry->path))
+			continue;
+		if (change->decision != DECISION_SKIP)
+			return;
+		skipped = change;
+	}
+	if (skipped && !return_pattern_names(pattern, ""))
+		skipped->decision = DECISION_EXCLUDED;
+}
+
+void
+exclusion_record(const struct delivery *delivery)
+{
+	const char *last = NULL;
+
+	EACH_CHANGE (change, delivery) {
+		if (change->decision != DECISION_SKIP || (last && path_is_within(change->entry->path, last)))
+			continue;
+		last = change->entry->path;
+		path_list_add(&skipped_paths, last);
+	}
+}
+
+void
+exclusion_report(void)
+{
+	if (path_list_count(&skipped_paths) > 0)
+		cli_message("excluded, and therefore not written: %s; to receive such a path, name it with --return",
+		    skipped_paths.text);
+	path_list_clear(&skipped_paths);
+}

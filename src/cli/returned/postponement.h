@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * postponement.h: finds the results that have to wait until their job has succeeded.
+ *
+ * Until then, nothing may change that "zkq retry --reread" would read, or it would take results for corrections.
+ */
+#pragma once
+
+#include "cli/returned/delivery.h"
+
+/* Counts the files that only this member is sent among the inputs (common/local_inputs.h). */
+void postponement_add_task(const json_t *task);
+/* Returns whether a delivery would change an input. Its excluded paths must have DECISION_SKIP already. */
+bool postponement_is_needed(const struct delivery *delivery);
