@@ -73,13 +73,19 @@ libclient_a_SOURCES = \
 	%D%/methods/job/output_files.c %D%/methods/job/output_files.h \
 	%D%/methods/job/submit.c %D%/methods/job/submit.h \
 	%D%/methods/job/workers.c %D%/methods/job/workers.h \
+	%D%/methods/output/attempt.c %D%/methods/output/attempt.h \
+	%D%/methods/output/claim_search.c %D%/methods/output/claim_search.h \
 	%D%/methods/output/fetch.c %D%/methods/output/fetch.h \
+	%D%/methods/output/file_stream.c %D%/methods/output/file_stream.h \
 	%D%/methods/output/files.c %D%/methods/output/files.h \
+	%D%/methods/output/follow.c %D%/methods/output/follow.h \
+	%D%/methods/output/incomplete.c %D%/methods/output/incomplete.h \
 	%D%/methods/output/items.c %D%/methods/output/items.h \
 	%D%/methods/output/lines.c %D%/methods/output/lines.h \
 	%D%/methods/output/output.c \
 	%D%/methods/output/piece_window.c %D%/methods/output/piece_window.h \
 	%D%/methods/output/returned.c %D%/methods/output/returned.h \
+	%D%/methods/output/state.c %D%/methods/output/state.h \
 	%D%/methods/retry/actions.c %D%/methods/retry/actions.h \
 	%D%/methods/retry/changed.c %D%/methods/retry/changed.h \
 	%D%/methods/retry/correction.c %D%/methods/retry/correction.h \
