@@ -275,7 +275,7 @@ on_explained(void *context, int error, json_t *reply)
 		if (state.has_progress_line && isatty(STDERR_FILENO))
 			print_format(stderr, "\r\x1b[K");
 		cli_message("%s: %s", get_string(task, "id"),
-		    task_format_reason(notice, get_string(task, "reason_code"), text));
+		    print_advice(task_format_reason(notice, get_string(task, "reason_code"), text)));
 	}
 }
 
@@ -441,11 +441,11 @@ follow_end(int error, json_t *reply)
 	if (error == ZKQ_EUNREACHABLE && settings.timeout_given)
 		return cli_fail_timeout(id, "%s: timed out, and the cluster is unreachable; the %s continues", id,
 		    state.noun);
-	/*
-	 * The standard message says "nothing was sent", but the task has been accepted. An error with a hint or from a
-	 * URL has a message of its own.
-	 */
-	if (error == ZKQ_EUNREACHABLE && !settings.url && !get_string(json_object_get(reply, "error"), "hint"))
+	/* The usual message says "nothing was sent", but the task has been accepted. settings.zk has no link key. */
+	if (error == ZKQ_EUNREACHABLE && settings.url)
+		put_format(json_object_get(reply, "error"), "message", "cannot reach the cluster through %s",
+		    settings.zk);
+	else if (error == ZKQ_EUNREACHABLE)
 		put_string(json_object_get(reply, "error"), "message", "cannot reach ZooKeeper");
 	put_string(json_object_get(reply, "error"), "id", id);
 	cli_report(reply);
