@@ -84,6 +84,8 @@ libcli_a_SOURCES = \
 	%D%/submit/job_options.c %D%/submit/job_options.h \
 	%D%/submit/job_preview.c %D%/submit/job_preview.h \
 	%D%/submit/job_progress.c %D%/submit/job_progress.h \
+	%D%/submit/job_write_back.c %D%/submit/job_write_back.h \
+	%D%/submit/known_members.c %D%/submit/known_members.h \
 	%D%/submit/layer.c %D%/submit/layer.h \
 	%D%/submit/local_options.c %D%/submit/local_options.h \
 	%D%/submit/origin.c %D%/submit/origin.h \

@@ -21,11 +21,11 @@
 #include "cli/common/number.h"
 #include "cli/common/output_stream.h"
 #include "cli/common/selector.h"
-#include "cli/returned/fetch.h"
-#include "cli/returned/path_list.h"
 #include "cli/returned/permit.h"
 #include "cli/returned/returned.h"
 #include "cli/submit/job_progress.h"
+#include "cli/submit/job_write_back.h"
+#include "cli/submit/known_members.h"
 #include "cli/submit/stage_output.h"
 #include "cli/submit/stage_progress.h"
 #include "core/util/alloc.h"
@@ -38,27 +38,20 @@
 static struct {
 	const char *id;
 	const struct follow_options *options;
-	const json_t *shared; /* has the files that the members share */
-	json_t *members;      /* by number, ascending: "tag", and "expected" of returned_expect(); NULL if not needed */
-	void *next;           /* with keep_order, the iterator of members that is to be queued next */
-	json_t *ended;        /* the results of members that are not queued yet, by number, in the order of arrival */
-	json_t *queue;        /* the array of the results that are shown next; their downloads have been announced */
-	json_t *job;          /* the last item of the wait for the job; NULL until then */
-	json_t *failure;      /* the reply of a wait that has failed */
-	json_t *received;     /* the set of the names of the returned files */
-	int error, waits;     /* the error code that goes with 'failure'; the number of waits still running */
-	int incomplete;       /* members whose output or files could not be fetched */
-	int unwritten;        /* members that have returned files, but have not succeeded */
-	json_t *kept;         /* in a retry, the array of the results of the members that do not run again */
-	json_t *postponed;    /* the array of the results whose files would change the job's input */
-	struct path_list intermediate; /* the stages that have returned files only to later stages */
-	bool has_removed_results;      /* retention has removed results of the job that a retry continues */
-	bool lacks_files;              /* the files of a successful member cannot be read */
-	bool lacks_output;             /* likewise its output */
-	bool has_kept_results;         /* a retry keeps the results of members that had another definition */
-	json_t *repeated;              /* in a retry, the set of the numbers of the members that run again */
-	json_t *declared;              /* from follow_job_declare(), or NULL */
-	json_t *shown_below;           /* by list of predecessors: the number below which all of them are queued */
+	const json_t *shared;            /* has the files that the members share */
+	const struct known_member *next; /* with keep_order, the member that is to be queued next */
+	json_t *ended;    /* the results of members that are not queued yet, by number, in the order of arrival */
+	json_t *queue;    /* the array of the results that are shown next; their downloads have been announced */
+	json_t *job;      /* the last item of the wait for the job; NULL until then */
+	json_t *failure;  /* the reply of a wait that has failed */
+	int error, waits; /* the error code that goes with 'failure'; the number of waits still running */
+	struct job_write_back files;
+	json_t *kept;             /* in a retry, the array of the results of the members that do not run again */
+	bool has_removed_results; /* retention has removed results of the job that a retry continues */
+	bool has_kept_results;    /* a retry keeps the results of members that had another definition */
+	json_t *repeated;         /* in a retry, the set of the numbers of the members that run again */
+	json_t *declared;         /* from follow_job_declare(), or NULL */
+	json_t *shown_below;      /* by list of predecessors: the number below which all of them are queued */
 	enum {
 		DISPLAY_NONE,
 		DISPLAY_LINES, /* when a stage starts or ends */
@@ -103,41 +96,37 @@ follow_job_prepare(const json_t *job, const struct follow_options *options)
 	    (options->output && (declared_has_patterns(job) || has_labels(job)));
 }
 
+/* Returns the key of a member in state.ended and state.repeated. */
 static const char *
-format_number(const json_t *member, char text[NUMBER_SIZE])
+format_number(long long number, char text[NUMBER_SIZE])
 {
-	snprintf(text, NUMBER_SIZE, "%lld", get_count(member, "member"));
+	snprintf(text, NUMBER_SIZE, "%lld", number);
 	return text;
+}
+
+static bool
+is_repeated(long long number)
+{
+	char key[NUMBER_SIZE];
+
+	return get_bool(state.repeated, format_number(number, key));
 }
 
 void
 follow_job_add_member(void *context, json_t *member)
 {
 	const json_t *task = json_object_get(member, "task");
-	const char *label = get_string(task, get_string(task, "on") ? "on" : "label");
-	char number[NUMBER_SIZE];
-	size_t len;
-	char *item = get_bytes(member, "item", &len);
+	struct known_member *known = known_members_add(member);
 
-	format_number(member, number);
-	/* A newline or a tab in the tag would break the format. */
-	const char *name = label ? label : number;
-	char *tag = terminal_cut(item ? item : name, 0);
-	if (!state.members)
-		state.members = json_object();
-	json_t *known = put_value(state.members, number,
-	    json_pack("{so*}", "expected", state.options->output ? returned_expect(task, state.shared) : NULL));
-	if (state.declared && !declared_covers(state.declared, member, false))
-		json_object_del(json_object_get(known, "expected"), "return");
-	copy_members(known, task, "label needs needs_any");
-	if (state.options->stored && get_string(task, "on"))
-		put_bool(known, "is_bound", true);
-	if (label && !item && json_object_get(task, "index"))
-		put_format(known, "tag", "%s[%lld]", tag, get_count(task, "index"));
-	else
-		put_format(known, "tag", "%s", tag);
-	free(tag);
-	free(item);
+	known->is_bound = state.options->stored && get_string(task, "on");
+	if (!state.options->output)
+		return;
+
+	json_decref(known->expected);
+	known->expected = returned_expect(task, state.shared);
+	/* Without patterns, all files of the result are refused. */
+	if (known->expected && state.declared && !declared_covers(state.declared, member, false))
+		json_object_del(known->expected, "return");
 }
 
 /* ---- showing a member ---- */
@@ -146,12 +135,11 @@ follow_job_add_member(void *context, json_t *member)
 static const char *
 get_tag(const json_t *member)
 {
-	char number[NUMBER_SIZE];
-	const json_t *known = json_object_get(state.members, format_number(member, number));
+	const struct known_member *known = known_members_find(get_count(member, "member"));
 	const bool is_labeled = state.display == DISPLAY_LABELED;
 
-	if (known && (state.options->tag || (get_bool(known, "is_bound") && !is_labeled)))
-		return get_string(known, "tag");
+	if (known && (state.options->tag || (known->is_bound && !is_labeled)))
+		return known->tag;
 	return is_labeled ? get_string_or(member, "member_name", get_string(member, "id")) : NULL;
 }
 
@@ -202,8 +190,8 @@ static void
 report_incomplete(const json_t *member, const json_t *problem)
 {
 	job_progress_erase();
-	state.lacks_output = true;
-	if (++state.incomplete <= WARNINGS_SHOWN)
+	state.files.lacks_output = true;
+	if (++state.files.incomplete <= WARNINGS_SHOWN)
 		cli_message("%s: the output is incomplete: %s", TASK_ID(member),
 		    print_advice(get_string(problem, "message")));
 }
@@ -228,7 +216,8 @@ has_unknown_sizes(const json_t *member)
 static bool
 needs_output_download(const json_t *member)
 {
-	const size_t out = (size_t)get_count(member, "stdout_bytes"), err = (size_t)get_count(member, "stderr_bytes");
+	const size_t out = (size_t)get_count(member, "stdout_bytes");
+	const size_t err = (size_t)get_count(member, "stderr_bytes");
 	size_t len;
 
 	free(get_exact_tail(member, &len));
@@ -250,215 +239,150 @@ fetch_output(const json_t *member, struct shown *shown)
 	check_output(member, reply);
 }
 
+/* An unfinished line would get the next tag or message in its middle, or the progress bar would overwrite it. */
+static bool
+needs_newline(const struct shown *shown, int stream)
+{
+	if (!shown->in_line[stream] || settings.json)
+		return false;
+	return shown->tag || (stream && state.display == DISPLAY_LINES) ||
+	    isatty(stream ? STDERR_FILENO : STDOUT_FILENO);
+}
+
 static void
 show_output(const json_t *member, const char *tag)
 {
-	const size_t out = (size_t)get_count(member, "stdout_bytes"), err = (size_t)get_count(member, "stderr_bytes");
+	const size_t out = (size_t)get_count(member, "stdout_bytes");
+	const size_t err = (size_t)get_count(member, "stderr_bytes");
 	struct shown shown = { .member = member, .tag = settings.json ? NULL : tag };
 	size_t len;
 	char *tail = get_exact_tail(member, &len);
 	json_auto_t *followed = stage_output_finish(member);
 
-	if (followed)
-		check_output(member, out + err || has_unknown_sizes(member) ? followed : NULL);
-	else if (needs_output_download(member))
+	if (followed) {
+		if (out + err > 0 || has_unknown_sizes(member))
+			check_output(member, followed);
+	} else if (needs_output_download(member)) {
 		fetch_output(member, &shown);
-	else if (len)
+	} else if (len) {
 		show_data(&shown, err > 0, tail, len);
+	}
 	free(tail);
 	stage_output_finish(member);
-	/*
-	 * End an unfinished line. Otherwise the next tag or message would be in the middle of it, or the progress bar
-	 * would overwrite it.
-	 */
 	for (int stream = 0; stream < 2; stream++)
-		if (shown.in_line[stream] && !settings.json &&
-		    (tag || (stream && state.display == DISPLAY_LINES) ||
-			isatty(stream ? STDERR_FILENO : STDOUT_FILENO)))
+		if (needs_newline(&shown, stream))
 			show_data(&shown, stream, "\n", 1);
 	output_stream_end();
 }
 
-/*
- * Until the job has succeeded, its input must stay as it is. Otherwise "zkq retry --reread" would take the results for
- * corrections, and process them again.
- */
-static void
-receive_files(const json_t *member, bool has_succeeded)
-{
-	const struct write_back options = { .queue = state.options->queue,
-		.is_foreign = state.options->is_foreign,
-		.lacks_output = state.lacks_output || output_broken(),
-		.spares_inputs = !has_succeeded };
-	char number[NUMBER_SIZE];
-	const json_t *known = json_object_get(state.members, format_number(member, number));
-	const json_t *expected = json_object_get(known, "expected");
-	json_auto_t *names = json_array();
-
-	if (get_count(member, "files_bytes") == 0)
-		return;
-	if (!expected) {
-		path_list_add(&state.intermediate, get_string_or(known, "label", "STAGE"));
-		return;
-	}
-	job_progress_erase();
-	if (!has_string(member, "state", "done")) {
-		if (state.unwritten++ == 0)
-			follow_report_unwritten(member);
-		return;
-	}
-	const int code = returned_write_back(member, expected, &options, names);
-
-	if (code == RETURNED_POSTPONED)
-		json_array_append(state.postponed, (json_t *)member);
-	else if (code != 0)
-		state.incomplete++;
-	state.lacks_files |= code == RETURNED_UNREADABLE;
-	EACH_ITEM (name, names)
-		json_object_set_nocheck(state.received, json_string_value(name), json_true());
-}
-
-static void
-announce_files(const json_t *member)
-{
-	char number[NUMBER_SIZE];
-	const json_t *known = json_object_get(state.members, format_number(member, number));
-
-	if (json_object_get(known, "expected") && has_string(member, "state", "done"))
-		fetch_announce(member, FETCH_FILES);
-}
-
-/* Receives the files of one element of an array, and announces the next ones. Call this for each position, in order. */
-static void
-receive_element(const json_t *members, size_t position, bool has_succeeded)
-{
-	const size_t end = position + READ_AHEAD_DEPTH;
-
-	for (size_t i = position == 0 ? 0 : end - 1; i < MIN(end, json_array_size(members)); i++)
-		announce_files(json_array_get(members, i));
-	receive_files(json_array_get(members, position), has_succeeded);
-}
-
-static void
-write_postponed(void)
-{
-	const size_t files_before = json_object_size(state.received);
-
-	follow_record_signals();
-	for (size_t i = 0; i < json_array_size(state.postponed); i++) {
-		if (follow_interrupted())
-			state.incomplete++;
-		else
-			receive_element(state.postponed, i, true);
-	}
-	if (state.incomplete && json_object_size(state.received) > files_before)
-		cli_message("the input of the job has changed here, so a new run would process some files twice; "
-			    "'zkq get --directory=DIR %s' fetches all results",
-		    state.id);
-}
-
-/* If results are missing, the user has to submit the job again, and needs all of the original input for that. */
-static void
-receive_postponed(void)
-{
-	const bool is_done = has_string(state.job, "state", "done");
-	const size_t count = json_array_size(state.postponed);
-
-	if (count == 0)
-		return;
-	if (is_done && !state.lacks_files && !follow_interrupted()) {
-		write_postponed();
-		return;
-	}
-	cli_message(
-	    "the files of %zu successful member%s were not written, because they would change the input of the job; "
-	    "they wait in the cluster, and can expire; 'zkq get --directory=DIR %s' fetches them",
-	    count, plural((long long)count), state.id);
-	if (state.job && !is_done)
-		cli_message("they are written here when a retry with --follow completes the job");
-}
+/* ---- the order of the members ---- */
 
 /* Returns whether a member belongs to this try of the job, and has not been queued. */
 static bool
-is_pending(const char *number)
+is_pending(const struct known_member *known)
 {
-	const json_t *known = json_object_get(state.members, number);
-
-	return known && !get_bool(known, "is_queued") && (!state.repeated || get_bool(state.repeated, number));
+	return known && !known->is_queued && (!state.repeated || is_repeated(known->number));
 }
 
-/*
- * Replaces number by that of a pending member in its field "needs" or "needs_any", a list such as "1-3,7" of lower
- * numbers. Returns false if there is none.
- */
-static bool
-find_predecessor(char number[NUMBER_SIZE], const char *field)
+/* Returns the first pending member below limit in a list such as "1-3,7", or NULL. The list may be NULL. */
+static const struct known_member *
+find_pending(const char *list, long long limit)
 {
-	const char *list = get_string(json_object_get(state.members, number), field);
-	const long long own = atoll(number);
-	char other[NUMBER_SIZE], *end;
+	const char *range = list;
 
-	for (const char *range = list; range; range = *end == ',' ? end + 1 : NULL) {
+	while (range) {
+		char *end;
 		const long long first = strtoll(range, &end, 10);
 		const long long last = *end == '-' ? strtoll(end + 1, &end, 10) : first;
 
-		for (long long i = MAX(first, get_count(state.shown_below, list)); i <= last && i < own; i++) {
-			snprintf(other, sizeof other, "%lld", i);
-			if (is_pending(other)) {
-				strcpy(number, other);
-				return true;
-			}
+		for (long long i = MAX(first, get_count(state.shown_below, list)); i <= last && i < limit; i++) {
+			const struct known_member *known = known_members_find(i);
+
+			if (is_pending(known))
+				return known;
 			put_int(state.shown_below, list, i + 1);
 		}
+		range = *end == ',' ? end + 1 : NULL;
 	}
-	return false;
+	return NULL;
+}
+
+static const struct known_member *
+find_pending_predecessor(const json_t *member)
+{
+	const struct known_member *known = known_members_find(get_count(member, "member"));
+
+	if (!known)
+		return NULL;
+	const struct known_member *needed = find_pending(known->needs, known->number);
+
+	return needed ? needed : find_pending(known->needs_any, known->number);
+}
+
+static json_t *
+find_ended(const struct known_member *known)
+{
+	char key[NUMBER_SIZE];
+
+	return json_object_get(state.ended, format_number(known->number, key));
 }
 
 /*
- * Returns the iterator of state.ended to queue next, or NULL. Results that exist at the same time arrive in any order.
+ * Returns the result in state.ended to queue next, or NULL. Results that exist at the same time arrive in any order.
  * If a member has run, its predecessors have ended, so their results are about to arrive, unless one was unreadable.
  */
-static void *
+static json_t *
 find_earliest_result(void)
 {
-	void *entry = json_object_iter(state.ended);
-	char number[NUMBER_SIZE];
+	const bool all_will_arrive = state.waits > 0 && state.files.incomplete == 0;
+	json_t *member = json_object_iter_value(json_object_iter(state.ended));
 
-	while (entry && get_string(json_object_iter_value(entry), "worker")) {
-		format_number(json_object_iter_value(entry), number);
-		if (!find_predecessor(number, "needs") && !find_predecessor(number, "needs_any"))
+	while (member && get_string(member, "worker")) {
+		const struct known_member *predecessor = find_pending_predecessor(member);
+
+		if (!predecessor || (!find_ended(predecessor) && !all_will_arrive))
 			break;
-		if (!json_object_get(state.ended, number) && (state.waits == 0 || state.incomplete))
-			break;
-		entry = json_object_iter_at(state.ended, number);
+		member = find_ended(predecessor);
 	}
-	return entry;
+	return member;
+}
+
+/* Returns the result of the next member by number, or NULL. Once all waits have ended, skips those without one. */
+static json_t *
+take_next_in_order(void)
+{
+	while (state.next) {
+		json_t *member = find_ended(state.next);
+
+		if (!member && state.waits > 0)
+			return NULL;
+		state.next = state.next->hh.next;
+		if (member)
+			return member;
+	}
+	return find_earliest_result();
 }
 
 /* Moves one member from state.ended to state.queue, and returns false if none is ready. */
 static bool
 queue_next_member(void)
 {
-	/*
-	 * With keep_order, wait for the next member by number. Once all waits have ended, skip a member that has no
-	 * result.
-	 */
-	const bool ordered = state.options->keep_order && state.next;
-	void *entry =
-	    ordered ? json_object_iter_at(state.ended, json_object_iter_key(state.next)) : find_earliest_result();
+	json_t *member = state.options->keep_order ? take_next_in_order() : find_earliest_result();
 
-	if (ordered && (entry || state.waits == 0))
-		state.next = json_object_iter_next(state.members, state.next);
-	if (!entry)
-		return ordered && state.waits == 0;
-	json_t *member = json_object_iter_value(entry);
+	if (!member)
+		return false;
+	const long long number = get_count(member, "member");
+	struct known_member *known = known_members_find(number);
+	char key[NUMBER_SIZE];
 
 	if (!output_broken() && needs_output_download(member) && early_call_fits_output(member))
 		early_call_announce("task.output", make_output_request(member));
-	announce_files(member);
+	job_write_back_announce(member);
+
 	json_array_append(state.queue, member);
-	json_object_set(json_object_get(state.members, json_object_iter_key(entry)), "is_queued", json_true());
-	json_object_del(state.ended, json_object_iter_key(entry));
+	json_object_del(state.ended, format_number(number, key));
+	if (known)
+		known->is_queued = true;
 	return true;
 }
 
@@ -478,12 +402,13 @@ show_next_member(void)
 		show_output(member, get_tag(member));
 	if (!state.options->keep_order)
 		stage_progress_add_result(member);
-	state.running.backlog -= state.running.backlog > 0;
+	if (state.running.backlog > 0)
+		state.running.backlog--;
 	if (has_string(member, "state", "done") && get_string(member, "reason") && !settings.quiet) {
 		job_progress_erase();
 		cli_message("%s: %s", TASK_ID(member), get_string(member, "reason"));
 	}
-	receive_files(member, false);
+	job_write_back_receive(&state.files, member);
 	if (settings.json)
 		cli_print_item("task.wait", member);
 	if (get_bool(member, "orphans_killed"))
@@ -501,39 +426,38 @@ on_repeated_member(void *context, json_t *member)
 	char number[NUMBER_SIZE];
 
 	follow_job_add_member(context, member);
-	put_bool(state.repeated, format_number(member, number), true);
+	put_bool(state.repeated, format_number(get_count(member, "member"), number), true);
 }
 
 /* A retry has the files of a fresh run, so it also delivers those of the members that it keeps. */
 static int
 add_earlier_member(const json_t *member)
 {
-	char number[NUMBER_SIZE];
-	json_t *known = json_object_get(state.members, format_number(member, number));
+	struct known_member *known = known_members_find(get_count(member, "member"));
 
 	if (!json_object_get(member, "member")) {
 		state.has_removed_results = true;
 		return 0;
 	}
-	if (get_bool(state.repeated, number))
+	if (is_repeated(get_count(member, "member")))
 		return 0;
 	returned_keep(member, state.has_kept_results);
 	/* Without a store, a large job keeps only its last stages. */
 	if (!known) {
 		if (get_count(member, "files_bytes") == 0)
 			return 0;
-		state.lacks_files = true;
-		if (state.incomplete++ == 0)
-			cli_message(
-			    "the definition of the members that had succeeded is no longer stored; 'zkq get %s' fetches their files",
+		state.files.lacks_files = true;
+		if (state.files.incomplete++ == 0)
+			cli_message("the definition of the members that had succeeded is no longer stored; "
+				    "'zkq get %s' fetches their files",
 			    state.id);
 		return 0;
 	}
-	put_bool(known, "has_result", true);
+	known->has_result = true;
 	if (!json_object_get(member, "error")) {
 		json_array_append(state.kept, (json_t *)member);
-	} else if (json_object_get(known, "expected")) {
-		state.lacks_files = true;
+	} else if (known->expected) {
+		state.files.lacks_files = true;
 		report_incomplete(member, json_object_get(member, "error"));
 	}
 	return 0;
@@ -544,17 +468,14 @@ static void
 report_removed_results(void)
 {
 	int removed = 0;
-	const char *number;
-	json_t *known;
 
-	json_object_foreach (state.members, number, known)
-		if (json_object_get(known, "expected") && !get_bool(known, "has_result") &&
-		    !get_bool(state.repeated, number))
+	for (const struct known_member *known = known_members_first(); known; known = known->hh.next)
+		if (known->expected && !known->has_result && !is_repeated(known->number))
 			removed++;
 	if (removed == 0)
 		return;
-	state.incomplete += removed;
-	state.lacks_files = true;
+	state.files.incomplete += removed;
+	state.files.lacks_files = true;
 	cli_message("retention has removed the results of %d member%s whose files may be missing here; "
 		    "unless an earlier 'zkq run' has received them, submit the job again; see MEMORY in zkq(7)",
 	    removed, plural(removed));
@@ -604,29 +525,41 @@ read_stored_job(const json_t *job)
 	state.has_kept_results = json_object_get(json_object_get(job, "lineage"), "kept") != NULL;
 	state.repeated = json_object();
 	int code = expand_stages(json_object_get(job, "stages"), on_repeated_member);
-	if (code || !old_id || !declared_has_patterns(job) ||
-	    (all && (code = expand_stages(all, follow_job_add_member))))
+	if (code || !old_id || !declared_has_patterns(job))
 		return code;
+	if (all)
+		code = expand_stages(all, follow_job_add_member);
+	if (code)
+		return code;
+
 	code = selector_each("task.get", json_pack("{s[s+] sb}", "ids", old_id, "[*]", "earlier_members", true),
 	    add_earlier_member, &count);
 	if (code == 0 && state.has_removed_results)
 		report_removed_results();
-	for (size_t i = 0; i < json_array_size(state.kept); i++)
-		receive_element(state.kept, i, false);
+	job_write_back_receive_all(&state.files, state.kept);
 	return code;
 }
 
 /* ---- running members ---- */
 
+/* Returns a new array. */
+static json_t *
+list_started(const json_t *reply)
+{
+	json_t *members = json_array();
+
+	EACH_ITEM (member, json_object_get(reply, "items"))
+		if (!json_object_get(member, "error") && !has_string(member, "reason_code", "NotStarted"))
+			json_array_append(members, member);
+	return members;
+}
+
 static void
 on_running(void *context, int error, json_t *reply)
 {
 	const int64_t now_ms = cli_now();
-	json_t *members = error == ZKQ_OK ? json_array() : NULL;
+	json_t *members = error == ZKQ_OK ? list_started(reply) : NULL;
 
-	EACH_ITEM (member, members ? json_object_get(reply, "items") : NULL)
-		if (!json_object_get(member, "error") && !has_string(member, "reason_code", "NotStarted"))
-			json_array_append(members, member);
 	state.running.call = NULL;
 	state.running.members = members;
 	state.running.backlog =
@@ -646,9 +579,11 @@ update_running(void)
 
 		state.running.members = NULL;
 		stage_progress_set_running(members);
-		EACH_ITEM (member, state.display == DISPLAY_LABELED && !state.options->keep_order ? members : NULL)
-			if (stage_progress_is_single(member))
-				stage_output_follow(member, get_tag(member));
+		if (state.display == DISPLAY_LABELED && !state.options->keep_order) {
+			EACH_ITEM (member, members)
+				if (stage_progress_is_single(member))
+					stage_output_follow(member, get_tag(member));
+		}
 	}
 	if (state.running.call || state.running.members || cli_now() < state.running.allowed_ms ||
 	    cli_now() < state.running.due_ms || !stage_progress_needs_running())
@@ -668,11 +603,11 @@ on_member(void *context, json_t *member)
 	char number[NUMBER_SIZE];
 
 	if (json_object_get(member, "error")) {
-		state.lacks_files = true;
+		state.files.lacks_files = true;
 		report_incomplete(member, json_object_get(member, "error"));
 		return;
 	}
-	json_object_set(state.ended, format_number(member, number), member);
+	json_object_set(state.ended, format_number(get_count(member, "member"), number), member);
 	if (state.options->keep_order)
 		stage_progress_add_result(member);
 }
@@ -715,7 +650,6 @@ static int
 report_job(void)
 {
 	const json_t *error = json_object_get(state.job, "error");
-	const size_t files = json_object_size(state.received);
 
 	if (error)
 		return cli_fail(EXIT_ZKQ_ERROR, get_string(error, "code"), state.id, false, "%s: %s", state.id,
@@ -724,22 +658,20 @@ report_job(void)
 		cli_print_item("task.wait", state.job);
 	if (!state.options->output)
 		follow_warn_of_orphans(state.job); /* otherwise each member had its own warning */
-	if (files && !settings.quiet)
-		cli_message("received %zu file%s", files, plural(files));
-	if (path_list_count(&state.intermediate) > 0 && !settings.quiet)
-		cli_message("the files of %s were passed on, and not downloaded; to fetch them: zkq get %s/%s",
-		    state.intermediate.text, state.id,
-		    path_list_count(&state.intermediate) == 1 ? state.intermediate.text : "STAGE");
+	if (!settings.quiet)
+		job_write_back_report(&state.files);
 	returned_finish(state.options->queue);
-	const int code = job_report_end(state.job,
-	    !settings.quiet &&
-		(state.display >= DISPLAY_BAR || settings.verbose || !has_string(state.job, "state", "done")));
+
+	const bool wants_summary =
+	    state.display >= DISPLAY_BAR || settings.verbose || !has_string(state.job, "state", "done");
+	const int code = job_report_end(state.job, wants_summary && !settings.quiet);
+
 	if (follow_interrupted() && has_string(state.job, "state", "cancelled"))
 		return EXIT_SIGNAL + follow_interrupted();
-	if (state.incomplete)
+	if (state.files.incomplete)
 		return cli_fail(EXIT_ZKQ_ERROR, "OutputIncomplete", state.id, false,
 		    "%s: the job ended with exit status %d, but the output or files of %d member%s are incomplete",
-		    state.id, code, state.incomplete, plural(state.incomplete));
+		    state.id, code, state.files.incomplete, plural(state.files.incomplete));
 	return code;
 }
 
@@ -801,21 +733,21 @@ follow_job(const char *id, const json_t *job, const struct follow_options *optio
 {
 	state.id = id;
 	state.options = options;
-	state.next = json_object_iter(state.members);
+	state.next = known_members_first();
 	state.ended = json_object();
 	state.queue = json_array();
-	state.received = json_object();
 	state.shown_below = json_object();
 	state.kept = json_array();
-	state.postponed = json_array();
+	job_write_back_init(&state.files, id, options);
+
 	follow_begin(id, "job", options, json_object_get(job, "defaults"));
 	if (options->output && options->stored && read_stored_job(job) != 0) {
-		state.incomplete++;
-		state.lacks_files = true;
+		state.files.incomplete++;
+		state.files.lacks_files = true;
 	}
 	await_job(job);
-	state.lacks_files |= state.failure != NULL;
-	receive_postponed();
+	state.files.lacks_files |= state.failure != NULL;
+	job_write_back_complete(&state.files, state.job);
 	if (state.failure) {
 		returned_finish(options->queue);
 		return follow_end(state.error, state.failure);
@@ -824,17 +756,15 @@ follow_job(const char *id, const json_t *job, const struct follow_options *optio
 	const int code = report_job();
 
 	/* The caller may follow another job. */
-	json_decref(state.members);
+	known_members_clear();
 	json_decref(state.ended);
 	json_decref(state.queue);
 	json_decref(state.job);
-	json_decref(state.received);
 	json_decref(state.repeated);
 	json_decref(state.shown_below);
 	json_decref(state.declared);
 	json_decref(state.kept);
-	json_decref(state.postponed);
-	path_list_clear(&state.intermediate);
+	job_write_back_destroy(&state.files);
 	memset(&state, 0, sizeof state);
 	return code;
 }
