@@ -11,8 +11,8 @@
 /* Adds a file, or a directory with all that is or will be below it. The path need not be normalized or relative. */
 void local_inputs_add(const char *path);
 /*
- * Adds an argument of --send. It is relative to directory, or if that is NULL, to the current one. excludes is the array
- * of --exclude, or NULL. For a path with a replacement string, also call local_inputs_add() with each expansion.
+ * Adds an argument of --send. It is relative to directory, or if that is NULL, to the current one. excludes is the
+ * array of --exclude, or NULL. For a path with a replacement string, also call local_inputs_add() with each expansion.
  */
 void local_inputs_add_sent(const char *directory, const char *path, const json_t *excludes);
 /* Returns whether a change of this normalized path in the current directory would change an input. */

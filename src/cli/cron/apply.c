@@ -2,10 +2,10 @@
 /*
  * zkq cron apply: makes the schedules of a queue match a YAML file.
  *
- * The whole file is validated and turned into a plan before the first change, so a file with an error changes no schedule.
- * The plan has one step for each schedule (apply.h). It is JSON because --json prints it, without the "request" and the
- * "reply" of its steps. Each step is a call of its own; after a failure, applying the file again makes the remaining
- * ones.
+ * The whole file is validated and turned into a plan before the first change, so a file with an error changes no
+ * schedule. The plan has one step for each schedule (apply.h). It is JSON because --json prints it, without the
+ * "request" and the "reply" of its steps. Each step is a call of its own; after a failure, applying the file again
+ * makes the remaining ones.
  */
 #include "config.h"
 
