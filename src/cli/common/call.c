@@ -63,7 +63,9 @@ cli_exit_code(const json_t *error)
 	/* A command that only reads and got no answer cannot have had an effect. */
 	if (has_string(error, "code", "NoAnswer") && cli_only_reads())
 		return EXIT_UNAVAILABLE;
-	for (size_t i = 0; code && i < sizeof exit_codes / sizeof *exit_codes; i++)
+	if (!code)
+		return EXIT_SOFTWARE;
+	for (size_t i = 0; i < sizeof exit_codes / sizeof *exit_codes; i++)
 		if (has_word(exit_codes[i].codes, code))
 			return exit_codes[i].exit;
 	return EXIT_SOFTWARE;
@@ -80,7 +82,8 @@ int
 cli_report(json_t *reply)
 {
 	json_t *error = json_object_get(reply, "error");
-	const char *message = get_string(error, "message"), *hint = get_string(error, "hint");
+	const char *message = get_string(error, "message");
+	const char *hint = get_string(error, "hint");
 	const int code = cli_error_exit_code(cli_exit_code(error));
 
 	if (has_string(error, "code", "Usage"))
@@ -116,10 +119,14 @@ cli_start(const char *method, json_t *request, zkq_json_item_fn *on_item, zkq_js
 		request = json_object();
 	if (settings.timeout_given && !json_object_get(request, "timeout_seconds"))
 		put_ms(request, "timeout_seconds", settings.timeout_ms);
-	if (error != ZKQ_OK)
+
+	if (error == ZKQ_OK) {
+		error = zkq_call_json(handle, method, request, on_item, on_reply, context, &call);
+		if (error != ZKQ_OK)
+			message = "cannot create a thread";
+	} else {
 		json_decref(request);
-	else if ((error = zkq_call_json(handle, method, request, on_item, on_reply, context, &call)) != ZKQ_OK)
-		message = "cannot create a thread";
+	}
 	if (call)
 		return call;
 	json_auto_t *reply = cli_error_reply(zkq_error_code(error), NULL, true, message);
@@ -280,11 +287,20 @@ json_stream_add(struct json_stream *stream, const json_t *item)
 	output_json(out, item);
 }
 
+static void
+copy_to_stdout(FILE *file)
+{
+	char buffer[BUFSIZ];
+	size_t len;
+
+	while ((len = fread(buffer, 1, sizeof buffer, file)) > 0)
+		fwrite(buffer, 1, len, stdout);
+}
+
 void
 json_stream_print(struct json_stream *stream, json_t *reply)
 {
 	FILE *items = reply && stream->items.file ? spill_rewind(&stream->items) : NULL;
-	char buffer[BUFSIZ];
 	const char *key;
 	const json_t *value;
 
@@ -296,8 +312,8 @@ json_stream_print(struct json_stream *stream, json_t *reply)
 			putchar(',');
 		}
 		print_out("\"items\":[");
-		for (size_t len; items && (len = fread(buffer, 1, sizeof buffer, items)) > 0;)
-			fwrite(buffer, 1, len, stdout);
+		if (items)
+			copy_to_stdout(items);
 		print_out("]}\n");
 	}
 	spill_free(&stream->items);
@@ -371,9 +387,23 @@ cli_table_add(struct table *table, const struct item_table *layout, const json_t
 		texts[i] = cell_text(value ? value : json_object_get(item, layout->columns[i].field), numbers[i]);
 	}
 	table_row(table, texts);
-	for (int i = 0; get_int(cells, "color", 0) && i < layout->count; i++)
+
+	const int color = (int)get_int(cells, "color", 0);
+
+	if (!color)
+		return;
+	for (int i = 0; i < layout->count; i++)
 		if (strcmp(layout->columns[i].field, "state") == 0)
-			table_color(table, i, (int)get_int(cells, "color", 0));
+			table_color(table, i, color);
+}
+
+static void
+add_items(struct table *table, const struct item_table *layout, const json_t *items)
+{
+	if (json_array_size(items) == 0 && layout->empty && !settings.quiet)
+		cli_message("%s", print_advice(layout->empty));
+	EACH_ITEM (item, items)
+		cli_table_add(table, layout, item);
 }
 
 int
@@ -387,13 +417,11 @@ cli_list(const char *method, json_t *request, const struct item_table *layout)
 		code = cli_call(method, request, &reply);
 	else
 		json_decref(request);
-	const json_t *items = json_object_get(reply, "items");
+
 	if (code == EXIT_OK && settings.json)
 		cli_print_json(reply);
-	else if (code == EXIT_OK && json_array_size(items) == 0 && layout->empty && !settings.quiet)
-		cli_message("%s", print_advice(layout->empty));
-	for (size_t i = 0; code == EXIT_OK && !settings.json && i < json_array_size(items); i++)
-		cli_table_add(table, layout, json_array_get(items, i));
+	else if (code == EXIT_OK)
+		add_items(table, layout, json_object_get(reply, "items"));
 	cli_table_print(table);
 	return code;
 }

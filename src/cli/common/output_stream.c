@@ -87,7 +87,8 @@ output_stream_keep(void)
 bool
 output_stream_discard(void)
 {
-	const uint64_t stdout_bytes = shown[0], stderr_bytes = shown[1];
+	const uint64_t stdout_bytes = shown[0];
+	const uint64_t stderr_bytes = shown[1];
 	const off_t start = attempt_start;
 	struct stat out, err;
 

@@ -50,7 +50,8 @@ spill_rewind(struct spill *spill)
 	}
 	if (fclose(spill->file) != 0)
 		out_of_memory();
-	return spill->file = xcheck(fmemopen(spill->text, spill->size, "r"));
+	spill->file = xcheck(fmemopen(spill->text, spill->size, "r"));
+	return spill->file;
 }
 
 void

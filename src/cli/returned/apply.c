@@ -79,9 +79,9 @@ writes(const struct change *change, enum entry_type type)
 static bool
 changes_parent(const struct change *change)
 {
-	return change->decision == DECISION_DELETE ||
-	    (change->decision == DECISION_WRITE &&
-		(change->entry->type != ENTRY_DIRECTORY || change->local.type != ENTRY_DIRECTORY));
+	const bool stays_directory = change->entry->type == ENTRY_DIRECTORY && change->local.type == ENTRY_DIRECTORY;
+
+	return change->decision == DECISION_DELETE || (change->decision == DECISION_WRITE && !stays_directory);
 }
 
 /* ---- directories ---- */
@@ -105,8 +105,10 @@ static int
 open_parent(const struct work *work, const struct change *change, const char **name)
 {
 	const int existing = open_existing(work, change);
-	const int fd =
-	    existing < 0 ? -1 : manifest_open_parent(existing, change->entry->path + change->place.name_at, true, name);
+
+	if (existing < 0)
+		return -1;
+	const int fd = manifest_open_parent(existing, change->entry->path + change->place.name_at, true, name);
 
 	close_if_open(existing);
 	return fd;
@@ -145,7 +147,8 @@ unlock_directory(const struct work *work, struct change *change, int fd)
 
 	free(path);
 	errno = EACCES;
-	return change->has_unlocked = may_unlock && change_mode(fd, ".", 0, 0, S_IWUSR);
+	change->has_unlocked = may_unlock && change_mode(fd, ".", 0, 0, S_IWUSR);
+	return change->has_unlocked;
 }
 
 /* Some file systems store no times, so errors are ignored. */
@@ -179,17 +182,27 @@ finish_directory(struct work *work, struct change *change)
 
 /* ---- temporary files ---- */
 
+/* Returns whether both files then have the same ACL, or none. */
+static bool
+copy_acl(int from, int to)
+{
+	char acl[ACL_SIZE_MAX];
+	const ssize_t len = fgetxattr(from, ACL_NAME, acl, sizeof acl);
+
+	if (len > 0)
+		return fsetxattr(to, ACL_NAME, acl, (size_t)len, 0) == 0;
+	if (errno == ENODATA)
+		return fremovexattr(to, ACL_NAME) == 0 || errno == ENODATA;
+	return errno == ENOTSUP;
+}
+
 /* Gives a new file the owner, the group and the ACL of the one that it replaces, so that no more users can read it. */
 static bool
 inherit_access(int fd, int parent, const struct change *change)
 {
 	const int old =
 	    openat(parent, change->entry->path + change->place.name_at, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
-	char acl[ACL_SIZE_MAX];
-	const ssize_t len = fgetxattr(old, ACL_NAME, acl, sizeof acl);
-	bool has_group = len > 0
-	    ? fsetxattr(fd, ACL_NAME, acl, (size_t)len, 0) == 0
-	    : errno == ENOTSUP || (errno == ENODATA && (fremovexattr(fd, ACL_NAME) == 0 || errno == ENODATA));
+	bool has_group = copy_acl(old, fd);
 
 	close_if_open(old);
 	if (fchown(fd, change->seen.st_uid, change->seen.st_gid) != 0)
@@ -210,11 +223,14 @@ create_temporary(struct work *work, struct change *change)
 	int fd = -1;
 	bool ok = parent >= 0;
 
-	if (ok && entry->type == ENTRY_LINK)
+	if (ok && entry->type == ENTRY_LINK) {
 		ok = symlinkat(entry->link, parent, name) == 0;
-	else if (ok)
-		ok = (fd = openat(parent, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
-			  replaces ? S_IRUSR | S_IWUSR : entry->mode)) >= 0;
+	} else if (ok) {
+		fd = openat(parent, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
+		    replaces ? S_IRUSR | S_IWUSR : entry->mode);
+		ok = fd >= 0;
+	}
+
 	if (check(work, change, ok))
 		change->temporary = name;
 	else
@@ -306,6 +322,23 @@ on_reply(void *context, int error, json_t *reply)
 	((struct work *)context)->reply = json_incref(reply);
 }
 
+/* Calls task.files, and sets work->reply. Gives up after a signal, a local error, or more data than is expected. */
+static void
+receive_contents(struct work *work, json_t *request)
+{
+	files_reset_progress();
+	struct zkq_call *call = cli_start("task.files", json_incref(request), on_data, on_reply, work);
+
+	while (!work->reply) {
+		if (call && (caught || work->error || work->received > work->expected)) {
+			zkq_call_cancel(call);
+			call = NULL;
+		}
+		cli_poll(-1, -1);
+	}
+	files_reset_progress();
+}
+
 /* Writes the temporary files. Returns 0 after a local error, too; otherwise the exit code after printing an error. */
 static int
 download(struct work *work)
@@ -321,15 +354,7 @@ download(struct work *work)
 	EACH_CHANGE (change, work->delivery)
 		if (change >= work->current && writes(change, ENTRY_FILE) && change->entry->size > 0)
 			add_value(ensure_array(request, "entries"), json_integer(change - work->delivery->changes));
-	files_reset_progress();
-	for (struct zkq_call *call = cli_start("task.files", json_incref(request), on_data, on_reply, work);
-	     !work->reply; cli_poll(-1, -1)) {
-		if (call && (caught || work->error || work->received > work->expected)) {
-			zkq_call_cancel(call);
-			call = NULL;
-		}
-	}
-	files_reset_progress();
+	receive_contents(work, request);
 	if (caught || work->error)
 		return 0;
 	const int code = work->received > work->expected ? 0 : fetch_check_reply(id, work->reply);
@@ -338,6 +363,22 @@ download(struct work *work)
 		    "%s: its files do not have the sizes that its result lists, so nothing was written; run it again",
 		    id);
 	return code;
+}
+
+/* Returns how many directories a change creates without entries of their own, at most. */
+static uint64_t
+count_implied_directories(const struct delivery *delivery, const struct change *change)
+{
+	const char *path = change->entry->path;
+	const char *slash = strrchr(path, '/');
+	char *parent = xstrndup(path, slash ? (size_t)(slash - path) : 0);
+	uint64_t count = 0;
+
+	if (!manifest_find(&delivery->returned, parent))
+		for (const char *at = path + change->place.name_at; *at; at++)
+			count += *at == '/';
+	free(parent);
+	return count;
 }
 
 /* Checks the entries and the free space, and makes the directories writable. */
@@ -355,16 +396,10 @@ prepare(struct work *work)
 		work->has_deletions |= change_is_deletion(change);
 		if (change->decision != DECISION_WRITE)
 			continue;
-		const char *path = change->entry->path, *slash = strrchr(path, '/');
-		char *parent = xstrndup(path, slash ? (size_t)(slash - path) : 0);
-
-		files++;
-		if (!manifest_find(&delivery->returned, parent))
-			for (slash = path + change->place.name_at; (slash = strchr(slash, '/')); slash++)
-				files++;
-		free(parent);
+		files += 1 + count_implied_directories(delivery, change);
 		work->expected += MIN(change->entry->size, INT64_MAX - work->expected);
 	}
+
 	if (!settings.trust_file && files > MAX(CREATED_MAX, CREATED_PER_ENTRY_MAX * delivery->returned.count))
 		return cli_fail(EXIT_IO, "OutputIncomplete", delivery->id, false,
 		    "%s: its result has far more directories than files; if you trust it, fetch it with 'zkq get "
@@ -375,6 +410,7 @@ prepare(struct work *work)
 		    "%s: cannot write %llu files of %llu bytes: %s; 'zkq get --directory=DIR %s' fetches them again",
 		    TASK_ID(delivery->ended), (unsigned long long)files, (unsigned long long)work->expected,
 		    strerror(ENOSPC), delivery->id);
+
 	EACH_CHANGE (change, delivery) {
 		if (!changes_parent(change) || work->error)
 			continue;
@@ -389,6 +425,19 @@ prepare(struct work *work)
 
 /* ---- changing the local files ---- */
 
+static bool
+has_checksum(int parent, const char *name, const char *checksum)
+{
+	struct manifest_entry local;
+
+	if (!manifest_read_local(parent, name, &local))
+		return false;
+	const bool matches = strcmp(local.checksum, checksum) == 0;
+
+	manifest_free_entry(&local);
+	return matches;
+}
+
 /*
  * Returns whether the local file is still the one that was compared, and otherwise records a conflict. Renaming a file
  * changes the ctime of its other hard links, so is_late ignores that.
@@ -396,7 +445,6 @@ prepare(struct work *work)
 static bool
 verify(struct change *change, int parent, const char *name, bool is_late)
 {
-	struct manifest_entry local;
 	struct stat file;
 	bool same = fstatat(parent, name, &file, AT_SYMLINK_NOFOLLOW) == 0;
 
@@ -409,12 +457,10 @@ verify(struct change *change, int parent, const char *name, bool is_late)
 			file.st_mode = (file.st_mode & ~S_IWUSR) | (change->seen.st_mode & S_IWUSR);
 		same = is_same_version(&change->seen, &file);
 	}
+
 	const bool needs_reading = is_late ? change->entry->type != ENTRY_FILE : is_racy(&change->seen);
-	if (same && change->local.type == ENTRY_FILE && needs_reading &&
-	    (same = manifest_read_local(parent, name, &local))) {
-		same = strcmp(local.checksum, change->local.checksum) == 0;
-		manifest_free_entry(&local);
-	}
+	if (same && change->local.type == ENTRY_FILE && needs_reading)
+		same = has_checksum(parent, name, change->local.checksum);
 	if (!same)
 		change->decision = DECISION_CONFLICT;
 	return same;
@@ -462,7 +508,8 @@ rename_temporary(const struct work *work, struct change *change, int parent, con
 static bool
 change_file(struct work *work, struct change *change, int parent, const char *name)
 {
-	const enum entry_type old = change->local.type, new = change->entry->type;
+	const enum entry_type old = change->local.type;
+	const enum entry_type new = change->entry->type;
 
 	if (change->decision == DECISION_TOUCH) {
 		struct stat file;
@@ -531,11 +578,14 @@ apply_all(struct work *work)
 	EACH_CHANGE (change, work->delivery)
 		if (work->has_deletions && change->is_done && change->decision == DECISION_WRITE)
 			sync_parent(work, change);
+
 	/* The deletions come last, and only if no file is missing that the task may have renamed them to. */
 	bool is_complete = !work->error;
 	EACH_CHANGE (change, work->delivery)
 		is_complete &= change->decision != DECISION_CONFLICT;
-	for (size_t i = work->delivery->returned.count; is_complete && i-- > 0;)
+	if (!is_complete)
+		return;
+	for (size_t i = work->delivery->returned.count; i-- > 0;)
 		if (comes_last(&changes[i]))
 			apply_change(work, &changes[i]);
 }
@@ -556,7 +606,10 @@ clean_up(struct work *work, bool is_applied)
 		free(changes[i].temporary);
 		close_if_open(fd);
 	}
-	for (size_t i = work->delivery->returned.count; is_applied && i-- > 0;)
+
+	if (!is_applied)
+		return;
+	for (size_t i = work->delivery->returned.count; i-- > 0;)
 		if (writes(&changes[i], ENTRY_DIRECTORY) && (changes[i].is_done || !changes_parent(&changes[i])))
 			finish_directory(work, &changes[i]);
 }
@@ -579,6 +632,7 @@ delivery_apply(struct delivery *delivery)
 		if (sigaction(signals[i], NULL, &previous[i]) == 0 && previous[i].sa_handler != SIG_IGN)
 			sigaction(signals[i], &(struct sigaction){ .sa_handler = on_signal, .sa_flags = SA_RESTART },
 			    NULL);
+
 	int code = prepare(&work);
 	if (code == 0)
 		code = download(&work);
@@ -589,6 +643,7 @@ delivery_apply(struct delivery *delivery)
 	json_decref(work.reply);
 	for (size_t i = 0; i < sizeof signals / sizeof *signals; i++)
 		sigaction(signals[i], &previous[i], NULL);
+
 	if (code == 0 && (work.error || (caught && !is_applied)))
 		code = cli_fail(EXIT_IO, "OutputIncomplete", delivery->id, false,
 		    "%s: cannot write %s%s: %s; 'zkq get --directory=DIR %s' fetches the task's files",

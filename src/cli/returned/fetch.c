@@ -17,6 +17,15 @@
 
 #define NS_PER_S 1000000000
 
+/* The members of a stage share one manifest, from which each has its own selection. */
+struct loaded {
+	struct loaded *next;
+	const json_t *files; /* the key; returned_expect() has one object for each set of files */
+	struct manifest manifest;
+	struct manifest common; /* the entries that all members get */
+};
+
+static struct loaded *all_loaded;
 static json_t *contents; /* by checksum: the files that have come with the last manifest */
 
 /* Returns 0, which is no valid type, for an unknown name. */
@@ -60,7 +69,8 @@ keep_contents(const char *checksum, const json_t *item)
 static void
 on_entry(void *manifest, json_t *item)
 {
-	const int64_t ns = get_int(item, "mtime_ns", 0), rest = (ns % NS_PER_S + NS_PER_S) % NS_PER_S;
+	const int64_t ns = get_int(item, "mtime_ns", 0);
+	const int64_t rest = (ns % NS_PER_S + NS_PER_S) % NS_PER_S;
 	size_t len;
 	struct manifest_entry entry = { .path = get_bytes(item, "path", &len),
 		.type = parse_type(item),
@@ -158,16 +168,10 @@ fetch_find_contents(const struct manifest_entry *entry)
 int
 fetch_sent(const char *queue, const json_t *expected, struct manifest *sent)
 {
-	/* The members of a stage share one manifest, from which each has its own selection. */
-	static struct loaded {
-		struct loaded *next;
-		const json_t *files;
-		struct manifest manifest, common;
-	} * all;
 	const json_t *files = json_object_get(expected, "files");
 	struct loaded *loaded;
 
-	LL_SEARCH_SCALAR(all, loaded, files, files);
+	LL_SEARCH_SCALAR(all_loaded, loaded, files, files);
 	if (!loaded) {
 		struct manifest manifest = { 0 };
 		const int code = files_load_sent(queue, files, &manifest);
@@ -178,7 +182,7 @@ fetch_sent(const char *queue, const json_t *expected, struct manifest *sent)
 		}
 		loaded = xmemdup(&(struct loaded){ .files = files, .manifest = manifest }, sizeof *loaded);
 		manifest_select(&manifest, NULL, false, &loaded->common);
-		LL_PREPEND(all, loaded);
+		LL_PREPEND(all_loaded, loaded);
 	}
 	manifest_select_member(&loaded->manifest, expected, sent);
 	EACH_ENTRY (entry, &loaded->common)

@@ -76,7 +76,8 @@ on_data(void *file, json_t *item)
 static int
 fetch_withheld_result(json_t *task)
 {
-	json_t *request = json_pack("{ss ss}", "id", get_string(task, "id"), "stream", "result"), *reply;
+	json_t *request = json_pack("{ss ss}", "id", get_string(task, "id"), "stream", "result");
+	json_t *reply;
 	char *data;
 	size_t len;
 	FILE *file = xcheck(open_memstream(&data, &len));
@@ -209,6 +210,13 @@ merge_selected(const json_t *task)
 	return code;
 }
 
+static bool
+has_result_data(const json_t *task)
+{
+	return json_object_get(task, "result") || json_object_get(task, "result_base64") ||
+	    json_object_get(task, "result_withheld_bytes");
+}
+
 /* A member that is done need not have returned anything, because the stages of a job can differ. */
 static int
 get_from_selected(const json_t *task)
@@ -216,9 +224,7 @@ get_from_selected(const json_t *task)
 	state.many &= (get_string(task, "job_id") && !state.is_stage) || state.selected > 1;
 	if (!state.many || json_object_get(task, "error"))
 		return get_from(task);
-	const bool is_wanted = result ? json_object_get(task, "result") || json_object_get(task, "result_base64") ||
-		json_object_get(task, "result_withheld_bytes")
-				      : has_wanted_files(task);
+	const bool is_wanted = result ? has_result_data(task) : has_wanted_files(task);
 
 	state.fetched += is_wanted;
 	if (is_wanted)
@@ -251,21 +257,31 @@ report_members(const char *id)
 	return EXIT_OK;
 }
 
+static int
+merge_all(json_t *request)
+{
+	const int code = selector_each_announced("task.get", json_incref(request), announce_manifest, merge_selected,
+	    &state.selected);
+
+	if (code != EXIT_OK)
+		return code;
+	return download_merge(NULL);
+}
+
 /* In one directory, nothing is written before it is known which member has the newest version of each file. */
 static int
 get_selected(json_t *request)
 {
-	const char *slash = strrchr(download.directory, '/'), *last = slash ? slash + 1 : download.directory;
+	const char *slash = strrchr(download.directory, '/');
+	const char *last = slash ? slash + 1 : download.directory;
 	int code = EXIT_OK;
 
 	state.is_separate = strcmp(last, MEMBER_SUFFIX) == 0;
 	char *top = slash ? xstrndup(download.directory, (size_t)(last - download.directory)) : xstrdup(".");
 	if (state.is_separate)
 		download.directory = top;
-	else if (state.many && !result &&
-	    (code = selector_each_announced("task.get", json_incref(request), announce_manifest, merge_selected,
-		 &state.selected)) == EXIT_OK)
-		code = download_merge(NULL);
+	else if (state.many && !result)
+		code = merge_all(request);
 	if (code == EXIT_OK)
 		code = selector_each_announced("task.get", json_incref(request), announce_files, get_from_selected,
 		    &state.selected);
@@ -276,10 +292,11 @@ get_selected(json_t *request)
 static int
 cmd_get(int argc, char **argv)
 {
-	if (argc != 1)
-		return cli_usage("%s",
-		    argc ? "name one task or job at a time, and its directory with --directory"
-			 : "a task id is missing");
+	if (argc == 0)
+		return cli_usage("a task id is missing");
+	if (argc > 1)
+		return cli_usage("name one task or job at a time, and its directory with --directory");
+
 	json_auto_t *request = json_pack("{sb sb}", "members", true, "earlier_members", true);
 	int code = selector_request(argv, request);
 	const json_t *ids = json_object_get(request, "ids");
@@ -287,7 +304,8 @@ cmd_get(int argc, char **argv)
 	if (code == EXIT_OK && json_array_size(ids) != 1)
 		code = cli_usage("%s names %zu tasks; name exactly one", argv[0], json_array_size(ids));
 	if (code == EXIT_OK) {
-		const char *id = json_string_value(json_array_get(ids, 0)), *brackets = strchr(id, '[');
+		const char *id = json_string_value(json_array_get(ids, 0));
+		const char *brackets = strchr(id, '[');
 
 		state.many = !brackets || strpbrk(brackets, "*,-");
 		state.is_stage = strchr(id, '/') != NULL;

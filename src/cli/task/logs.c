@@ -73,8 +73,8 @@ static void
 print_heading(const json_t *task)
 {
 	json_auto_t *heading = json_pack("{ss}", "id", get_string(task, "id"));
-	const char *name = get_string(task, "job_id") ? get_string(task, "name") : NULL,
-		   *item = get_string(task, "item");
+	const char *name = get_string(task, "job_id") ? get_string(task, "name") : NULL;
+	const char *item = get_string(task, "item");
 	char *own = name && item ? xasprintf("%s[%s]", name, item) : xstrdup(name ? name : "");
 
 	if (has_string(task, "member_name", own))
@@ -83,7 +83,8 @@ print_heading(const json_t *task)
 	if (settings.json) {
 		output_stream_show(heading);
 	} else if (!settings.no_header) {
-		const char *space = item ? " " : "", *shown = item ? item : "";
+		const char *space = item ? " " : "";
+		const char *shown = item ? item : "";
 		char *label = name ? xasprintf(" (%s%s%s)", name, space, shown) : xstrdup("");
 
 		if (state.headings++ > 0)
@@ -191,16 +192,17 @@ static int
 show_selected(const json_t *task)
 {
 	const json_t *error = json_object_get(task, "error");
+	const bool is_one_of_members = state.selected > 1 && get_string(task, "job_id");
 
 	if (error && (get_string(task, "job_id") || !has_string(error, "message", CLI_NO_TASK)))
 		return selector_report_item(task);
 	/* Most members of a large job may never have started, and a message for each would hide the output. */
-	if (state.selected > 1 && get_string(task, "job_id") && get_string(task, "state") &&
-	    !get_int(task, "attempt", 0) && (task_has_ended(task) || !follow)) {
+	if (is_one_of_members && get_string(task, "state") && !get_int(task, "attempt", 0) &&
+	    (task_has_ended(task) || !follow)) {
 		state.waiting += !task_has_ended(task);
 		return EXIT_OK;
 	}
-	if (state.selected > 1 && get_string(task, "job_id") && !settings.json)
+	if (is_one_of_members && !settings.json)
 		state.untitled = task;
 	else if (state.selected > 1)
 		print_heading(task);
