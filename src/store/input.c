@@ -27,7 +27,7 @@
 
 #define CLOCK_MARGIN_S 3600 /* the clock of the backend may be ahead of ours */
 
-struct download {
+struct served_piece {
 	struct object_info info;
 	uint64_t offset;
 	int64_t suspect_s; /* the piece is verified if it is older */
@@ -80,7 +80,7 @@ verify_piece(const char *name, uint64_t size)
 static enum backend_status
 find_piece(struct exchange *exchange)
 {
-	struct download *download = exchange->state;
+	struct served_piece *download = exchange->state;
 	enum backend_status status = backend.stat(exchange->name, &download->info);
 
 	if (status == BACKEND_OK && download->info.modified_s < download->suspect_s) {
@@ -94,7 +94,7 @@ find_piece(struct exchange *exchange)
 static enum backend_status
 read_piece(struct exchange *exchange)
 {
-	struct download *download = exchange->state;
+	struct served_piece *download = exchange->state;
 
 	download->offset += exchange->len;
 	return backend.read(exchange->name, download->offset - exchange->len, exchange->data, exchange->len);
@@ -103,7 +103,7 @@ read_piece(struct exchange *exchange)
 static void
 on_found(struct exchange *exchange)
 {
-	const struct download *download = exchange->state;
+	const struct served_piece *download = exchange->state;
 
 	if (exchange->status == BACKEND_OK) {
 		exchange_send(exchange, "application/octet-stream", download->info.size, read_piece);
@@ -123,7 +123,7 @@ input_get(struct exchange *exchange, const char *path)
 {
 	if (!parse_path(exchange, path))
 		return;
-	struct download *download = exchange->state = xcalloc(1, sizeof *download);
+	struct served_piece *download = exchange->state = xcalloc(1, sizeof *download);
 	download->reported = http_query(exchange->request, "verify") != NULL;
 	download->keeps = http_is_head(exchange->request) && exchange->grant.right != STORE_READ;
 	if (download->reported)

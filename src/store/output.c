@@ -26,7 +26,7 @@
 #define FILES (2 * CAPTURE_STREAMS) /* the parts of a response, and their timestamps */
 
 struct stored_file {
-	struct download *download;
+	struct served_output *download;
 	const char *name; /* NULL = not used */
 	uint64_t size;
 	const json_t *checksums;
@@ -35,7 +35,7 @@ struct stored_file {
 	size_t block_len;
 };
 
-struct download {
+struct served_output {
 	struct log_response response;
 	const char *space;
 	uint64_t started_wall_ms; /* of the wanted attempt; 0 = any */
@@ -109,14 +109,14 @@ output_put(struct exchange *exchange, const char *text)
 /* ---- reading files, on a thread ---- */
 
 static void
-name_piece(char name[OBJECT_NAME_SIZE], const struct download *download, const char *file, uint64_t piece)
+name_piece(char name[OBJECT_NAME_SIZE], const struct served_output *download, const char *file, uint64_t piece)
 {
 	name_object(name, download->space, &download->response.path, download->distinct ? download->started_wall_ms : 0,
 	    file, piece);
 }
 
 static enum backend_status
-note_damage(struct download *download, const char *file)
+note_damage(struct served_output *download, const char *file)
 {
 	download->damaged = file;
 	return BACKEND_MISSING;
@@ -159,7 +159,7 @@ static ssize_t
 read_file(void *context, void *data, size_t len, uint64_t offset)
 {
 	struct stored_file *file = context;
-	struct download *download = file->download;
+	struct served_output *download = file->download;
 	size_t done = 0;
 
 	while (download->status == BACKEND_OK && done < len && offset < file->size) {
@@ -181,7 +181,7 @@ read_file(void *context, void *data, size_t len, uint64_t offset)
 static ssize_t
 read_part(void *context, int part, void *data, size_t len, uint64_t offset)
 {
-	struct download *download = context;
+	struct served_output *download = context;
 
 	return read_file(&download->files[part], data, MIN(len, STORED_BLOCK - offset % STORED_BLOCK), offset);
 }
@@ -189,11 +189,11 @@ read_part(void *context, int part, void *data, size_t len, uint64_t offset)
 static off_t
 measure_part(void *context, int part)
 {
-	return (off_t)((struct download *)context)->files[part].size;
+	return (off_t)((struct served_output *)context)->files[part].size;
 }
 
 static enum backend_status
-read_manifest(struct download *download)
+read_manifest(struct served_output *download)
 {
 	char name[OBJECT_NAME_SIZE];
 	struct object_info info;
@@ -217,7 +217,7 @@ read_manifest(struct download *download)
 }
 
 static void
-open_file(struct download *download, struct stored_file *file, const char *name)
+open_file(struct served_output *download, struct stored_file *file, const char *name)
 {
 	const json_t *entry = json_object_get(download->manifest, name);
 	const int64_t size = get_int(entry, "size", -1);
@@ -233,7 +233,7 @@ open_file(struct download *download, struct stored_file *file, const char *name)
 static enum backend_status
 open_download(struct exchange *exchange)
 {
-	struct download *download = exchange->state;
+	struct served_output *download = exchange->state;
 	struct log_response *response = &download->response;
 
 	download->status = read_manifest(download);
@@ -271,7 +271,7 @@ open_download(struct exchange *exchange)
 static enum backend_status
 fill_response(struct exchange *exchange)
 {
-	struct download *download = exchange->state;
+	struct served_output *download = exchange->state;
 	const size_t capacity = exchange->len;
 
 	for (exchange->len = 0; capacity - exchange->len >= HTTP_PIECE_MAX;) {
@@ -289,7 +289,7 @@ fill_response(struct exchange *exchange)
 static void
 free_download(void *state)
 {
-	struct download *download = state;
+	struct served_output *download = state;
 
 	for (int i = 0; i < FILES; i++)
 		drop_block(&download->files[i]);
@@ -302,7 +302,7 @@ free_download(void *state)
 static void
 on_opened(struct exchange *exchange)
 {
-	const struct download *download = exchange->state;
+	const struct served_output *download = exchange->state;
 
 	if (exchange->status == BACKEND_OK) {
 		log_response_add_headers(&download->response, exchange->request);
@@ -319,7 +319,7 @@ on_opened(struct exchange *exchange)
 void
 output_get(struct exchange *exchange, const char *text)
 {
-	struct download *download = exchange->state = xcalloc(1, sizeof *download);
+	struct served_output *download = exchange->state = xcalloc(1, sizeof *download);
 	const struct log_path *path = &download->response.path;
 	const char *why;
 

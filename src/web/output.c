@@ -40,7 +40,7 @@ struct reporter {
 	json_t *notices; /* the set of those that were sent */
 };
 
-struct download {
+struct http_download {
 	const char *type;
 	int64_t length;   /* in bytes, according to the result; 0 = unknown */
 	int64_t received; /* bytes from task.output */
@@ -69,7 +69,7 @@ require_chunks(struct exchange *exchange)
 static void
 on_data(struct exchange *exchange, json_t *item)
 {
-	struct download *download = exchange->state;
+	struct http_download *download = exchange->state;
 
 	download->length = get_int(item, "size", download->length);
 	const int64_t room = download->length - download->received;
@@ -93,7 +93,7 @@ on_data(struct exchange *exchange, json_t *item)
 static void
 on_download_end(struct exchange *exchange, json_t *reply)
 {
-	const struct download *download = exchange->state;
+	const struct http_download *download = exchange->state;
 	json_t *incomplete = json_object_get(reply, "incomplete");
 
 	if (incomplete)
@@ -133,7 +133,7 @@ find_length(const json_t *request, const json_t *task)
 static void
 on_task_read(struct exchange *exchange, json_t *reply)
 {
-	struct download *download = exchange->state;
+	struct http_download *download = exchange->state;
 
 	if (exchange_pass_error(exchange, reply))
 		return;
@@ -149,7 +149,7 @@ on_task_read(struct exchange *exchange, json_t *reply)
 static void
 begin_download(struct exchange *exchange, const char *type)
 {
-	struct download *download = exchange->state = xcalloc(1, sizeof *download);
+	struct http_download *download = exchange->state = xcalloc(1, sizeof *download);
 
 	download->type = type;
 }

@@ -60,7 +60,8 @@ prepare_request(struct fetch *fetch, char path[PATH_SIZE])
 {
 	const struct fetch_options *options = fetch->options;
 	const int first = fetch->streams[0].complete ? 1 : 0;
-	char start[48], second[80] = "";
+	char start[48];
+	char second[80] = "";
 
 	assert(!http_open_now(&fetch->http));
 	if (options->lines && !fetch->streams[first].positioned)
@@ -112,7 +113,8 @@ fetch_close(struct fetch *fetch)
 static size_t
 count_stamped(struct fetch_stream *stream, unsigned prefix, const char *data, size_t size)
 {
-	size_t repeated = 0, at = 0;
+	size_t repeated = 0;
+	size_t at = 0;
 
 	while (at < size) {
 		if (stream->prefix_received < prefix) {
@@ -225,7 +227,9 @@ fetch_position(const struct fetch *fetch)
 static bool
 check_sizes(struct fetch *fetch, const struct fetch_facts *facts)
 {
-	for (int i = 0; i < 2 && facts->sizes; i++)
+	if (!facts->sizes)
+		return fetch_is_complete(fetch);
+	for (int i = 0; i < 2; i++)
 		fetch->streams[i].complete = !fetch->options->wanted[i] || fetch->streams[i].offset == facts->sizes[i];
 	return fetch_is_complete(fetch);
 }
@@ -272,8 +276,10 @@ request_from_worker(struct zkq_call *call, struct fetch *fetch)
 		error = fetch_open(call, fetch);
 		if (error == ZKQ_OK && http_open_now(&fetch->http))
 			error = receive_all(call, fetch, FINAL_SILENCE_MS);
-	} while (error == ZKQ_OK && link_now_ms() < began_ms + find_patience_ms(&fetch->http) &&
-	    (error = call_sleep(call, POLL_MS)) == ZKQ_OK);
+		if (error != ZKQ_OK || link_now_ms() >= began_ms + find_patience_ms(&fetch->http))
+			break;
+		error = call_sleep(call, POLL_MS);
+	} while (error == ZKQ_OK);
 	return error;
 }
 
@@ -379,9 +385,10 @@ const char *
 fetch_describe_causes(struct zkq_call *call, const struct fetch *fetch)
 {
 	const struct http *http = &fetch->http;
-	const char *worker = http->state == HTTP_BROKEN && http->reason[0]
-	    ? arena_printf(&call->arena, "; worker's address %s: %s", http->endpoint.address, http->reason)
-	    : "";
+	const char *worker = "";
+
+	if (http->state == HTTP_BROKEN && http->reason[0])
+		worker = arena_printf(&call->arena, "; worker's address %s: %s", http->endpoint.address, http->reason);
 
 	if (fetch->store_error == ZKQ_OK || fetch->store_error == ZKQ_ENOSTORE)
 		return worker;

@@ -111,6 +111,7 @@ get_text(void *context, const char *sha256, size_t *len)
 {
 	struct reading *reading = context;
 	const bool is_root = strcmp(sha256, reading->tree.root) == 0;
+	/* Only the root is read before the size is known. Any other piece belongs to a large manifest. */
 	const char *text = is_root ? get_root(reading, len) : NULL;
 	const bool is_large = !is_root || (text && *len > SMALL_MANIFEST_MAX);
 

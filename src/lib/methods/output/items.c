@@ -40,7 +40,8 @@ emit(struct output_items *items, int stream, const char *data, size_t size)
 static void
 emit_runs(struct output_items *items, int stream, const char *data, size_t size)
 {
-	const char *run = data, *const end = data + size;
+	const char *run = data;
+	const char *const end = data + size;
 	bool run_is_text = true;
 	int runs = 0;
 
@@ -115,8 +116,12 @@ output_items_add(struct output_items *items, int stream, const char *data, size_
 	assert(stream == 0 || stream == 1);
 	items->received |= size > 0;
 	/* The download will fail as damaged, but must not overflow its buffer first. */
-	if (items->declared_size && (items->total_size += size) > items->declared_size)
-		return;
+	if (items->declared_size) {
+		items->total_size += size;
+		if (items->total_size > items->declared_size)
+			return;
+	}
+
 	items->skip -= skipped;
 	skipped += skip_known(items, stream, data + skipped, size - skipped);
 	data += skipped;
@@ -138,7 +143,9 @@ output_items_add(struct output_items *items, int stream, const char *data, size_
 
 	memcpy(text, items->held[stream], items->held_len[stream]);
 	memcpy(text + items->held_len[stream], data, size);
-	const size_t held = items->held_len[stream] = incomplete_length(text, total);
+	const size_t held = incomplete_length(text, total);
+
+	items->held_len[stream] = held;
 	memcpy(items->held[stream], text + total - held, held);
 	emit_runs(items, stream, text, total - held);
 	free(text);

@@ -91,7 +91,8 @@ search_byte(struct line_search *search, const struct line_filter *filter, char b
 static void
 clear_text(struct open_line *line, const struct line_filter *filter)
 {
-	line->len = line->truncated = 0;
+	line->len = 0;
+	line->truncated = false;
 	line->search = (struct line_search){ .found = filter->text_len == 0 };
 }
 
@@ -128,7 +129,9 @@ output_lines_add(struct output_lines *lines, int stream, size_t prefix, const ch
 
 		if (!line->number) {
 			line->number = ++lines->count;
-			line->prefix_len = line->returned = line->delivered = 0;
+			line->prefix_len = 0;
+			line->returned = false;
+			line->delivered = false;
 			clear_text(line, &lines->filter);
 		}
 		if (is_wanted(lines, line) && !lines->filter.omitted[stream]) {

@@ -13,7 +13,7 @@
 #include "lib/handle/method.h"
 
 /* The context of a call. It has copies of what the call needs, because a cancelled call outlives the window. */
-struct download {
+struct early_download {
 	struct piece_window *window;
 	struct early_read *read;
 	struct store_client store;
@@ -24,7 +24,7 @@ struct download {
 static int
 run_download(struct zkq_call *call, const json_t *request)
 {
-	struct download *download = call->context;
+	struct early_download *download = call->context;
 	struct returned_tree tree = { .store = &download->store,
 		.id = download->source.id,
 		.worker = download->source.worker,
@@ -45,7 +45,7 @@ static const struct method download_method = { .name = "piece", .run = run_downl
 static void
 on_reply(void *context, int error, json_t *reply)
 {
-	struct download *download = context;
+	struct early_download *download = context;
 
 	if (read_ahead_finish(download->read, error == ZKQ_OK ? reply : NULL)) {
 		download->window->store = download->store;
@@ -63,9 +63,9 @@ start_download(void *context, const char *sha256, json_t *number, struct early_r
 	if (call_check(window->call) != ZKQ_OK ||
 	    !window->find_source(window->context, (int)json_integer_value(number), sha256, &source))
 		return NULL;
-	struct download *download = xmalloc(sizeof *download);
+	struct early_download *download = xmalloc(sizeof *download);
 
-	*download = (struct download){ .window = window, .read = read, .store = window->store, .source = source };
+	*download = (struct early_download){ .window = window, .read = read, .store = window->store, .source = source };
 	memcpy(download->sha256, sha256, sizeof download->sha256);
 	return method_start(window->call->handle, &download_method, NULL, NULL, on_reply, download);
 }

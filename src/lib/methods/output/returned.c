@@ -12,7 +12,7 @@
 #include "core/util/utf8.h"
 #include "lib/methods/output/fetch.h"
 
-struct download {
+struct piece_download {
 	struct returned_tree *tree;
 	const char *sha256;
 	char *buffer;
@@ -23,7 +23,7 @@ struct download {
 static void
 on_worker_data(void *context, const char *data, size_t size)
 {
-	struct download *download = context;
+	struct piece_download *download = context;
 	struct store_client *store = download->tree->store;
 
 	memcpy(download->buffer + download->size, data, size);
@@ -34,7 +34,7 @@ on_worker_data(void *context, const char *data, size_t size)
 
 /* Each of these two functions returns whether it has got the piece. */
 static bool
-ask_worker(struct download *download)
+ask_worker(struct piece_download *download)
 {
 	struct returned_tree *tree = download->tree;
 	struct fetch *fetch = &download->fetch;
@@ -50,11 +50,12 @@ ask_worker(struct download *download)
 	tree->endpoint = fetch->endpoint;
 	char actual[SHA256_HEX_SIZE];
 	sha256_hex(download->buffer, download->size, actual);
-	return tree->worker_first = strcmp(actual, download->sha256) == 0;
+	tree->worker_first = strcmp(actual, download->sha256) == 0;
+	return tree->worker_first;
 }
 
 static bool
-ask_store(struct download *download, bool patient)
+ask_store(struct piece_download *download, bool patient)
 {
 	struct store_client *store = download->tree->store;
 	const int64_t patience_ms = store->patience_ms;
@@ -114,7 +115,7 @@ returned_get_piece(struct returned_tree *tree, const char *sha256, char *buffer,
 {
 	struct store_client *store = tree->store;
 	const struct fetch_options options = { .id = tree->id, .piece = sha256, .wanted = { true }, .store = store };
-	struct download download = { .tree = tree,
+	struct piece_download download = { .tree = tree,
 		.sha256 = sha256,
 		.buffer = buffer,
 		.capacity = PIECE_MAX,
@@ -143,7 +144,7 @@ returned_try_piece(struct returned_tree *tree, const char *sha256, char *buffer,
 {
 	struct store_client *store = tree->store;
 	const struct fetch_options options = { .id = tree->id, .piece = sha256, .wanted = { true }, .store = store };
-	struct download download = { .tree = tree,
+	struct piece_download download = { .tree = tree,
 		.sha256 = sha256,
 		.buffer = buffer,
 		.capacity = capacity,
