@@ -153,6 +153,21 @@ class WriteBack(unittest.TestCase):
             client.zkq("run", *options, "--send=.", "--return=.", "--shell", "mv a b; exit 3", code=3)
             self.assertEqual(read_files(client.directory), {"a": "a"})
 
+    def test_deletion_needs_a_complete_result(self):
+        """The task may have moved the file to one that no pattern covers, or that is excluded."""
+        for lines in [deleted("a").replace("x c", "x -")], [deleted("a"), link("moved", "other")]:
+            client = self.new_client("a", "other")
+            messages = self.run_forged(client, ["--send=.", "--exclude=moved", "--return=."], lines, 125)
+            self.assertIn("not all that the task has written has arrived", messages)
+            self.assertEqual(sorted(read_files(client.directory)), ["a", "other"])
+
+    def test_input_of_a_failed_job_stays(self):
+        client = self.new_client("1", "2")
+        command = "test {} = 1 && echo more >>{}"
+        done = client.zkq("run", "--array=1-2", "--send={}", "--return={}", "--shell", command, code=1)
+        self.assertEqual(read_files(client.directory), {"1": "1", "2": "2"})
+        self.assertIn("the files of 1 successful member were not written", done.stderr)
+
     def test_get_deletes_nothing(self):
         client = self.new_client("a")
         client.submit("-w", "--send=.", "--return=.", "mv", "a", "b")
