@@ -29,7 +29,8 @@ int select_check(struct zkq_call *call, const struct filter *filter);
 int select_tasks(struct zkq_call *call, const struct filter *filter, page_fn *each, void *context);
 /*
  * Like inspect_tasks() for a page, but adds what describe_selected() does. The error item of an unknown id goes to
- * on_unknown in place of each. An id is unknown if it has no task, and no problem, job or retention limit explains that.
+ * on_unknown in place of each. An id is unknown if it has no task, and no problem, job or retention limit explains
+ * that.
  */
 int select_read_page(struct zkq_call *call, const struct selection *page, inspect_fn *inspect,
     void (*each)(void *context, json_t *task), void (*on_unknown)(void *context, json_t *item), void *context);
