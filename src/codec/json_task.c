@@ -1019,21 +1019,6 @@ check_service(struct reader *reader, const struct task_spec *spec)
 		reader_fail(reader, "restart", "a service needs a command; omit noop");
 }
 
-/*
- * Unknown fields in a znode are ignored, because a later version may have added them. These names are the exception:
- * jobs, the command line, HTTP or Python give them a meaning, so the author of an inbox task expects an effect.
- */
-static void
-reject_foreign_options(struct reader *reader)
-{
-	static const char *const names[] = { "all_workers", "args", "array", "at_most_once", "chdir", "files", "gpus",
-		"input", "items", "limit", "non_exclusive", "queue", "returns", "secret", "send", "timeout" };
-
-	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
-		if (json_object_get(reader->object, names[i]))
-			reader_fail(reader, names[i], "unknown field; see zkq-task(5)");
-}
-
 static void
 read_task(struct reader *reader, struct task_spec *spec)
 {
@@ -1111,8 +1096,6 @@ decode(struct arena *arena, const char *data, size_t len, json_t *parsed, struct
 		read_task(&reader, spec);
 		if (asked)
 			reader_reject_unknown(&reader, "zkq-task(5)");
-		else
-			reject_foreign_options(&reader);
 		ok = reader_close(&reader);
 	}
 	*why = reader.why;

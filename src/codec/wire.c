@@ -165,6 +165,19 @@ must_be_unmodified(enum record_kind kind)
 	return kind == REC_DRAIN || kind == REC_LIMIT || kind == REC_HOOK;
 }
 
+/*
+ * An unknown field in the inbox is most likely a misspelled option, such as a limit, without which the task must not
+ * run. In a stored task, it may come from a later version.
+ */
+static void
+reject_unknown_fields(struct arena *arena, struct rec_task *task)
+{
+	struct task_spec spec;
+
+	if (!task->invalid)
+		task_decode_strict(arena, task->text, task->len, &spec, &task->invalid);
+}
+
 static void
 decode_data(struct arena *arena, const struct wire_pending *pending, const struct raw_reply *raw,
     struct zk_reply *reply)
@@ -180,6 +193,8 @@ decode_data(struct arena *arena, const struct wire_pending *pending, const struc
 		record_decode(arena, REC_BYTES, data, len, &reply->record, &why);
 	else
 		set_znode_fields(pending, &raw->stat, &reply->record);
+	if (pending->node.kind == NODE_INBOX_TASK && reply->record.kind == REC_TASK)
+		reject_unknown_fields(arena, &reply->record.task);
 }
 
 static void

@@ -41,9 +41,8 @@ Task("nested objects", '{"argv":' * 3000, "nested more than")
 Task("deep below an unknown key", '{"argv":["true"],"x":%s%s}' % ("[" * 20000, "]" * 20000), "nested more than")
 Task("a key twice", '{"argv":["true"],"argv":["false"]}', "not JSON: duplicate object key near '\"argv\"'")
 Task("a key twice, deeper", '{"argv":["true"],"env":{"A":"1","A":"2"}}', "not JSON: duplicate object key")
-Task("an unknown key in the inbox", '{"argv":["true"],"later":{"x":[1,null]}}', None, DONE, only="inbox")
-for field in ("later", "Argv", "cpu", "memory", "args"):
-    Task("an unknown key: " + field, '{"argv":["true"],"%s":1}' % field, field + ": unknown field; see zkq-task(5)", only="file")
+for field in ("later", "Argv", "cpu", "memory", "args", "time-limit"):
+    Task("an unknown key: " + field, '{"argv":["true"],"%s":1}' % field, field + ": unknown field; see zkq-task(5)")
 for field in ("array", "items", "files", "send", "secret", "limit", "gpus", "at_most_once"):
     Task("an option of another interface: " + field, '{"argv":["true"],"%s":"1"}' % field, field + ": unknown field; see zkq-task(5)", only="inbox")
 Task("a field of every kind", '{"v":1,"argv":["true"],"mem":268435456,"mutex":"a","by":"x","at":"y","retry_of":"z","idempotency_key":null}', None, DONE)
@@ -134,7 +133,7 @@ for field, value in (("retry_on", '["1"]'), ("no_retry_on", '["1"]'), ("retry_de
     Task(field + " without retries", '{"argv":["true"],"%s":%s}' % (field, value), field + ": has no effect without retries")
 for field, value in (("retry_on", "[]"), ("retry_on", '["0"]'), ("no_retry_on", '["SIGFOO"]'), ("no_retry_on", '[256]')):
     Task("%s %s" % (field, value), '{"argv":["true"],"retries":1,"%s":%s}' % (field, value), field + ": must be a list of exit codes")
-Task("a field of another job queue", '{"argv":["true"],"snooze_on":{"75":30}}', "snooze_on: unknown field", only="file")
+Task("a field of another job queue", '{"argv":["true"],"snooze_on":{"75":30}}', "snooze_on: unknown field")
 Task("an unknown mode", '{"argv":["true"],"mode":"fast"}', "mode: must be exclusive, non-exclusive or at-most-once")
 Task("an unknown on_lost", '{"argv":["true"],"on_lost":"retry"}', "on_lost: must be requeue, fail or hold")
 Task("at most once, with retries", '{"argv":["true"],"mode":"at-most-once","retries":1}', "retries: a task that runs at most once cannot be retried")

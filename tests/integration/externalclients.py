@@ -50,6 +50,17 @@ class Inbox(unittest.TestCase):
             self.assertEqual(cluster.children(QUEUE + "/inbox"), [])
             cluster.judge(ids)
 
+    def test_unknown_field_is_refused(self):
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            cluster.worker("w1")
+            cluster.ready(1)
+            task = moved_id(cluster, put(cluster, {"argv": ["true"], "time-limit": 1, "idempotency_key": "k"}))
+            self.assertIn("time-limit: unknown field", cluster.result(task)["reason"])
+            self.assertIn("time-limit: unknown field", cluster.zkq("retry", "--unsigned", task).stderr)
+            corrected = moved_id(cluster, put(cluster, {"argv": ["true"], "time_limit": 600, "idempotency_key": "k"}))
+            self.assertEqual(cluster.result(corrected)["state"], "done")
+
     def test_hold(self):
         with Cluster() as cluster:
             cluster.dispatcher("d1")

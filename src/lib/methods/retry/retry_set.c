@@ -196,7 +196,11 @@ decode_result(const struct retry_set *set, struct retry_task *task, const char *
 		return;
 	}
 
-	if (!task_decode(arena, task->result.task, strlen(task->result.task), &spec, &why)) {
+	/* A task that the inbox has refused for an unknown field must not run without that field either. */
+	const bool strict = task->result.outcome.reason_code == END_INVALID;
+	const char *text = task->result.task;
+
+	if (!(strict ? task_decode_strict : task_decode)(arena, text, strlen(text), &spec, &why)) {
 		refuse(task, ZKQ_EINVAL,
 		    arena_printf(arena, "its task is not valid: %s; submit a correct one, and use 'zkq dismiss'", why));
 		return;
