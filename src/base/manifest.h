@@ -150,6 +150,11 @@ char *path_resolve_link(const char *path, const char *target);
  * pattern of glob(7) without a slash matches a name at any depth, and any other matches a path from the top.
  */
 bool path_is_excluded(const json_t *patterns, const char *path);
+/*
+ * Returns whether a pattern suits path_is_excluded(). The syntax of other tools, such as "**" or "{a,b}", does not: it
+ * would silently send what the user wants to keep back.
+ */
+bool path_is_exclude_pattern(const char *pattern);
 
 /* ---- entries (manifest.c) ---- */
 

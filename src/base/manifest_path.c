@@ -13,6 +13,7 @@
 #include "base/confine.h"
 #include "base/manifest.h"
 #include "core/util/alloc.h"
+#include "core/util/utf8.h"
 
 char *
 path_normalize(const char *path)
@@ -145,6 +146,17 @@ path_resolve_link(const char *path, const char *target)
 	free(steps);
 	free(joined);
 	return resolved;
+}
+
+bool
+path_is_exclude_pattern(const char *pattern)
+{
+	const bool has_name = pattern[strspn(pattern, "./")] != '\0';
+	const bool has_braces = strchr(pattern, '{') && strchr(pattern, '}');
+
+	if (!has_name || has_braces || strstr(pattern, "**") || pattern[0] == '!')
+		return false;
+	return utf8_ok(pattern, strlen(pattern)) && path_is_below(pattern + strspn(pattern, "/"));
 }
 
 bool

@@ -21,6 +21,7 @@ dist_zkqpython_DATA = \
 	%D%/zkq/_modules.py \
 	%D%/zkq/_options.py \
 	%D%/zkq/_outage.py \
+	%D%/zkq/_patterns.py \
 	%D%/zkq/_payload.py \
 	%D%/zkq/_proxy.py \
 	%D%/zkq/_runner.py \

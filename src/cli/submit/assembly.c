@@ -220,25 +220,13 @@ add_paths(json_t *files, const struct layer *layer, const char *option)
 	}
 }
 
-/* Any other pattern would silently send what the user wants to keep back. */
-static bool
-is_supported_pattern(const char *text)
-{
-	const bool has_name = text[strspn(text, "./")] != '\0';
-	const bool has_braces = strchr(text, '{') && strchr(text, '}');
-	const bool has_foreign_syntax = has_braces || strstr(text, "**") || text[0] == '!';
-
-	return utf8_ok(text, strlen(text)) && has_name && !has_foreign_syntax &&
-	    path_is_below(text + strspn(text, "/"));
-}
-
 static void
 add_patterns(json_t *excluded, const struct layer *layer)
 {
 	EACH_ITEM (pattern, layer_values(layer, "exclude")) {
 		const char *text = json_string_value(pattern);
 
-		if (!is_supported_pattern(text))
+		if (!path_is_exclude_pattern(text))
 			layer_fatal(layer, "exclude",
 			    "'%s' is not supported; give a name or a relative path with *, ? or [...], and "
 			    "repeat the option for each pattern",

@@ -28,7 +28,8 @@ from typing import Any, Iterable, Iterator, Mapping, NamedTuple
 from . import _runner
 from ._imports import ImportedPackage, is_installed, parse
 from ._outage import log
-from ._upload import Files, is_excluded
+from ._patterns import is_excluded
+from ._upload import Files
 
 RUNNER = "zkq_runner.py"
 IN_MEMORY_MAX = 16 << 20  # a larger archive is kept in a temporary file

@@ -6,7 +6,6 @@ The rules are those of src/base/manifest_scan.c, which is not available over HTT
 from __future__ import annotations
 
 import base64
-import fnmatch
 import hashlib
 import os
 import re
@@ -23,6 +22,7 @@ from . import _archive, _manifest
 from ._errors import Invalid, Json, TooLarge
 from ._manifest import DIRECTORY, EXTERNAL, FILE, LINK, MEMBER, NO_TIME, PROGRAM, Entry
 from ._manifest import LARGE_PIECE_BYTES, LARGE_PIECES_FROM, PIECE_BYTES, split
+from ._patterns import check_patterns, is_excluded
 
 if TYPE_CHECKING:
     from ._client import Client
@@ -67,17 +67,6 @@ def _modify(value: str, modifier: str) -> str:
     return os.path.splitext(value)[0] if "." in modifier else value
 
 
-def is_excluded(patterns: Iterable[str], name: str) -> bool:
-    """Like path_is_excluded() of src/base/manifest.h."""
-    parts = name.split("/")
-    for pattern in patterns:
-        wanted = [part.replace("[^", "[!") for part in pattern.split("/") if part not in ("", ".")]
-        for start in range(1 if "/" in pattern.rstrip("/") else len(parts)):
-            if 0 < len(wanted) <= len(parts) - start and all(map(fnmatch.fnmatchcase, parts[start:], wanted)):
-                return True
-    return False
-
-
 def _is_within(path: str, directory: str) -> bool:
     return PurePosixPath(os.path.realpath(path)).is_relative_to(os.path.realpath(directory))
 
@@ -94,6 +83,7 @@ class Files:
 
         members has the index and the item of each member of an array.
         """
+        check_patterns(exclude)
         if any(TEMPLATE.search(path) for path in share):
             raise Invalid("share: the path must have no replacement string; use send for the files of a member")
         paths = [*paths, *share]

@@ -453,6 +453,21 @@ describe_packed(const struct packing *packing, json_t *reply)
 }
 
 static int
+check_excluded(struct zkq_call *call, const json_t *patterns)
+{
+	EACH_ITEM (pattern, patterns) {
+		const char *text = json_string_value(pattern);
+
+		if (!text)
+			return call_fail(call, ZKQ_EREQUEST, "exclude: expected an array of strings");
+		if (!path_is_exclude_pattern(text))
+			return call_fail(call, ZKQ_EINVAL,
+			    "exclude: '%s' is not supported; give names or relative paths with *, ? or [...]", text);
+	}
+	return ZKQ_OK;
+}
+
+static int
 attach_files(struct upload *upload, const json_t *files, json_t *task)
 {
 	struct zkq_call *call = upload->client.call;
@@ -463,8 +478,10 @@ attach_files(struct upload *upload, const json_t *files, json_t *task)
 		.within = within ? within : add_value(roots, list_named(files)),
 		.options.exclude = exclude,
 		.task = task };
-	int error = ZKQ_OK;
+	int error = check_excluded(call, exclude);
 
+	if (error != ZKQ_OK)
+		return error;
 	inputs_move(task, INPUT_ARCHIVE, NULL);
 	delete_members(task, "send_each share excluded");
 	if (json_array_size(exclude))

@@ -1,0 +1,63 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The patterns of the option "exclude", by the rules of src/base/manifest_path.c.
+
+The module fnmatch would not do, because it knows neither the backslash nor the character classes of glob(7).
+"""
+from __future__ import annotations
+
+import functools
+import re
+from typing import Iterable
+
+from ._errors import Invalid
+
+# An element of a pattern: a set in brackets, or a character that may be escaped.
+ELEMENT = re.compile(r"\[(?P<negation>[!^]|(?![!^]))(?P<set>(?:\]|(?!\]))(?:\[:\w+:\]|\\.|[^]\\])*)\]|\\?.", re.S)
+# An element of a set: a class, a character or a range.
+SET_ELEMENT = re.compile(r"\[:(\w+):\]|\\?(.)(?:-\\?(.))?", re.S)
+CLASSES = {
+    "alnum": r"[^\W_]", "alpha": r"[^\W0-9_]", "blank": r"[ \t]", "cntrl": r"[\0-\x1f\x7f]", "digit": "[0-9]",
+    "graph": r"[^\0- \x7f]", "print": r"[^\0-\x1f\x7f]", "punct": r"[^\0- \x7f\w]|_", "space": r"\s",
+    "xdigit": "[0-9A-Fa-f]",
+}
+CASED_MAX = 0x20000  # no later character has a case
+NOTHING = "(?!)"
+
+
+def check_patterns(patterns: Iterable[str]) -> None:
+    """Raise Invalid for the syntax of other tools, which would silently send what the user wants to keep back."""
+    for pattern in patterns:
+        is_foreign = "**" in pattern or pattern.startswith("!") or ("{" in pattern and "}" in pattern)
+        if is_foreign or not pattern.strip("./") or ".." in pattern.split("/"):
+            raise Invalid(f"exclude: {pattern!r} is not supported; give a list of names or relative paths with *, ? "
+                          "or [...]")
+
+
+def is_excluded(patterns: Iterable[str], name: str) -> bool:
+    """Return whether a pattern matches a normalized path, or a directory above it."""
+    return any(_compile(pattern).search(name) for pattern in patterns)
+
+
+@functools.lru_cache(maxsize=1024)
+def _compile(pattern: str) -> re.Pattern[str]:
+    start = "^" if "/" in pattern.rstrip("/") else "(?:^|/)"
+    parts = [ELEMENT.sub(_translate_element, part) for part in pattern.split("/") if part not in ("", ".")]
+    return re.compile(start + "/".join(parts or [NOTHING]) + r"(?:/|\Z)")
+
+
+def _translate_element(element: re.Match[str]) -> str:
+    if element["set"]:
+        choices = "|".join(_translate_set_element(*groups) for groups in SET_ELEMENT.findall(element["set"]))
+        return f"(?!{choices})[^/]" if element["negation"] else f"(?={choices})[^/]"
+    return {"*": "[^/]*", "?": "[^/]", "\\": NOTHING}.get(element[0], re.escape(element[0][-1]))
+
+
+def _translate_set_element(class_name: str, first: str, last: str) -> str:
+    if class_name in ("lower", "upper"):
+        has_case = str.islower if class_name == "lower" else str.isupper
+        return "[%s]" % "".join(filter(has_case, map(chr, range(CASED_MAX))))
+    if class_name:
+        return CLASSES.get(class_name, NOTHING)
+    if not last:
+        return re.escape(first)
+    return f"[{re.escape(first)}-{re.escape(last)}]" if first <= last else NOTHING
