@@ -14,7 +14,7 @@ from typing import Any, Iterable, Mapping, Sequence, Union
 from . import _archive, _script
 from ._environment import separate_inherited
 from ._errors import Invalid, Json
-from ._upload import INPUT_MAX, Files
+from ._upload import INPUT_MAX, TEMPLATE, Files
 
 Argument = Union[str, bytes, int, float, "os.PathLike[str]"]
 Command = Union[str, Sequence[Argument]]
@@ -38,6 +38,7 @@ CONTENT_FIELDS = {"stdin", "stdin_base64", "files_digest", "files_base64", "send
 # END fields
 LISTS = LIST_FIELDS | {"exclude", "from", "ids", "send", "share", "states"}
 DATA_FIELDS = CONTENT_FIELDS | {"idempotency_key", "inputs", "send"}
+FILE_OPTIONS = {"exclude", "files", "send", "share"}
 SECONDS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
 NUMBER = r"(\d+(?:\.\d+)?)"
 
@@ -129,10 +130,6 @@ def _add_command(task: Json, command: Any, defaults: Json) -> list[str]:
     argv = [_to_bytes(argument) for argument in command]
     script = _script.find(os.fsdecode(argv[0]), task.get("cwd", defaults.get("cwd"))) if argv else None
     if script:
-        # The archive of a member replaces that of the job's defaults.
-        if not {"send", "share", "files"} & task.keys():
-            task.update({name: defaults.get(name, []) for name in ("send", "share")}, files=defaults.get("files", {}))
-            task.setdefault("exclude", defaults.get("exclude", []))
         task["send"] = [*task.get("send", []), script]
         task["script"] = True
         argv[0] = os.fsencode("./" + _archive.name_of(script))
@@ -143,6 +140,19 @@ def _add_command(task: Json, command: Any, defaults: Json) -> list[str]:
     return [os.fsdecode(argument) for argument in argv]
 
 
+def _sends_member_files(options: Json) -> bool:
+    return any(TEMPLATE.search(path) for path in options.get("send", []))
+
+
+def _add_default_files(task: Json, defaults: Json) -> None:
+    """Add the files of the job to a stage that needs its own archive, which replaces that of the job."""
+    if FILE_OPTIONS.isdisjoint(task) and not _sends_member_files(defaults):
+        return
+    for name in "exclude", "send", "share":
+        task[name] = list(dict.fromkeys(defaults.get(name, []) + task.get(name, [])))
+    task["files"] = {**defaults.get("files", {}), **task.get("files", {})}
+
+
 def make_task(options: Mapping[str, Any], defaults: Mapping[str, Any] | None = None) -> Json:
     """Return a task of zkq-task(5). options are as for Client.submit(), and may include the command.
 
@@ -150,11 +160,12 @@ def make_task(options: Mapping[str, Any], defaults: Mapping[str, Any] | None = N
     If the options have input or files, the result must pass through _upload.upload_input().
     """
     task = to_request(options)
-    inherited = to_request({name: (defaults or {}).get(name) for name in ("cwd", "exclude", "files", "send", "share")})
+    inherited = to_request({name: (defaults or {}).get(name) for name in ("cwd", *FILE_OPTIONS)})
     for name in ALTERNATIVES.keys() & task.keys():
         raise TypeError(f"there is no option {name}; {ALTERNATIVES[name]}")
     separate_inherited(task)
     argv = _add_command(task, task.pop("command"), inherited) if "command" in task else []
+    _add_default_files(task, inherited)
     if isinstance(task.get("cwd"), str) and not os.path.isabs(task["cwd"]):
         task["cwd"] = os.path.join(os.getcwd(), task["cwd"])
     if isinstance(task.get("mem"), str):
@@ -217,10 +228,16 @@ def make_job(tasks: list[Json], defaults: Json) -> Json:
 def make_graph(tasks: Iterable[Mapping[str, Any]], options: Mapping[str, Any], origin: Json | None = None) -> Json:
     """Return the job for the arguments of Client.graph(). origin is that of an earlier job, whose options stay."""
     origin, options = origin or {}, dict(options)
+    # Each stage reads these, so an iterator such as Path.glob() must become a list first.
+    file_options = to_request({name: options.get(name) for name in FILE_OPTIONS})
+    options.update(file_options)
     shell = options.pop("shell", origin.get("shell"))
     members = [make_task({"shell": shell, **task}, {"cwd": origin.get("defaults", {}).get("cwd"), **options})
                for task in tasks]
-    defaults = {**origin.get("defaults", {}), **make_task(options)}
+    common = dict(options)
+    if _sends_member_files(file_options):  # every stage has packed them for its own items
+        common.update(dict.fromkeys(FILE_OPTIONS))
+    defaults = {**origin.get("defaults", {}), **make_task(common)}
     data = [name for name in ("send", "share", "exclude", "files", "input", "stdin", "stdin_base64")
             if name in options]
     for name in origin.get("data", ()):
