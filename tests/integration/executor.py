@@ -77,7 +77,7 @@ class Executor(workflows.Workflow):
             zkq._outage.WARNING_INTERVAL_S = 0
             pause_before_download()
             data = os.urandom(3 << 20)
-            with zkq.Executor(client=zkq.Client(sys.argv[1], token=sys.argv[2])) as executor:
+            with zkq.Executor(client=zkq.Client(sys.argv[1], auth=sys.argv[2])) as executor:
                 pause("connected")
                 assert executor.submit(bytes.lower, data).result() == data.lower()
             """, web.url, web.token)

@@ -87,10 +87,10 @@ def test_wrong_settings(cluster):
     with pytest.raises(zkq.ConfigError, match="expected http"):
         zkq.Client("localhost:8642")
     with pytest.raises(zkq.NotAllowed):
-        zkq.Client(cluster.url, token="digest:zkq:wrong").submit(["true"])
+        zkq.Client(cluster.url, auth="digest:zkq:wrong").submit(["true"])
 
 
-def test_link_of_the_console_is_a_url_with_a_token(cluster, monkeypatch):
+def test_link_of_the_console_is_a_url_with_a_key(cluster, monkeypatch):
     monkeypatch.delenv("ZKQ_AUTH")
     assert zkq.Client(cluster.link).call("cluster.ping")["ready"]
 

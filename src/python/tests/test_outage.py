@@ -69,8 +69,6 @@ class HttpProxy(Proxy):
                 source.sendall(b"HTTP/1.1 407 Denied\r\n\r\n")
             elif head.startswith(b"CONNECT 192.0.2.1:443 ") and b"Bearer" not in head:
                 source.sendall(b"HTTP/1.1 200 OK\r\n\r\n")
-            elif b" http://192.0.2.1/" in head:
-                target.sendall(head.replace(b"http://192.0.2.1", b"") + b"\r\n")
         super().forward(source, target, is_request)
 
 
@@ -81,13 +79,12 @@ def environment(monkeypatch):
     return monkeypatch
 
 
-@pytest.mark.parametrize("scheme", ["http", "https"])
-def test_proxy(cluster, tmp_path, environment, scheme):
+def test_proxy(cluster, tmp_path, environment):
     request = "openssl req -x509 -newkey ed25519 -nodes -keyout tls.key -out tls.crt -subj /CN=test"
     subprocess.run([*request.split(), "-addext", "subjectAltName=IP:192.0.2.1"], cwd=tmp_path, check=True)
     environment.setenv("SSL_CERT_FILE", str(tmp_path / "tls.crt"))
-    options = [f"--tls-cert={tmp_path}/tls.crt", f"--tls-key={tmp_path}/tls.key"] if scheme == "https" else []
-    url, variable = scheme + "://192.0.2.1", scheme.upper() + "_PROXY"
+    options = [f"--tls-cert={tmp_path}/tls.crt", f"--tls-key={tmp_path}/tls.key"]
+    url, variable = "https://192.0.2.1", "HTTPS_PROXY"
     with start_server(tmp_path, "--allow-host=192.0.2.1", *options) as port:
         with contextlib.closing(HttpProxy(f"127.0.0.1:{port}", None, False)) as proxy:
             environment.setenv(variable, f"http://me:p%40ss@{proxy.address}")
@@ -103,8 +100,7 @@ def test_no_proxy(environment):
     environment.setenv("NO_PROXY", "Example.org, .lan,10.0.0.0/8,[fd00::1],a:443,b:8443")
     direct = ["example.org", "x.example.org", "x.lan", "10.1.2.3", "fd00::1", "a", "localhost", "127.0.0.2"]
     hosts = [*direct, "badexample.org", "11.1.2.3", "b"]
-    assert [host for host in hosts if not zkq._proxy.find_proxy("https", host, 443)] == direct
-    assert not zkq._proxy.find_proxy("http", "b", 80)
+    assert [host for host in hosts if not zkq._proxy.find_proxy(host, 443)] == direct
     environment.setenv("https_proxy", "socks5://proxy")
     with pytest.raises(zkq.ConfigError, match="HTTPS_PROXY"):
-        zkq.Client("https://b", token="x")
+        zkq.Client("https://b", auth="x")

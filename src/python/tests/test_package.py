@@ -90,8 +90,8 @@ def test_dev_reports_why_it_cannot_start():
 
 @pytest.mark.slow
 def test_dev_stops_when_its_program_is_killed(script, until):
-    process = script("import time, zkq\nwith zkq.dev() as c: print(c.url, c.token, flush=True); time.sleep(600)")
-    client = zkq.Client(*(words := process.stdout.readline().split())[:1], token=words[1])
+    process = script("import time, zkq\nwith zkq.dev() as c: print(c.url, c.auth, flush=True); time.sleep(600)")
+    client = zkq.Client(*(words := process.stdout.readline().split())[:1], auth=words[1])
     client.call("cluster.ping")
     process.kill()
     with pytest.raises(zkq.Unreachable):

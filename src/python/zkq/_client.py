@@ -27,7 +27,7 @@ from ._definition import (
 )
 from ._errors import Error, Invalid, Json, NotFound, OutcomeUnknown, Timeout, check_item, escape, make_error
 from ._http import HttpTransport
-from ._library import LibraryTransport
+from ._library import LibraryTransport, has_library
 from ._outage import Backoff, is_temporary
 from ._schedule import Schedule
 from ._task import Job, Task, make_handle
@@ -52,9 +52,11 @@ class Client:
     """A connection to a cluster.
 
     Client() uses libzkq, and finds the cluster and the access key as the zkq command does; hosts, root, auth,
-    auth_file and config override its settings. Client(url=...) uses the HTTP API of zkq-web instead, with token or else
-    $ZKQ_AUTH as the access key. timeout is the longest time in seconds that an operation may make no progress; the
-    default is 10. It does not apply to waiting for tasks or output.
+    auth_file and config override its settings. Client(url=...) uses the HTTP API of zkq-web instead, with auth or else
+    $ZKQ_AUTH as the access key. So does Client() with $ZKQ_URL if libzkq is not installed.
+
+    timeout is the longest time in seconds that an operation may make no progress; the default is 10. It does not apply
+    to waiting for tasks or output.
 
     Methods that contact the cluster block, and have an await form: "await client.submit.aio(...)". Threads may share a
     client. After fork(), the child gets a connection of its own.
@@ -64,7 +66,6 @@ class Client:
         self,
         url: str | None = None,
         *,
-        token: str | None = None,
         hosts: str | None = None,
         root: str | None = None,
         auth: str | None = None,
@@ -74,21 +75,23 @@ class Client:
     ) -> None:
         given = {"hosts": hosts, "root": root, "auth": auth, "auth_file": auth_file, "config": config}
         settings = {name: value for name, value in given.items() if value is not None}
-        if url is not None and settings:
-            raise TypeError(f"{', '.join(settings)} cannot be combined with url; pass the access key as token")
-        if url is None and token is not None:
-            raise TypeError("token requires url; without it, pass the access key as auth")
+        need_library = sorted(settings.keys() - {"auth"})
+        if url is not None and need_library:
+            raise TypeError(f"{', '.join(need_library)} cannot be combined with url; pass the access key as auth")
+        if url is None and not need_library and not has_library():
+            url = os.environ.get("ZKQ_URL") or None
         if timeout is not None and timeout <= 0:
             raise ValueError("timeout must be greater than 0")
         self._over_http = url is not None
-        self._address = urllib.parse.urlsplit(url).netloc if url else hosts or os.environ.get("ZKQ_ZK")
         self._next_warnings: dict[type, float] = {}  # of Backoff
+        keys = os.environ.get("ZKQ_AUTH", "") if auth is None else auth
         self._open: Callable[[], Transport]
         if url is None:
             self._open = lambda: LibraryTransport(settings, timeout)
         else:
-            self._open = functools.partial(HttpTransport, url, token, timeout)
+            self._open = functools.partial(HttpTransport, url, keys, timeout)
         self._transports = {os.getpid(): self._open()}
+        self._address = urllib.parse.urlsplit(url).netloc if url else hosts or os.environ.get("ZKQ_ZK")
         self._finalizer = weakref.finalize(self, _close_own, self._transports)
 
     def close(self) -> None:

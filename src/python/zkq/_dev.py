@@ -27,13 +27,13 @@ class Cluster:
 
     Attributes:
         hosts: the address of its ZooKeeper server.
-        token: its access key.
+        auth: its access key.
         url: the address of its HTTP API, or None if zkq-web is not installed.
         link: the link that opens its web console, or None.
     """
 
     hosts: str
-    token: str = dataclasses.field(repr=False)
+    auth: str = dataclasses.field(repr=False)
     url: str | None
     link: str | None = dataclasses.field(repr=False)
 

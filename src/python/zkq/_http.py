@@ -10,6 +10,7 @@ import collections
 import contextlib
 import http.client
 import io
+import ipaddress
 import json
 import os
 import re
@@ -44,36 +45,55 @@ WAITING = {"task.files", "task.output", "task.wait"}
 PROXY_ERRORS = {408: "Unreachable", 413: "TooLarge", 429: "Unreachable"}
 
 
-class HttpTransport:
-    """The address of a zkq-web server, and the token for it."""
+def _is_loopback(host: str) -> bool:
+    try:
+        return ipaddress.IPv4Address(host).is_loopback
+    except ValueError:
+        return host in ("localhost", "::1")
 
-    def __init__(self, url: str, token: str | None, timeout: float | None) -> None:
+
+def _parse_url(url: str) -> urllib.parse.SplitResult:
+    """Apply the rules of https_check_url() in libzkq. The errors omit the URL, which may contain a password."""
+    try:
         parts = urllib.parse.urlsplit(url)
-        # The link that "zkq web" prints contains a token, which must not appear in messages.
-        self.url = parts._replace(fragment="").geturl()
-        if parts.scheme not in ("http", "https") or not parts.hostname:
-            raise ConfigError(f"url {self.url!r}: expected http://HOST:PORT or https://HOST:PORT")
-        token = token or urllib.parse.parse_qs(parts.fragment).get("key", [os.environ.get("ZKQ_AUTH", "")])[0]
-        if not token:
-            raise ConfigError(f"{self.url} needs an access key; pass token=..., or set ZKQ_AUTH")
+        if not url.startswith(("http://", "https://")) or not parts.hostname or parts.port == 0:
+            raise ValueError
+    except ValueError:
+        raise ConfigError("cannot use the URL: expected https://HOST[:PORT][/PATH]") from None
+    if re.search(r"[^!-~]|[@?#\\]", url):
+        raise ConfigError("cannot use the URL: it must not have a user, a query, or characters other than printable "
+                          "ASCII")
+    if parts.scheme == "http" and not _is_loopback(parts.hostname):
+        raise ConfigError("cannot use the URL: access keys would cross the network unencrypted; use https://, or a "
+                          "tunnel to localhost")
+    return parts
+
+
+class HttpTransport:
+    """The address of a zkq-web server, and the access keys for it."""
+
+    def __init__(self, url: str, auth: str, timeout: float | None) -> None:
+        # The link that "zkq web" prints contains a key, which must not appear in messages.
+        self.url, _, link_key = url.partition("#key=")
+        parts = _parse_url(self.url)
+        auth = link_key or auth
+        if not auth:
+            raise ConfigError(f"{self.url} needs an access key; pass auth=..., or set ZKQ_AUTH")
         self.headers = {
             "Accept": "application/x-ndjson",
-            "Authorization": "Bearer " + " ".join(token.split()),
+            "Authorization": "Bearer " + " ".join(auth.split()),
             "Content-Type": "application/json",
         }
         self.path = parts.path.rstrip("/") + "/v1/"
         self.calls: set[Call] = set()
         self._short, self._long = _CallQueue(SHORT_CALLS_MAX), _CallQueue(LONG_CALLS_MAX)
         self._shared_wait = _SharedWait(self)
-        self._address = parts.hostname, parts.port or (443 if parts.scheme == "https" else 80)
+        self._address = str(parts.hostname), parts.port or (443 if parts.scheme == "https" else 80)
         self._tls = ssl.create_default_context() if parts.scheme == "https" else None
         self._timeout = timeout
-        self._proxy = find_proxy(parts.scheme, *self._address)
+        self._proxy = find_proxy(*self._address)
         if self._proxy:
             self.url += f" (through the proxy {self._proxy.host}:{self._proxy.port})"
-        if self._proxy and not self._tls:
-            self.path = f"http://{parts.netloc.rpartition('@')[2]}{self.path}"
-            self.headers.update(self._proxy.headers)
 
     def make_connection(self, timeout: float) -> http.client.HTTPConnection:
         address = (self._proxy.host, self._proxy.port) if self._proxy else self._address

@@ -69,7 +69,8 @@ def _load_library() -> ctypes.CDLL:
         library = ctypes.CDLL(os.environ.get("ZKQ_LIBRARY") or _find_library())
     except OSError as error:
         raise ConfigError(
-            f"cannot load libzkq ({error}); install zkq and add it to PATH, set ZKQ_LIBRARY, or use Client(url=...)"
+            f"cannot load libzkq ({error}); install zkq and add it to PATH, set ZKQ_LIBRARY, or connect through "
+            "zkq web with only ZKQ_URL and ZKQ_AUTH"
         ) from None
     for name, result, arguments in (
         ("zkq_open", c_int, [POINTER(_Options), POINTER(c_void_p)]),
@@ -97,6 +98,15 @@ def _load_library() -> ctypes.CDLL:
         function = getattr(library, name)
         function.restype, function.argtypes = result, arguments
     return library
+
+
+def has_library() -> bool:
+    """Return whether libzkq can be loaded."""
+    try:
+        _load_library()
+    except ConfigError:
+        return False
+    return True
 
 
 class _LibraryCall(Call):

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Finds the HTTP proxy for a URL in HTTPS_PROXY, HTTP_PROXY and NO_PROXY, or their lowercase forms."""
+"""Finds the HTTP proxy for a URL in HTTPS_PROXY and NO_PROXY, or their lowercase forms."""
 from __future__ import annotations
 
 import base64
@@ -18,9 +18,9 @@ class Proxy(NamedTuple):
     headers: dict[str, str]  # its credentials
 
 
-def find_proxy(scheme: str, host: str, port: int) -> Proxy | None:
+def find_proxy(host: str, port: int) -> Proxy | None:
     """Return the proxy for a server, or None for a direct connection. Raise ConfigError if it is unusable."""
-    url = _get_variable(scheme + "_proxy")
+    url = _get_variable("https_proxy")
     # The loopback address of the proxy is not ours, and must not receive the access key.
     exceptions = ["localhost", "127.0.0.0/8", "::1", *_get_variable("no_proxy").lower().replace(",", " ").split()]
     if not url or any(_matches(entry.removesuffix(f":{port}"), host) for entry in exceptions):
@@ -31,13 +31,11 @@ def find_proxy(scheme: str, host: str, port: int) -> Proxy | None:
         headers = {"Proxy-Authorization": "Basic " + credentials.decode()} if parts.username else {}
         if parts.scheme == "http" and parts.hostname:
             return Proxy(parts.hostname, parts.port or 80, headers)
-    raise ConfigError(f"{scheme.upper()}_PROXY: expected http://HOST:PORT; correct it, or add {host} to NO_PROXY")
+    raise ConfigError(f"HTTPS_PROXY: expected http://HOST:PORT; correct it, or add {host} to NO_PROXY")
 
 
 def _get_variable(name: str) -> str:
-    # In a CGI program, HTTP_PROXY comes from a header of the request.
-    is_untrusted = name == "http_proxy" and "REQUEST_METHOD" in os.environ
-    return os.environ.get(name, "" if is_untrusted else os.environ.get(name.upper(), ""))
+    return os.environ.get(name, os.environ.get(name.upper(), ""))
 
 
 def _matches(entry: str, host: str) -> bool:

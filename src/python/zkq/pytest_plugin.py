@@ -19,5 +19,5 @@ def zkq_cluster() -> Iterator[Cluster]:
 @pytest.fixture
 def zkq_client(zkq_cluster: Cluster) -> Iterator[Client]:
     """A zkq.Client for the private cluster."""
-    with Client(hosts=zkq_cluster.hosts, auth=zkq_cluster.token) as client:
+    with Client(hosts=zkq_cluster.hosts, auth=zkq_cluster.auth) as client:
         yield client
