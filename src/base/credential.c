@@ -299,8 +299,19 @@ credential_find_only_queue(const char *file, const char *const *directories, cha
 		return false;
 	if (credential_read(&credential, file, directories, why, sizeof why) != 0)
 		return false;
+	return credential_get_only_queue(credential.keys, queue, size);
+}
+
+bool
+credential_get_only_queue(const char *keys, char *queue, size_t size)
+{
+	char copy[CREDENTIAL_SIZE], *rest;
+
+	if (strlen(keys) >= sizeof copy)
+		return false;
+	strcpy(copy, keys);
 	*queue = '\0';
-	for (char *rest = credential.keys, *key; (key = strsep(&rest, "\n")) && *key;) {
+	for (char *key = strtok_r(copy, "\r\n", &rest); key; key = strtok_r(NULL, "\r\n", &rest)) {
 		if (!credential_is_limited(key))
 			return false;
 		strsep(&key, ":");

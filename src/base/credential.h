@@ -48,6 +48,8 @@ int credential_read_own(struct credential *credential, const char *name, const c
  * queue, a buffer of size bytes. Returns false if file is a pipe, which can be read only once.
  */
 bool credential_find_only_queue(const char *file, const char *const *directories, char *queue, size_t size);
+/* Like credential_find_only_queue(), for access keys that have been read, one per line. */
+bool credential_get_only_queue(const char *keys, char *queue, size_t size);
 /* Returns whether name is that of a key file, as opposed to a backup copy or a temporary file. */
 bool credential_is_key_file(const char *name);
 /* Returns whether the first line of keys is a limited key. */

@@ -7,6 +7,7 @@ dist_zkqpython_DATA = \
 	%D%/zkq/_batch.py \
 	%D%/zkq/_client.py \
 	%D%/zkq/_dask_worker.py \
+	%D%/zkq/_defaults.py \
 	%D%/zkq/_definition.py \
 	%D%/zkq/_dev.py \
 	%D%/zkq/_download.py \

@@ -109,6 +109,7 @@ class Api(unittest.TestCase):
             cluster.ready(1)
             with Client(self, cluster, cluster.root) as call:
                 self.use_tasks(call)
+                call("client.defaults")
                 self.use_schedules(call)
                 self.use_cluster(call)
                 lines = [item["line"] for item in call("admin.export", progress=True)["items"] if "line" in item]

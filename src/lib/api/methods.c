@@ -16,6 +16,7 @@
 	X(admin_keys) \
 	X(admin_reset_store) \
 	X(admin_secure) \
+	X(client_defaults) \
 	X(cluster_doctor) \
 	X(cluster_history) \
 	X(cluster_overview) \

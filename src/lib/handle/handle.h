@@ -22,6 +22,7 @@ struct zkq {
 	char *root;                           /* chroot and relative_root */
 	char *auth;                           /* the access keys, one per line */
 	char *key_advice;                     /* the remedy to print if permission is denied */
+	char *default_queue;                  /* the queue that the zkq command would use; not validated */
 	struct credential credential;         /* the sources of auth; empty if the caller has passed the keys */
 	struct conf_location location;        /* owns credential.directories */
 	/* the author that this handle writes into records, such as "anna@desk3" */

@@ -90,6 +90,7 @@ handle_free(struct zkq *handle)
 	free(handle->kerberos_keytab);
 	free(handle->by);
 	free(handle->key_advice);
+	free(handle->default_queue);
 	conf_location_free(&handle->location);
 	free(handle->connect_string);
 	free(handle->relative_root);
@@ -178,6 +179,15 @@ read_url(struct zkq *handle, const struct zkq_options *options, const struct con
 	return error;
 }
 
+static char *
+choose_queue(const char *keys, const struct conf *conf)
+{
+	char of_keys[ZKQ_ID_SIZE];
+	const bool found = credential_get_only_queue(keys, of_keys, sizeof of_keys);
+
+	return choose_setting(NULL, "ZKQ_QUEUE", conf_find(conf, "client", "queue"), found ? of_keys : "default");
+}
+
 /* Takes each setting from the options, the environment or the configuration files, in this order. */
 static int
 configure(struct zkq *handle, const struct zkq_options *options)
@@ -204,6 +214,8 @@ configure(struct zkq *handle, const struct zkq_options *options)
 		error = read_kerberos_settings(handle, options, &conf);
 	if (error == ZKQ_OK)
 		error = read_url(handle, options, &conf);
+	if (error == ZKQ_OK)
+		handle->default_queue = choose_queue(handle->auth, &conf);
 	conf_free(&conf);
 	return error;
 }

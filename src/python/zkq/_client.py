@@ -14,6 +14,7 @@ import weakref
 from typing import TYPE_CHECKING, Any, AsyncGenerator, Callable, Iterable, Mapping
 
 from ._async import Stream, operation
+from ._defaults import choose_queue
 from ._definition import (
     Command,
     Duration,
@@ -58,6 +59,9 @@ class Client:
     timeout is the longest time in seconds that an operation may make no progress; the default is 10. It does not apply
     to waiting for tasks or output.
 
+    The default queue is that of the zkq command when the client is created: $ZKQ_QUEUE, the setting in zkq.conf, the
+    only queue to which the access keys may submit, or else "default".
+
     Methods that contact the cluster block, and have an await form: "await client.submit.aio(...)". Threads may share a
     client. After fork(), the child gets a connection of its own.
     """
@@ -93,6 +97,7 @@ class Client:
         self._transports = {os.getpid(): self._open()}
         self._address = urllib.parse.urlsplit(url).netloc if url else hosts or os.environ.get("ZKQ_ZK")
         self._finalizer = weakref.finalize(self, _close_own, self._transports)
+        self._default_queue: str = self.call("client.defaults")["queue"] if url is None else choose_queue(keys)
 
     def close(self) -> None:
         """Disconnect. Calls that are still running raise Error; tasks continue.
@@ -124,8 +129,11 @@ class Client:
 
     # ---- submitting ----
 
+    def _get_queue(self, given: str | None) -> str:
+        return self._default_queue if given is None else given
+
     @operation
-    async def submit(self, /, command: Command, *, queue: str = "default", **options: Unpack[Options]) -> Task:
+    async def submit(self, /, command: Command, *, queue: str | None = None, **options: Unpack[Options]) -> Task:
         """Submit a command, and return when the cluster has accepted it.
 
         command is a list of arguments, or a string with shell=True. A local script is sent with the
@@ -140,7 +148,7 @@ class Client:
             returns  patterns of the files that Task.files() and Task.download() return
         """
         task = make_task({"command": command, **options})
-        item = await self._submit("task.submit", {"queue": queue, "tasks": [task]}, task)
+        item = await self._submit("task.submit", {"queue": self._get_queue(queue), "tasks": [task]}, task)
         return Task(self, {"id": item["id"], "state": "waiting"}, item["existed"], task.get("return", []))
 
     @operation
@@ -158,7 +166,7 @@ class Client:
 
     @operation
     async def map(
-        self, /, command: Command, items: Iterable[Any], *, queue: str = "default", **options: Unpack[JobOptions]
+        self, /, command: Command, items: Iterable[Any], *, queue: str | None = None, **options: Unpack[JobOptions]
     ) -> Job:
         """Submit one job that runs the command for each item, with the item in place of "{}"; see zkq-jobs(7).
 
@@ -168,14 +176,15 @@ class Client:
 
     @operation
     async def array(
-        self, /, command: Command, indexes: Iterable[int] | str, *, queue: str = "default", **options: Unpack[JobOptions]
+        self, /, command: Command, indexes: Iterable[int] | str, *, queue: str | None = None,
+        **options: Unpack[JobOptions],
     ) -> Job:
         """Like map(), for indexes such as range(100) or "1-9:2". A member also has its index in $ZKQ_INDEX."""
         return await self._submit_job(queue, make_single_stage_job({"command": command, "array": indexes, **options}))
 
     @operation
     async def graph(
-        self, /, tasks: Iterable[Mapping[str, Any]], *, queue: str = "default", **options: Unpack[JobOptions]
+        self, /, tasks: Iterable[Mapping[str, Any]], *, queue: str | None = None, **options: Unpack[JobOptions]
     ) -> Job:
         """Submit tasks that depend on each other as one job; see GRAPHS in zkq-jobs(7).
 
@@ -185,8 +194,8 @@ class Client:
         """
         return await self._submit_job(queue, make_graph(tasks, options))
 
-    async def _submit_job(self, queue: str, job: Json) -> Job:
-        reply = await self._submit("job.submit", {"queue": queue, "job": job}, job)
+    async def _submit_job(self, queue: str | None, job: Json) -> Job:
+        reply = await self._submit("job.submit", {"queue": self._get_queue(queue), "job": job}, job)
         for worker in reply.get("left_out", ()):
             log.warning(escape(f"job {reply['id']}: skipping worker {worker['name']}, which is {worker['reason']}"))
         return Job(self, {"id": reply["id"], "state": "waiting", "job": {"size": reply["size"]}}, reply["existed"])
@@ -275,13 +284,15 @@ class Client:
 
     @operation
     async def set_schedule(  # type: ignore[misc]  # name is that of the schedule
-        self, /, name: str, times: str, command: Command, *, queue: str = "default", **options: Unpack[ScheduleOptions]
+        self, /, name: str, times: str, command: Command, *, queue: str | None = None,
+        **options: Unpack[ScheduleOptions],
     ) -> Schedule:
         """Create or replace a schedule that submits the command at times such as "30 2 * * *" or "@daily".
 
         zone, overlap, catch_up, start_within and follows are as in zkq-cron(1). The other options are those of
         submit(); with items or array, each run is a job.
         """
+        queue = self._get_queue(queue)
         settings = "zone", "overlap", "catch_up", "start_within", "follows"
         fields = {"command": command, **options}
         request = to_request({key: fields.pop(key, None) for key in settings})
@@ -296,9 +307,9 @@ class Client:
         return await self.schedule.aio(name, queue=queue)
 
     @operation
-    async def schedule(self, name: str, *, queue: str = "default") -> Schedule:
+    async def schedule(self, name: str, *, queue: str | None = None) -> Schedule:
         """Return the schedule with this name. Raise NotFound if there is none."""
-        return await Schedule(self, {"name": name, "queue": queue}).refresh.aio()
+        return await Schedule(self, {"name": name, "queue": self._get_queue(queue)}).refresh.aio()
 
     @operation
     async def schedules(self, *, queue: str | None = None) -> list[Schedule]:

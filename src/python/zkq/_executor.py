@@ -52,7 +52,7 @@ class Executor(concurrent.futures.Executor):
     Args:
         max_workers: the most tasks of this executor that run at once. The default is no limit. 1 keeps the order.
         client: the connection to use. The default is a Client() that all executors share.
-        queue: the queue for the tasks.
+        queue: the queue for the tasks. The default is that of the client.
         python: the interpreter on the workers, which must have the same minor version as this one. The default is the
             path of this interpreter if it exists there, and otherwise python3.N or python3 in the worker's PATH.
         initializer: a function that each process calls with initargs before its calls.
@@ -68,7 +68,7 @@ class Executor(concurrent.futures.Executor):
         max_workers: int | None = None,
         *,
         client: Client | None = None,
-        queue: str = "default",
+        queue: str | None = None,
         python: str | os.PathLike[str] | None = None,
         initializer: Callable[..., object] | None = None,
         initargs: Iterable[Any] = (),
@@ -92,9 +92,10 @@ class Executor(concurrent.futures.Executor):
         self._snapshot = Snapshot(modules, self._file_options)  # reports a missing file early
         pythons = [os.fspath(python)] if python else [sys.executable, "python%d.%d" % sys.version_info[:2], "python3"]
         self._settings = Settings(make_task(fields), pythons, max_workers, max_tasks_per_child, setup, exclude)
-        self._client, self._queue = client or _get_default_client(), queue
+        self._client = client or _get_default_client()
+        self._queue = self._client._get_queue(queue)
         example = {**self._settings.task, "argv": self._settings.make_command("")}
-        self._client.call("task.submit", tasks=[example], queue=queue, dry_run=True)  # validates the options
+        self._client.call("task.submit", tasks=[example], queue=self._queue, dry_run=True)  # validates the options
         self._may_lack_store = True
         self._tracker: Tracker | None = None
         self._shut_down = False

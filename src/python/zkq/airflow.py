@@ -49,7 +49,7 @@ class ZkqOperator(BaseOperator):
     Args:
         command: a list of arguments, or a string for /bin/sh.
         env: environment variables for the command.
-        zkq_queue: the zkq queue. The argument queue belongs to Airflow.
+        zkq_queue: the zkq queue, by default that of zkq.Client. The argument queue belongs to Airflow.
         task_options: further options of Client.submit(), such as {"cpus": 4, "mem": "8G"}.
         conn_id: an Airflow connection whose extra field has the arguments of zkq.Client. By default, the settings of
             the zkq command are used.
@@ -64,7 +64,7 @@ class ZkqOperator(BaseOperator):
         *,
         command: Command,
         env: Mapping[str, str] | None = None,
-        zkq_queue: str = "default",
+        zkq_queue: str | None = None,
         task_options: Mapping[str, Any] | None = None,
         conn_id: str | None = None,
         key_prefix: str = "airflow",

@@ -60,7 +60,7 @@ dask.config.update_defaults({"jobqueue": {"zkq": {
     **dict.fromkeys(["cores", "memory", "processes", "python", "interface", "local-directory", "log-directory",
                      "shared-temp-directory", "extra", "env-extra", "job-extra", "walltime"]),
     "name": "dask-worker",
-    "queue": "default",
+    "queue": None,
     "death-timeout": 60,
     "shebang": "#!/bin/sh",
     "worker-command": "distributed.cli.dask_worker",
@@ -149,7 +149,7 @@ class ZkqJob(Job):
         settings = dask.config.get(f"jobqueue.{self.config_name}")
         self._options = {
             "name": self.job_name,
-            "queue": queue or settings.get("queue") or "default",
+            "queue": client._get_queue(queue or settings.get("queue")),
             "cpus": self.worker_cores,
             "mem": self.worker_memory,
             "time_limit": _convert_walltime(walltime or settings.get("walltime")),

@@ -1,0 +1,54 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The default queue of a client without libzkq, by the rule of choose_queue() in src/lib/handle/open.c."""
+from __future__ import annotations
+
+import os
+import re
+from pathlib import Path
+
+from ._errors import ConfigError
+
+SYSTEM_FILE = "/etc/zkq/zkq.conf"
+NOT_QUEUES = {"read", "store", "worker"}  # the access keys of readers and daemons, like those with a dot
+
+
+def choose_queue(keys: str) -> str:
+    """Return the queue to which the zkq command would submit with these access keys."""
+    return os.environ.get("ZKQ_QUEUE") or _find_configured_queue() or _find_only_queue(keys) or "default"
+
+
+def _find_configured_queue() -> str | None:
+    if named := os.environ.get("ZKQ_CONFIG"):
+        return _read_queue(named)
+    directory = os.environ.get("XDG_CONFIG_HOME", "")
+    if not os.path.isabs(directory):
+        directory = os.path.expanduser("~/.config")
+    for path in os.path.join(directory, "zkq", "zkq.conf"), SYSTEM_FILE:
+        if os.path.exists(path) and (queue := _read_queue(path)):
+            return queue
+    return None
+
+
+def _read_queue(path: str) -> str | None:
+    try:
+        text = Path(path).read_text(encoding="utf-8-sig", errors="replace")
+    except OSError as error:
+        raise ConfigError(f"{path}: cannot open this configuration file: {error.strerror}") from None
+    section = None
+    for line in text.splitlines():
+        if header := re.match(r"\s*\[(.*?)\]", line):
+            section = header[1]
+        elif section == "client" and (setting := re.fullmatch(r"\s*queue\s*[=:](.*?)(\s;.*)?", line)):
+            return setting[1].strip()
+    return None
+
+
+def _find_only_queue(keys: str) -> str | None:
+    queues: set[str] = set()
+    for key in keys.split():
+        limited = re.match("digest:([^:]+):limited-", key)
+        if not limited:
+            return None
+        if "." not in limited[1] and limited[1] not in NOT_QUEUES:
+            queues.add(limited[1])
+    return queues.pop() if len(queues) == 1 else None
