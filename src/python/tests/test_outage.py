@@ -2,7 +2,9 @@
 """Downloads continue after outages, and HTTP proxies are used."""
 import contextlib
 import os
+import socket
 import subprocess
+import urllib.parse
 
 import pytest
 from test_connection import Proxy, start_server
@@ -39,6 +41,38 @@ def test_downloads_continue(client, break_downloads):
                            (lambda: b"".join(task.follow()), task.output("both"))]:
         break_downloads(3)
         assert read() == expected
+
+
+class CuttingProxy(Proxy):
+    """Ends each connection after a part of the response, so that only a download that resumes can finish."""
+
+    RESPONSE_MAX = 3 << 19
+
+    def forward(self, source, target, is_request):
+        if is_request:
+            return super().forward(source, target, is_request)
+        left = self.RESPONSE_MAX
+        with contextlib.suppress(OSError), source:
+            while left and (data := source.recv(min(left, 65536))):
+                target.sendall(data)
+                left -= len(data)
+            target.shutdown(socket.SHUT_RDWR)
+
+
+def test_downloads_do_not_start_again(cluster):
+    expected = subprocess.check_output(["seq", "500000"])
+    with contextlib.closing(CuttingProxy(urllib.parse.urlsplit(cluster.url).netloc, None, False)) as proxy:
+        task = zkq.Client("http://" + proxy.address).run("seq 500000 | tee out", shell=True, returns="out")
+        assert task.files()["out"] == task.output("both") == b"".join(task.follow()) == expected
+
+
+def test_changed_output_is_not_joined(client, break_downloads, monkeypatch):
+    task = client.run("seq 50000 | tee out", shell=True, returns="out")
+    monkeypatch.setattr(zkq._download.Prefix, "to_json", lambda prefix: {"bytes": prefix.size, "crc32": 1})
+    for read in task.output, task.files:
+        break_downloads(1)
+        with pytest.raises(zkq.OutputIncomplete, match="has changed"):
+            read()
 
 
 def test_follow_reads_the_attempts_that_ended_during_an_outage(client, break_downloads, tmp_path):

@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Reads a stream of task.output, and continues after an outage without repeating or omitting a byte."""
+"""Reads output or returned files, and continues after an outage without repeating or omitting a byte."""
 from __future__ import annotations
 
-import collections
-from typing import TYPE_CHECKING, AsyncGenerator
+import dataclasses
+import zlib
+from typing import IO, TYPE_CHECKING, AsyncGenerator
 
 from ._definition import decode
 from ._errors import Error, Json, OutputIncomplete, make_error
@@ -12,20 +13,66 @@ from ._outage import Backoff, log
 if TYPE_CHECKING:
     from ._task import Task
 
-# The most attempts that are read after an outage. A service in a crash loop may have had thousands.
-MISSED_ATTEMPTS_MAX = 10
+
+@dataclasses.dataclass
+class Prefix:
+    """The start of a stream that has been received. libzkq leaves it out, and fails if the stream has changed."""
+
+    size: int = 0
+    crc32: int = 0
+
+    def extend(self, data: bytes) -> None:
+        self.size += len(data)
+        self.crc32 = zlib.crc32(data, self.crc32)
+
+    def to_json(self) -> Json:
+        """Return a member of the parameter "resume" of task.output and task.files."""
+        return {"bytes": self.size, "crc32": self.crc32}
+
+
+def _check_unchanged(id: str, error: Error) -> None:
+    """Raise OutputIncomplete if the error says that a download cannot be resumed."""
+    if error.code == "Changed":
+        raise make_error({"id": id, "code": "OutputIncomplete", "message": f"task {id}: {error}"}, OutputIncomplete)
+
+
+async def save_archive(task: Task, file: IO[bytes]) -> None:
+    """Write the files that an ended task has returned to an empty file, as a tar archive."""
+    backoff, received, size = Backoff(task._client), Prefix(), None
+    while True:
+        request: Json = {"id": task.id}
+        if received.size:
+            request["resume"] = {"stdout": received.to_json()}
+        try:
+            async for message in task._client._messages("task.files", request):
+                size = message.get("size", size)
+                if data := message.get("data"):
+                    file.write(data)
+                    received.extend(data)
+                    backoff.reset()
+            if "incomplete" in message:
+                raise make_error({"id": task.id, **message["incomplete"]}, OutputIncomplete)
+            break
+        except Error as error:
+            _check_unchanged(task.id, error)
+            await backoff.pause(f"download the files of task {task.id}", error)
+    if size and received.size != size:
+        text = f"received {received.size} bytes of files, but the result records {size}; try again"
+        raise make_error({"id": task.id, "code": "OutputIncomplete", "message": text}, OutputIncomplete)
 
 
 class Download:
     """One download of the stream "stdout", "stderr", "both" or "result"."""
 
     def __init__(self, task: Task, stream: str, follow: bool, offsets: dict[str, int] | None = None) -> None:
-        """offsets has the bytes to skip in each stream."""
+        """offsets has the bytes to skip in each stream of the first attempt."""
         self._task, self._stream, self._follow = task, stream, follow
         self._names = ("stdout", "stderr") if stream == "both" else (stream,)
-        self._attempt = 1  # changes only with follow
-        # The bytes for each attempt and stream.
-        self._delivered = collections.Counter({(1, name): count for name, count in (offsets or {}).items()})
+        self._begin_attempt(1, offsets or {})
+
+    def _begin_attempt(self, attempt: int, offsets: dict[str, int]) -> None:
+        self._attempt, self._offsets = attempt, offsets
+        self._received = {name: Prefix() for name in self._names}
 
     async def read(self) -> AsyncGenerator[bytes, None]:
         """Yield the pieces, and update the task. Raise OutputIncomplete if trying again would not help."""
@@ -37,58 +84,56 @@ class Download:
                     yield data
                 break
             except Error as error:
+                _check_unchanged(self._task.id, error)
                 if not self._follow and not self._task.ended:  # the caller does not want to wait
                     raise
                 await backoff.pause(f"read the output of task {self._task.id}", error)
         self._check_result()
 
-    async def _request(self, earlier_attempt: int | None = None) -> AsyncGenerator[bytes, None]:
+    def _has_data(self) -> bool:
+        return any(prefix.size for prefix in self._received.values())
+
+    def _make_request(self) -> Json:
+        request: Json = {"id": self._task.id, "raw": True, "follow": self._follow}
+        if self._stream != "both":
+            request["stream"] = self._stream
+        if self._has_data() or self._attempt > 1:
+            request["resume"] = {"attempt": self._attempt}
+            for name, prefix in self._received.items():
+                request["resume"]["stdout" if name == "result" else name] = prefix.to_json()
+        return request
+
+    async def _request(self) -> AsyncGenerator[bytes, None]:
         """Make one call, and yield what has not been delivered yet."""
-        attempt, tail = earlier_attempt or 1, b""
-        may_have_gap = bool(self._delivered)
-        request: Json = {"id": self._task.id, "raw": True, "stream": None if self._stream == "both" else self._stream}
-        request.update({"attempt": earlier_attempt} if earlier_attempt else {"follow": self._follow})
-        received: collections.Counter[tuple[int, str]] = collections.Counter()
-        # An offset has a meaning only within one stream of a known attempt. Otherwise, the start is skipped here.
-        if not self._follow and self._stream != "both":
-            request["from"] = received[attempt, self._stream] = self._delivered[attempt, self._stream]
+        request, tail = self._make_request(), b""
         async for message in self._task._client._messages("task.output", request):
             if "attempt" in message:
-                attempt = message["attempt"]
-                if may_have_gap:
-                    async for piece in self._read_attempts_before(attempt):
-                        yield piece
-                self._attempt, may_have_gap = attempt, False
+                self._begin_attempt(message["attempt"], {})
             elif message.get("tail"):
                 tail += decode(message, "data") or b""
             elif data := decode(message, "data"):
-                key = attempt, message["stream"]
-                received[key] += len(data)
-                if (count := received[key] - self._delivered[key]) > 0:
-                    self._delivered[key] += count
-                    yield data[-count:]
-        if not earlier_attempt:
-            self._task.info = message.get("task", self._task.info)
-        if "incomplete" not in message or message["source"] == "tail" and all(map(self._has_all, self._names)):
+                prefix = self._received[message["stream"]]
+                skipped = max(0, self._offsets.get(message["stream"], 0) - prefix.size)
+                prefix.extend(data)
+                if skipped < len(data):
+                    yield data[skipped:]
+        self._task.info = message.get("task", self._task.info)
+        if "resume" in request and (missed := message.get("missed_attempts")):
+            log.warning("task %s: the output of %d attempts may be missing", self._task.id, missed)
+        if "incomplete" not in message:
+            return
+        if message["source"] in ("partial", "tail") and all(map(self._has_all, self._names)):
             return
         error = make_error({"id": self._task.id, **message["incomplete"]}, OutputIncomplete)
-        if tail and not error.retry_safe and not any(self._delivered[attempt, name] for name in self._names):
+        if tail and not error.retry_safe and not self._has_data() and not self._offsets:
             yield tail
         raise error
-
-    async def _read_attempts_before(self, current: int) -> AsyncGenerator[bytes, None]:
-        for attempt in range(self._attempt, current)[-MISSED_ATTEMPTS_MAX:]:
-            try:
-                async for data in self._request(attempt):
-                    yield data
-            except OutputIncomplete as error:
-                log.warning("task %s: output of attempt %d may be missing: %s", self._task.id, attempt, error)
 
     def _get_size(self, name: str) -> int | None:
         return self._task.info.get("result_withheld_bytes" if name == "result" else name + "_bytes")
 
     def _has_all(self, name: str) -> bool:
-        return self._delivered[self._attempt, name] == self._get_size(name)
+        return self._received[name].size == self._get_size(name)
 
     def _check_result(self) -> None:
         info = self._task.info
@@ -96,7 +141,7 @@ class Download:
             if file := info.get(name + "_file"):
                 text = f"its {name} goes to the file {file}; read that file"
             elif (name == "result" or info.get("log_complete")) and not self._has_all(name):
-                count = self._delivered[self._attempt, name]
+                count = self._received[name].size
                 text = f"received {count} bytes of {name}, but the result records {self._get_size(name)}; try again"
             else:
                 continue

@@ -19,7 +19,7 @@ import ssl
 import threading
 import time
 import urllib.parse
-from typing import Any, cast
+from typing import Any, Iterator, cast
 
 from ._async import run_blocking
 from ._errors import ConfigError, Json, Timeout
@@ -41,6 +41,8 @@ REGROUP_S, REGROUP_PER_TASK_S = 0.2, 0.002
 READING = {"check", "explain", "files", "get", "list", "output", "ping", "put", "select", "wait"}
 # These methods have no timeout by default, and the client's timeout does not apply to them.
 WAITING = {"task.files", "task.output", "task.wait"}
+# Returned files arrive in the format of src/base/message.h, which has both unencoded bytes and a reply.
+MESSAGES_TYPE = "application/x-zkq-messages"
 # The error codes for the statuses below 500 with which a proxy refuses a request. The others mean Config.
 PROXY_ERRORS = {408: "Unreachable", 413: "TooLarge", 429: "Unreachable"}
 
@@ -258,13 +260,23 @@ class _ResponseReader(io.RawIOBase):
                 self._transport.probe(self._timeout)
 
 
+def _read_messages(response: http.client.HTTPResponse) -> Iterator[tuple[bytes, Json, bytes]]:
+    """Yield the kind, the object and the data of each message of MESSAGES_TYPE. The caller stops at the reply."""
+    for line in response:
+        if line.isspace():
+            continue
+        kind, size, text = line.split(b" ", 2)
+        yield kind, json.loads(text), response.read(int(size))
+    raise http.client.HTTPException("the response is incomplete")
+
+
 class _HttpCall(Call):
     def __init__(self, transport: HttpTransport, method: str, request: Json, timeout: float) -> None:
         super().__init__(method, request)
         self._transport, self._timeout = transport, timeout
         self._verb, self._route = "POST", [method]
         if method == "task.files":
-            self._verb, self._route, self.body = "GET", ["tasks", request["id"], "files"], b""
+            self._route, self.body = ["calls", method], b"C 0 %s\n" % self.body
         elif self.data is not None:
             self._verb, self.body = "PUT", self.data
             self._route = ["queues", request.get("queue", "default"), "pieces", request["sha256"]]
@@ -314,6 +326,8 @@ class _HttpCall(Call):
             headers = {**self._transport.headers, "Content-Length": str(len(self.body))}
             if self.data is not None:
                 headers["Content-Type"] = "application/octet-stream"
+            elif self.method == "task.files":
+                headers["Content-Type"] = MESSAGES_TYPE
             connection.request(self._verb, path, io.BytesIO(self.body), headers)
             self._sent = True
 
@@ -321,14 +335,8 @@ class _HttpCall(Call):
         # http.client takes a response that ends within its header for a complete one without a body.
         if response.status < 300 and not response.peek(1):
             raise http.client.HTTPException("the response is incomplete")
-        if response.headers.get_content_type() == "application/x-tar":
-            self.put({"size": response.length})
-            while block := response.read(BLOCK_BYTES):
-                self.put({"stream": "files", "data": block})
-                self._may_read.wait()
-            if response.length:
-                raise http.client.HTTPException("the response is incomplete")
-            self.put({"schema": "zkq.task.files/1"})
+        if response.headers.get_content_type() == MESSAGES_TYPE:
+            self._receive_files(response)
             return
         if response.headers.get_content_type() not in ("application/json", "application/x-ndjson"):
             status = f"the response is not from zkq: {response.status} {response.reason}"
@@ -346,6 +354,23 @@ class _HttpCall(Call):
                     return
                 self._may_read.wait()
         raise http.client.HTTPException("the response is incomplete")
+
+    def _receive_files(self, response: http.client.HTTPResponse) -> None:
+        block = bytearray()
+        try:
+            for kind, message, data in _read_messages(response):
+                if kind == b"R":
+                    break
+                if "size" in message:
+                    self.put({"size": message["size"]})
+                block += data
+                if len(block) >= BLOCK_BYTES:
+                    self.put({"stream": "files", "data": block})
+                    block = bytearray()
+                    self._may_read.wait()
+        finally:
+            self.put({"stream": "files", "data": block})  # a broken download continues after these bytes
+        self.put(message["reply"])
 
     def _report(self, error: Exception) -> None:
         url = self._transport.url

@@ -11,9 +11,8 @@ from typing import IO, TYPE_CHECKING, Any, AsyncGenerator, AsyncIterator, Genera
 from . import _archive
 from ._async import Stream, operation, run_blocking
 from ._definition import Duration, decode, make_graph, make_task, to_request, to_seconds
-from ._download import Download
+from ._download import Download, save_archive
 from ._errors import Error, Invalid, Json, OutputIncomplete, TaskFailed, Timeout, Unreachable, check_item, make_error
-from ._outage import repeat
 from ._upload import upload_input
 
 if TYPE_CHECKING:
@@ -207,29 +206,9 @@ class Task:
             await self.wait.aio()
         with tempfile.TemporaryFile() as file:
             _archive.check_room(file.fileno(), 0, self.info.get("files_bytes", 0))
-            await repeat(self._client, f"download the files of task {self.id}", lambda: self._save_archive(file))
+            await save_archive(self, file)
             file.seek(0)
             yield file
-
-    async def _save_archive(self, file: IO[bytes]) -> None:
-        size = None
-        file.truncate(file.seek(0))
-        try:
-            async for message in self._client._messages("task.files", {"id": self.id}):
-                size = message.get("size", size)
-                file.write(message.get("data", b""))
-        except Error as error:
-            if not self._client._over_http:
-                raise
-            # HTTP can only abort a download, which looks like an outage. This request gets only the reason.
-            message = await self._client._call("task.output", {"id": self.id, "stream": "files", "from": 1 << 62})
-            if "incomplete" not in message:
-                raise Unreachable(str(error)) if error.code == "WorkerUnreachable" else error
-        if "incomplete" in message:
-            raise make_error({"id": self.id, **message["incomplete"]}, OutputIncomplete)
-        if size and file.tell() != size:
-            text = f"received {file.tell()} bytes of files, but the result records {size}; try again"
-            raise make_error({"id": self.id, "code": "OutputIncomplete", "message": text}, OutputIncomplete)
 
     def _download(self, stream: str, follow: bool = False) -> AsyncGenerator[bytes, None]:
         return Download(self, stream, follow).read()

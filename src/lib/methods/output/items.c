@@ -89,8 +89,10 @@ output_items_have_resumed(const struct output_items *items)
 int
 output_items_fail_changed(const struct output_items *items)
 {
+	/* Unlike after an outage, repeating the same request would not help. */
+	put_string(items->call->error, "code", "Changed");
 	return call_fail(items->call, ZKQ_EUNREACHABLE,
-	    "the connection to zkq-web was lost, and the output has changed since; request it again");
+	    "the connection was lost, and the output has changed since; request it again");
 }
 
 /* Returns how many bytes at the start of data must not be delivered. */
