@@ -18,7 +18,6 @@
 #include "cli/submit/job_options.h"
 #include "cli/submit/task_options.h"
 #include "core/util/alloc.h"
-#include "core/util/utf8.h"
 
 /* ---- the script ---- */
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import decimal
 import errno
-import fnmatch
 import os
 import re
 import shutil
@@ -17,6 +16,7 @@ from pathlib import Path, PurePosixPath
 from typing import IO, Iterator, cast
 
 from ._errors import Invalid, Json
+from ._patterns import matches_name
 from ._runner import VALUES_FILE
 
 # The limits of zkq-task(5) for files_base64.
@@ -27,8 +27,6 @@ LINKS_MAX = 40  # in one path, as in Linux
 # The names of ".git" on any file system, once the invisible characters of macOS are removed.
 GIT_NAME = re.compile(r"(\.git|git~1)[. ]*(:.*)?", re.IGNORECASE | re.DOTALL)
 INVISIBLE = re.compile("[\u200c-\u200f\u202a-\u202e\u206a-\u206f\ufeff]")
-CHARACTER_CLASSES = {"alnum": "A-Za-z0-9", "alpha": "A-Za-z", "digit": "0-9", "lower": "a-z", "upper": "A-Z"}
-CHARACTER_CLASSES |= {"blank": " \t", "punct": ":-@!-/[-`{-~", "space": " \t-\r", "xdigit": "0-9A-Fa-f"}
 
 
 def name_of(path: str | os.PathLike[str], directory: str = ".") -> str:
@@ -261,16 +259,9 @@ def _matches(pattern: str, name: str) -> bool:
 
 
 def _matches_component(pattern: str, name: str) -> bool:
-    def translate(match: re.Match[str]) -> str:
-        """Convert an escaped character or a bracket expression to the syntax of fnmatch."""
-        if match[1]:
-            return f"[{match[1]}]" if match[1] in "*?[" else match[1]
-        members = re.sub(r"\[:(\w+):\]", lambda named: CHARACTER_CLASSES.get(named[1], ""), match[3])
-        return f"[{'!' if match[2] else ''}{members}]"
-
     if name.startswith(".") and not pattern.startswith((".", "\\.")):
         return False
-    return fnmatch.fnmatchcase(name, re.sub(r"\\(.)|\[([!^]?)(\]?(?:\[:\w+:\]|[^]])*)\]", translate, pattern))
+    return matches_name(name, pattern)
 
 
 def is_below(name: str) -> bool:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The patterns of the option "exclude", by the rules of src/base/manifest_path.c.
+"""Patterns of file names. Those of the option "exclude" follow src/base/manifest_path.c.
 
 The module fnmatch would not do, because it knows neither the backslash nor the character classes of glob(7).
 """
@@ -12,7 +12,8 @@ from typing import Iterable
 from ._errors import Invalid
 
 # An element of a pattern: a set in brackets, or a character that may be escaped.
-ELEMENT = re.compile(r"\[(?P<negation>[!^]|(?![!^]))(?P<set>(?:\]|(?!\]))(?:\[:\w+:\]|\\.|[^]\\])*)\]|\\?.", re.S)
+ELEMENT = re.compile(r"\[(?P<negation>[!^]|(?![!^]))"
+                     r"(?P<set>(?:\]|(?!\]))(?:\[:\w+:\]|\\.|(?!\[:\w+:\])[^]\\])*)\]|\\?.", re.S)
 # An element of a set: a class, a character or a range.
 SET_ELEMENT = re.compile(r"\[:(\w+):\]|\\?(.)(?:-\\?(.))?", re.S)
 CLASSES = {
@@ -35,21 +36,40 @@ def check_patterns(patterns: Iterable[str]) -> None:
 
 def is_excluded(patterns: Iterable[str], name: str) -> bool:
     """Return whether a pattern matches a normalized path, or a directory above it."""
-    return any(_compile(pattern).search(name) for pattern in patterns)
+    parts = name.split("/")
+    for pattern in patterns:
+        wanted = [part for part in pattern.split("/") if part not in ("", ".")]
+        for start in range(1 if "/" in pattern.rstrip("/") else len(parts)):
+            if 0 < len(wanted) <= len(parts) - start and all(map(matches_name, parts[start:], wanted)):
+                return True
+    return False
+
+
+def matches_name(name: str, pattern: str) -> bool:
+    """Like fnmatch(3) without flags."""
+    return bool(_compile(pattern).fullmatch(name))
 
 
 @functools.lru_cache(maxsize=1024)
 def _compile(pattern: str) -> re.Pattern[str]:
-    start = "^" if "/" in pattern.rstrip("/") else "(?:^|/)"
-    parts = [ELEMENT.sub(_translate_element, part) for part in pattern.split("/") if part not in ("", ".")]
-    return re.compile(start + "/".join(parts or [NOTHING]) + r"(?:/|\Z)")
+    runs = [""]  # the expressions between the asterisks
+    for element in ELEMENT.finditer(pattern):
+        if element[0] == "*":
+            runs.append("")
+        else:
+            runs[-1] += _translate_element(element)
+    if len(runs) == 1:
+        return re.compile(runs[0], re.S)
+    # Each inner run keeps its first match. Backtracking would take exponential time with a pattern from a worker.
+    inner = "".join(f"(?=(?P<run{number}>.*?{run}))(?P=run{number})" for number, run in enumerate(runs[1:-1]))
+    return re.compile(f"{runs[0]}{inner}.*{runs[-1]}", re.S)
 
 
 def _translate_element(element: re.Match[str]) -> str:
     if element["set"]:
         choices = "|".join(_translate_set_element(*groups) for groups in SET_ELEMENT.findall(element["set"]))
-        return f"(?!{choices})[^/]" if element["negation"] else f"(?={choices})[^/]"
-    return {"*": "[^/]*", "?": "[^/]", "\\": NOTHING}.get(element[0], re.escape(element[0][-1]))
+        return f"(?!{choices})." if element["negation"] else f"(?={choices})."
+    return {"?": ".", "\\": NOTHING}.get(element[0], re.escape(element[0][-1]))
 
 
 def _translate_set_element(class_name: str, first: str, last: str) -> str:
