@@ -150,13 +150,14 @@ class Depth(unittest.TestCase):
         with serve() as (cluster, web):
             depths = 30, 31, 32, 46, 47, 48, 2045, 2046, 2047, 50000
             for depth in depths:
-                task = '{"argv":["false"],"name":"n%d","x":%s}' % (depth, nested(depth))
+                task = '{"argv":["false"],"name":"n%d","lineage":{"x":%s}}' % (depth, nested(depth - 1))
                 cluster.client.create(QUEUE + "/inbox/t", task.encode(), sequence=True)
                 web("POST", "/v1/task.submit", '{"tasks":[%s]}' % task, status=None)
             cluster.wait(lambda: not cluster.size(QUEUE + "/inbox") and not cluster.live(), 60, "all tasks have ended")
             items = json.loads(cluster.zkq("status", "--all", "--json").stdout)["items"]
             shown = json.loads(cluster.zkq("show", "--json", *(item["id"] for item in items)).stdout)["items"]
-            self.assertEqual(sorted(item["name"] for item in shown if item.get("exit") == 1), ["n30", "n31"])
+            self.assertEqual(sorted(item["name"] for item in shown if item.get("exit") == 1),
+                             ["n30", "n30", "n31", "n31"])     # from the inbox and over HTTP
             self.assertEqual(sum("nested more than 32 levels" in str(item.get("reason")) for item in shown), len(depths) - 2)
             for command in ("admin", "fsck"), ("admin", "export"), ("retry", "--name=n31", "--failed"):
                 done = cluster.zkq(*command)
