@@ -70,6 +70,32 @@ class Executor(workflows.Workflow):
         self.write("ended.go", "")
         self.assertIn("values are lost", self.finish(program, 0))
 
+    def test_calls_wait_for_room_for_their_idempotency_keys(self):
+        self.dispatcher.terminate()
+        small = self.cluster.dispatcher("d2", extra=["--tree-memory=1M"])
+        program = self.start_program("""
+            client = zkq.Client()
+            try:
+                while True:
+                    tasks = [{"noop": True, "idempotency_key": zkq._definition.make_random_key()} for _ in range(50)]
+                    for item in client.call("task.submit", tasks=tasks)["items"]:
+                        last = zkq._errors.check_item(item)
+                    client.task(last["id"]).wait()
+            except zkq.QueueFull as error:
+                assert "stay for an hour" in str(error), error
+            with zkq.Executor() as executor:
+                future = executor.submit(abs, -1)
+                while "--tree-memory" not in future.reason():
+                    time.sleep(0.05)
+                pause("full")
+                assert future.result() == 1
+            """)
+        self.reach(program, "full")
+        small.terminate()
+        self.cluster.dispatcher("d3")
+        self.write("full.go", "")
+        self.assertRegex(self.finish(program, 0), "will try again: .*no room for more of the idempotency keys")
+
     @stories.slow
     def test_restarts_of_the_store_and_the_web_server(self):
         store, web = self.cluster.store(), Web(self.cluster, "--allow-actions")

@@ -30,7 +30,7 @@ class Workflow(unittest.TestCase):
 
     def setUp(self):
         self.cluster = self.enterContext(Cluster(own_server=self.own_server))
-        self.cluster.dispatcher("d1")
+        self.dispatcher = self.cluster.dispatcher("d1")
         self.worker = self.cluster.worker("w1", 4, extra=["--resource=mem(16G)"])
         self.cluster.ready(1)
         self.directory = self.cluster.folder + "/my project"
