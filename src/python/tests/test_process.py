@@ -136,3 +136,22 @@ def test_unreferenced_objects_release_their_threads(cluster, until):
 def test_no_calls_after_the_end_of_the_program(script):
     process = script("import atexit, zkq; atexit.register(zkq.Executor().submit, abs, 1)")
     assert "RuntimeError: cannot schedule new futures" in process.communicate()[1]
+
+
+@pytest.mark.slow
+def test_second_executor_under_gevent(script):
+    pytest.importorskip("gevent")
+    source = """
+        from gevent import monkey; monkey.patch_all()
+        import concurrent.futures, zkq
+        with zkq.Executor() as first, zkq.Executor() as second:
+            first.submit(int).result()
+            try:
+                second.submit(int)
+            except concurrent.futures.BrokenExecutor as error:
+                print(error)
+        with zkq.Executor() as third:
+            print(third.submit(int).result())
+        """
+    output, errors = script(source).communicate()
+    assert output.endswith("shut the other one down first\n0\n"), errors

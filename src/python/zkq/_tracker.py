@@ -157,6 +157,14 @@ class Tracker:
             self._changed.set()
 
     def _run(self) -> None:
+        if _has_running_loop():
+            self._broken = concurrent.futures.BrokenExecutor(
+                "threads share one asyncio event loop here, as under gevent, and it is in use; "
+                "use one executor, or shut the other one down first")
+            self._loop.close()
+            self._ended.set()
+            self._ready.set()
+            return
         try:
             self._loop.run_until_complete(self._serve())
         except BaseException as error:
@@ -611,6 +619,14 @@ class Tracker:
                 await self._pause(error)
                 return
             log.warning("cannot cancel %d tasks, such as %s; use 'zkq cancel': %s", len(ids), ids[0], error)
+
+
+def _has_running_loop() -> bool:
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        return False
+    return True
 
 
 def _has_survived_stop(task: Task) -> bool:
