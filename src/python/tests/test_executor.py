@@ -415,6 +415,32 @@ def test_definitions_of_the_script_behave_as_in_the_client(script):
     assert script(source).communicate() == ("", "")
 
 
+@pytest.mark.parametrize("method", ["forkserver", "spawn"])
+def test_process_pool_within_a_call(script, method):
+    source = """
+        import dataclasses, multiprocessing, sys, threading, zkq
+        FACTOR = 2
+        @dataclasses.dataclass
+        class Box:
+            value: int
+        def scale(box):
+            return Box(FACTOR * box.value)
+        def locked():
+            return LOCK.locked()
+        def work():
+            global LOCK
+            LOCK = threading.Lock()
+            multiprocessing.set_start_method(sys.argv[1])
+            with multiprocessing.Pool(1) as pool:
+                try:
+                    pool.apply(locked)
+                except Exception as error:
+                    return pool.map(scale, [Box(3)]), type(error).__name__
+        print(*zkq.Executor().submit(work).result())
+        """
+    assert script(source, method).communicate() == ("[Box(value=6)] PicklingError\n", "")
+
+
 def test_files_beside_a_script_that_the_worker_cannot_see(script, tmp_path):
     """The directory is hidden while the call runs, as on a worker with a file system of its own."""
     (tmp_path / "home").mkdir()

@@ -126,6 +126,14 @@ def dump(value: object) -> list[Any]:
     return chunks.parts
 
 
+def can_dump(value: object) -> bool:
+    try:
+        dump(value)
+    except Exception:
+        return False
+    return True
+
+
 def find_member(module: str, name: str) -> Any:
     """Return a member such as "Class.method" of an imported module, or None."""
     value = sys.modules.get(module)
@@ -245,6 +253,46 @@ class PlaceholderImporter:
 
     def exec_module(self, module: Any) -> None:
         module.__getattr__ = lambda name: getattr(None, name) if name.startswith("__") else Placeholder
+
+
+class ScriptCopy:
+    """The definitions in __main__. Unpickling this object gives them to a new interpreter."""
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        members = vars(sys.modules["__main__"])
+        definitions = {name: value for name, value in members.items() if callable(value) and name != "__loader__"}
+        try:
+            parts = dump(definitions)
+        except Exception:
+            # The child may not need these. If it does, pickling them by name now fails in this process.
+            for name in [name for name, value in definitions.items() if not can_dump(value)]:
+                del members[name], definitions[name]
+            parts = dump(definitions)
+        code = "import sys; sys.path[:] = path; import zkq_runner; zkq_runner.prepare_child(data)"
+        return exec, (code, {"path": sys.path, "data": b"".join(parts)})
+
+
+class SpawnHook:
+    """Passes a ScriptCopy to the children that multiprocessing starts by spawn or forkserver.
+
+    They cannot import the script, and a Pool would wait forever for a child that lacks its function. This is a finder
+    that finds nothing, because importing multiprocessing in advance would slow down every task.
+    """
+
+    _is_installed = False
+
+    def find_spec(self, name: str, path: object, target: object = None) -> None:
+        if name in ("multiprocessing.popen_forkserver", "multiprocessing.popen_spawn_posix") and not self._is_installed:
+            spawn: Any = importlib.import_module("multiprocessing.spawn")
+            get_data = spawn.get_preparation_data
+            spawn.get_preparation_data = lambda name: {**get_data(name), "zkq_script": ScriptCopy()}
+            self._is_installed = True
+
+
+def prepare_child(definitions: bytes) -> None:
+    """Load a ScriptCopy."""
+    sys.meta_path[:] = [SpawnHook(), *sys.meta_path, PlaceholderImporter()]
+    vars(sys.modules["__main__"]).update(pickle.loads(definitions))
 
 
 class PathObserver:
@@ -571,7 +619,7 @@ def main(version: str) -> int:
         os.environ.setdefault(name, threads if threads.isdigit() else str(max(1, int(float(os.environ["ZKQ_CPUS"])))))
     os.environ["ZKQ_ATTEMPT"] = str(int(os.environ["ZKQ_ATTEMPT"]) + plan["earlier_attempts"])
     finder = LocalFinder(scratch)
-    sys.meta_path[:] = [finder, *sys.meta_path, PlaceholderImporter()]
+    sys.meta_path[:] = [finder, SpawnHook(), *sys.meta_path, PlaceholderImporter()]
     known = list_files([scratch])
     directory = os.environ["PWD"] = plan["cwd"] or scratch
     monitor = Monitor(journal, plan["report_stream"]) if len(plan["calls"]) > 1 else None
