@@ -459,6 +459,35 @@ def test_files_beside_a_script_that_the_worker_cannot_see(script, tmp_path):
     assert "home/a.txt, which exists on the client but was not sent" in script(source).communicate()[0]
 
 
+@pytest.mark.parametrize("directory, data", [("home/src", "data"), ("home", "../data"), ("home/src", "../data"),
+                                             ("other", "data")])
+def test_sent_files_beside_a_script_are_found(script, tmp_path, directory, data):
+    """The interpreter of the worker hides the project while it runs."""
+    for path in "other", "home/src", f"home/src/{data}":
+        (tmp_path / path).mkdir(parents=True)
+    (tmp_path / f"home/src/{data}/a.txt").write_text("a")
+    home = tmp_path / "home"
+    (tmp_path / "python").write_text(f'#!/bin/sh\nmv {home} {home}2; {sys.executable} "$@"; mv {home}2 {home}\n')
+    (tmp_path / "python").chmod(0o755)
+    source = """
+        import os, pathlib, sys, zkq
+        __file__, python = os.path.abspath("home/src/main.py"), os.path.abspath("python")
+        os.chdir(sys.argv[1])
+        HERE, SEPARATOR = pathlib.Path(__file__).parent, "/"
+        DATA = (HERE / sys.argv[2]).resolve()
+        FILE, PREFIX = os.path.join(HERE, sys.argv[2], "a.txt"), f"{DATA}/"
+        def read():
+            paths = [FILE, PREFIX + "a.txt", *DATA.glob("*.txt"), HERE / sys.argv[2] / "a.txt",
+                     os.path.join(os.path.dirname(__file__), sys.argv[2], "a.txt")]
+            return SEPARATOR.join(open(path).read() for path in paths)
+        with zkq.Executor(send=DATA, python=python) as executor:
+            print(executor.submit(read).result())
+            print(executor.submit(lambda path: list(os.walk(path)), DATA).exception())
+        """
+    output, errors = script(source, directory, data).communicate()
+    assert output.startswith("a/a/a/a/a\n") and "the worker has as 'data/a.txt'" in output, errors
+
+
 def test_outcomes_do_not_change_the_classes_of_the_script(script):
     source = """
         import zkq

@@ -26,6 +26,7 @@ from pathlib import Path
 from typing import Any, Iterable, Iterator, Mapping, NamedTuple
 
 from . import _runner
+from ._archive import name_of
 from ._imports import ImportedPackage, is_installed, parse
 from ._outage import log
 from ._patterns import is_excluded
@@ -61,12 +62,17 @@ class FileOptions(NamedTuple):
     exclude: list[str]
     share: list[str]  # absolute paths
 
+    def list_places(self) -> dict[str, str]:
+        """Return the name on the worker for each path of send and share."""
+        return {path: name_of(path, self.directory) for path in self.send + self.share}
+
 
 class Bundle:
     """An immutable copy of the files as they were when a call was submitted."""
 
-    def __init__(self, files: Files, names: list[str], roots: set[str]) -> None:
-        """roots are the directories for which the scratch directory stands."""
+    def __init__(self, files: Files, names: list[str], roots: set[str], places: dict[str, str]) -> None:
+        """roots are the directories for which the scratch directory stands. places is FileOptions.list_places()."""
+        self.places = places
         self.names, self._roots = names, roots  # names are for messages
         self._sent = {str(part) for name in files.list_names() for part in [name, *Path(name).parents]}
         self.inline = files.pack_inline()
@@ -80,12 +86,21 @@ class Bundle:
         self.digest, self.size = fields["files_digest"], files.size
         self.share = {"share": fields["share"]} if "share" in fields else {}  # for a task with the stored pieces
 
+    def _find_copy(self, path: str) -> str | None:
+        for top, name in self.places.items():
+            if Path(path).is_relative_to(top) and (copy := str(name / Path(path).relative_to(top))) in self._sent:
+                return copy
+        return None
+
     def find_unsent(self, patterns: Iterable[str], exclude: list[str]) -> str | None:
         """Describe a local path that a call has looked for in vain. The patterns come from _runner.PathObserver."""
         for pattern in patterns:
             for root in self._roots:
                 for path in glob.iglob(os.path.join(glob.escape(root), pattern), recursive=True):
                     name, path = os.path.relpath(path, root), os.path.normpath(path)
+                    if os.path.isabs(pattern) and (copy := self._find_copy(path)):
+                        return (f"the call has looked for {path}, which the worker has as {copy!r} in $ZKQ_SCRATCH, "
+                                "its default directory; pass that relative path")
                     is_sent = name in self._sent and not os.path.isabs(pattern) or path == get_script()
                     if not is_sent and not is_excluded([*exclude, "__pycache__"], name):
                         top = next((one for one in reversed(Path(name).parents) if str(one) not in self._sent), name)
@@ -96,7 +111,8 @@ class Bundle:
 
 def get_script() -> str | None:
     """Return the path of the main script, if there is one."""
-    return getattr(sys.modules.get("__main__"), "__file__", None)
+    path = getattr(sys.modules.get("__main__"), "__file__", None)
+    return str(os.path.normpath(path)) if path else None
 
 
 class Snapshot:
@@ -136,7 +152,10 @@ class Snapshot:
         self._is_settled = not any(state and began - CLOCK_TICK_NS < state[0] <= now for state in self._states.values())
         tops = [top for name in self.packages for top in self.local_paths[name]]
         roots = {directory, *(str(top.parent) for top in tops if self.get_place(top) == ".")}
-        bundle = Bundle(files, [*sorted(self.packages), *sent, *contents], roots)
+        for path in map(Path, sent + share):  # a script outside the current directory looks beside these files
+            if not path.is_relative_to(directory) and path.parent == Path(get_script() or "").parent:
+                roots.add(str(path.parent))
+        bundle = Bundle(files, [*sorted(self.packages), *sent, *contents], roots, options.list_places())
         self.bundle: Bundle = old.bundle if old and old.bundle.digest == bundle.digest else bundle
 
     def get_place(self, top: Path) -> str:

@@ -296,15 +296,62 @@ def prepare_child(definitions: bytes) -> None:
     vars(sys.modules["__main__"]).update(pickle.loads(definitions))
 
 
+class SentPaths:
+    """Points the global variables of the script to the copies of sent files that this machine does not have.
+
+    A module computes such paths anew from its __file__, whereas the script has computed them on the client.
+    """
+
+    def __init__(self, scratch: str, sent: dict[str, str], script: str | None) -> None:
+        """sent maps the client's absolute paths to their names in the scratch directory."""
+        self.missing = {path: name for path, name in sent.items() if not os.path.exists(path)}
+        self._scratch = scratch
+        self._above: dict[str, str] = {}  # the same for the directories that lead to them, and for the script
+        for path, name in self.missing.items():
+            self._add_with_parents(path, name)
+        roots = [path for path, name in self._above.items() if name == "." and str(script).startswith(path + "/")]
+        if script and roots:
+            name = os.path.relpath(script, max(roots))
+            self._add_with_parents(script, name)
+            os.makedirs(os.path.join(scratch, os.path.dirname(name)), exist_ok=True)  # for a path with ".."
+
+    def _add_with_parents(self, path: str, name: str) -> None:
+        self._above[path] = name
+        if name != "." and os.path.dirname(path) != "/":
+            self._add_with_parents(os.path.dirname(path), os.path.dirname(name) or ".")
+
+    def _find_copy(self, path: str) -> str | None:
+        if path in self._above:
+            return os.path.normpath(os.path.join(self._scratch, self._above[path]))
+        for top, name in self.missing.items():
+            if path.startswith(top + "/"):
+                return os.path.normpath(os.path.join(self._scratch, name + path[len(top) :]))
+        return None
+
+    def redirect(self, variables: dict[str, Any]) -> None:
+        if not self.missing:
+            return
+        from pathlib import PosixPath
+
+        for name, value in variables.items():
+            if type(value) in (str, PosixPath) and str(value).startswith("/"):
+                copy = self._find_copy(os.path.normpath(value))
+                if copy:
+                    variables[name] = type(value)(copy + "/" if str(value).endswith("/") else copy)
+
+
 class PathObserver:
     """Collects glob patterns for what the calls look for among the sent files. The client knows what is missing."""
 
-    def __init__(self, scratch: str, script: str | None) -> None:
+    def __init__(self, scratch: str, script: str | None, missing: Iterable[str]) -> None:
         self.patterns: set[str] = set()
         self._scratch = glob.escape(scratch)
         # A module may look above its directory. The main script has the client's path, which may not exist here.
         self._near = os.path.dirname(self._scratch)
-        self._absent = glob.escape(os.path.dirname(script)) if script and not os.path.exists(script) else self._near
+        absent = list(missing)
+        if script and not os.path.exists(script):
+            absent.append(os.path.dirname(script))
+        self._absent = tuple(glob.escape(path) + "/" for path in absent)
         sys.addaudithook(self._on_event)
 
     def _on_event(self, event: str, args: Any) -> None:
@@ -332,7 +379,7 @@ class PathObserver:
             return
         if pattern.startswith(self._near + "/"):
             self.patterns.add(os.path.relpath(pattern, self._scratch))
-        elif pattern.startswith(self._absent + "/"):
+        elif (pattern + "/").startswith(self._absent):
             self.patterns.add(pattern)
 
 
@@ -348,6 +395,7 @@ class Input:
             self._data = memoryview(mmap.mmap(self._fd, 0, access=mmap.ACCESS_READ))
         end = len(self._data) - PLAN_SIZE.size
         self.plan: dict[str, Any] = pickle.loads(self._data[end - PLAN_SIZE.unpack(self._data[end:])[0] : end])
+        self.sent = SentPaths(os.getcwd(), self.plan["sent"], self.plan["script"])
 
     def _copy_buffer(self, start: int, end: int) -> Any:
         """Return a private copy, because a call may change its arguments."""
@@ -365,6 +413,8 @@ class Input:
             *objects, (namespaces, classes, attributes) = [unpickler.load() for _ in range(count)]
             for owner, values in attributes:
                 vars(owner).update(values)
+            for namespace in namespaces.values():
+                self.sent.redirect(namespace)
             return objects, namespaces, classes
         except BaseException as error:
             raise explain_load_error(error) from None
@@ -649,7 +699,8 @@ def main(version: str) -> int:
         os.chdir(directory)
     except OSError as error:
         return refuse(journal, f"cwd {directory}: {error.strerror}; it must be on a file system that the workers share")
-    status, startup = run_calls(source, journal, finder, PathObserver(scratch, plan["script"]).patterns, monitor)
+    observer = PathObserver(scratch, plan["script"], source.sent.missing)
+    status, startup = run_calls(source, journal, finder, observer.patterns, monitor)
     if monitor:
         monitor.stop()
     if plan["returns"]:
