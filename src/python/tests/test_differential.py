@@ -3,7 +3,8 @@
 
 A seed selects where the function is defined, where its data comes from, how it is called, and when the data changes.
 The reference is a pool that is forked when the calls are submitted. The only other outcome that is accepted is a
-failure that zkq-python(7) describes for that combination, with a message that names the cause.
+failure that zkq-python(7) describes for that combination, with a message that names the cause. The programs
+avoid the effects of the script on other modules that, according to that page, a call silently lacks.
 
 ZKQ_TEST_SEEDS=FIRST-LAST selects other seeds. The program of a seed that fails stays in pytest's temporary directory.
 """

@@ -175,6 +175,7 @@ def test_environment(script, monkeypatch):
         """
     output, errors = script(source).communicate()
     assert output == "['1', None]\n" and errors.count("\n") == 1 and ": EARLY, LATE; pass them" in errors, errors
+    assert "os.environ" not in errors  # that would put the user's secrets into the task
 
 
 def test_large_arguments(executor):

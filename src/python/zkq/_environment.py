@@ -46,4 +46,4 @@ def warn_of_changes(variables: Mapping[str, str]) -> None:
     if names := sorted(variables.keys() - _reported):
         _reported.update(names)
         log.warning("calls do not inherit the environment variables that this program has set: %s; pass them with "
-                    "Executor(env=...), or all with env=os.environ", ", ".join(names))
+                    "Executor(env={NAME: VALUE})", ", ".join(names))

@@ -49,6 +49,10 @@ RESERVED |= {"argv_base64", "files_base64", "noop", "shell_args", "shell_base64"
 class Executor(concurrent.futures.Executor):
     """A concurrent.futures.Executor that runs each call, or a batch of short calls, as a task in a new process.
 
+    As with loky, the functions of the main script travel by value, and the top of the script does not run on the
+    worker. Calls therefore lack what it has done to other modules, such as settings, logging, or an import that
+    registers a plugin. Do that in a function, and pass it as initializer.
+
     Args:
         max_workers: the most tasks of this executor that run at once. The default is no limit. 1 keeps the order.
         client: the connection to use. The default is a Client() that all executors share.
