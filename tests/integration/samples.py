@@ -112,7 +112,9 @@ PATTERNS = [(re.compile(found), meant) for found, meant in (
     (r"\.\.\.", r"[^\n]*"),
 )]
 ID = r"[a-z0-9][a-z0-9_-]*\.\d+\.[a-z0-9]{12,16}"
-NAMES = re.compile(r"\b%s\b|\bt-\d{10}\b" % ID)
+# Random names that later commands repeat: of a task, an inbox entry, a dispatcher's znode and a worker's znode.
+NAME_FORMS = [ID, r"t-\d{10}", r"[0-9a-f]{32}-n_\d{10}", r"node\d\d\.[a-z0-9]{8}"]
+NAMES = re.compile(r"\b(?:%s)\b" % "|".join(NAME_FORMS))
 
 
 class Sample:
@@ -252,7 +254,8 @@ class Transcript:
                     parts.append("(?P=%s)" % new[name[0]])
                 else:
                     new[name[0]] = "n%d" % len(new)
-                    parts.append("(?P<%s>%s)" % (new[name[0]], ID if "." in name[0] else r"t-\d{10}"))
+                    form = next(form for form in NAME_FORMS if re.fullmatch(form, name[0]))
+                    parts.append("(?P<%s>%s)" % (new[name[0]], form))
                 at = name.end()
                 continue
             for found, meant in PATTERNS:
@@ -434,9 +437,14 @@ class Place(Transcript):
         if code != 0:
             raise AssertionError("%s: %s" % (sample, output))
 
+    def real_tokens(self, text):
+        """Replaces the tokens of the sample's ids within the names of task and condition znodes."""
+        tokens = {shown.rpartition(".")[2]: name.rpartition(".")[2] for shown, name in self.names.items()}
+        return re.sub(r"(?<=[-c]\.)[a-z0-9]{12}\b", lambda found: tokens.get(found[0], found[0]), text)
+
     def cli(self, sample):
         for part in re.split(r"(?m)^(?=(?:create|get|ls|set|delete) )", sample.text.replace(ADDAUTH + "\n", "")):
-            command, _, shown = part.partition("\n")
+            command, _, shown = self.real_tokens(part).partition("\n")
             if command:
                 typed = "zkCli.sh <<'END'\n%s\n%s\nEND" % (ADDAUTH, self.real(command))
                 self.compare_soon(sample, command, shown.rstrip("\n"), typed, 10)
@@ -562,8 +570,8 @@ def tools(cluster):
     """What samples call: the links that an installation makes, zkCli without its log, mail."""
     folder = cluster.folder + "/bin"
     os.makedirs(folder)
-    # The name zkq-worker is the daemon's, although "zkq worker" has a page.
-    for path in set(glob.glob(TOP + "/man/zkq-*.1")) - {TOP + "/man/zkq-worker.1"}:
+    # The name zkq-worker is the daemon's, although "zkq worker" has a page. The build has its own zkq-submit.
+    for path in set(glob.glob(TOP + "/man/zkq-*.1")) - {TOP + "/man/zkq-worker.1", TOP + "/man/zkq-submit.1"}:
         os.symlink(stories.OPTIONS.build + "/zkq", os.path.join(folder, os.path.basename(path)[:-2]))
     for name, text in (
             ("zkCli.sh", '%s -server "$ZKQ_ZK" "$@" 2>&1 | grep -v -E "%s"' % (CLI, CLI_LOG)),
