@@ -78,7 +78,9 @@ def test_threads_share_a_client(client):
 def test_fork(script, url):
     process = script(
         """
-        import os, sys, warnings, zkq
+        import logging, os, sys, warnings, zkq
+        # On a slow machine, the held call waits long enough to be reported.
+        logging.getLogger("zkq").addFilter(lambda record: "have not started" not in record.msg)
         warnings.filterwarnings("ignore", ".*multi-threaded")  # from Python 3.12 on
         client = zkq.Client(sys.argv[1] or None)
         executor = zkq.Executor(client=client)
