@@ -45,4 +45,4 @@ libbase_a_SOURCES = \
 	%D%/wrap.c %D%/wrap.h \
 	%D%/yaml_text.c %D%/yaml_text.h
 # The zkq program does not link libcore.a.
-libbase_a_SOURCES += src/core/time/date.c src/core/util/alloc.c src/core/util/json_scan.c src/core/util/utf8.c
+libbase_a_SOURCES += src/core/util/alloc.c src/core/util/date.c src/core/util/json_scan.c src/core/util/utf8.c

@@ -14,8 +14,8 @@
 
 #include "base/conf.h"
 #include "base/words.h"
-#include "core/time/date.h"
 #include "core/util/alloc.h"
+#include "core/util/date.h"
 #include "core/util/json_scan.h"
 
 #define KEY_SIZE 64

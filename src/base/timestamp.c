@@ -13,7 +13,7 @@
 #include <time.h>
 
 #include "base/duration.h"
-#include "core/time/date.h"
+#include "core/util/date.h"
 
 static int64_t
 to_wall_ms(struct tm *tm, bool utc)

@@ -108,8 +108,7 @@ libcli_a_SOURCES = \
 	%D%/task/migrate.c \
 	%D%/task/problems.c %D%/task/problems.h \
 	%D%/task/results.c \
-	%D%/task/results_csv.c \
-	%D%/task/results_csv.h \
+	%D%/task/results_csv.c %D%/task/results_csv.h \
 	%D%/task/retry.c \
 	%D%/task/show.c \
 	%D%/task/status.c \

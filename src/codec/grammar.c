@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "codec/path.h"
-#include "core/limits.h"
+#include "core/model/limits.h"
 #include "core/util/utf8.h"
 
 /* Use a lookup table, because comparisons on random names would cause many branch mispredictions. */

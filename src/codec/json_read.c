@@ -14,8 +14,8 @@
 #include "codec/json.h"
 #include "codec/json_fields.h"
 #include "codec/path.h"
-#include "core/time/date.h"
 #include "core/util/alloc.h"
+#include "core/util/date.h"
 #include "core/util/json_scan.h"
 
 #define PARSE_TRIES 3

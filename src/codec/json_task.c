@@ -19,8 +19,8 @@
 #include "codec/signature.h"
 #include "codec/template.h"
 #include "codec/time.h"
-#include "core/time/date.h"
 #include "core/util/alloc.h"
+#include "core/util/date.h"
 #include "core/util/json_scan.h"
 #include "core/util/utf8.h"
 
@@ -933,7 +933,7 @@ read_signature(struct reader *reader, void *record)
 #define INTERNAL_ROW(name, rules, codec) { .key = #name, UNWRAP codec },
 #define CUSTOM_ROW(name, rules, type, convert, codec, ...) INTERNAL_ROW(name, rules, codec)
 
-_Static_assert(TASK_RETRIES_MAX == RETRIES_MAX, "the table cannot include core/limits.h");
+_Static_assert(TASK_RETRIES_MAX == RETRIES_MAX, "the table cannot include core/model/limits.h");
 static const struct field task_fields[] = { TASK_FIELDS(TYPED_ROW, TYPED_ROW, CUSTOM_ROW, INTERNAL_ROW) END };
 static const struct field start_fields[] = { TASK_START_FIELDS(CUSTOM_ROW, INTERNAL_ROW) END };
 

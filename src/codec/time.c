@@ -6,7 +6,7 @@
 
 #include <string.h>
 
-#include "core/time/date.h"
+#include "core/util/date.h"
 
 #define DAY_MS 86400000LL
 #define YEAR_0_DAY (-719528LL) /* days from 1970-01-01 to 0000-01-01, proleptic Gregorian */

@@ -52,7 +52,6 @@ libcore_a_SOURCES = \
 	%D%/leader/txn.c %D%/leader/txn.h \
 	%D%/leader/undelivered.c %D%/leader/undelivered.h \
 	%D%/leader/update.c \
-	%D%/limits.h \
 	%D%/model/budget.c %D%/model/budget.h \
 	%D%/model/class_limit.c \
 	%D%/model/deadlines.c %D%/model/deadlines.h \
@@ -62,12 +61,15 @@ libcore_a_SOURCES = \
 	%D%/model/job.c %D%/model/job.h \
 	%D%/model/key_role.c %D%/model/key_role.h \
 	%D%/model/lease.c %D%/model/lease.h \
+	%D%/model/limits.h \
 	%D%/model/node.c %D%/model/node.h \
 	%D%/model/notification.h \
 	%D%/model/numbers.c %D%/model/numbers.h \
 	%D%/model/plan.c %D%/model/plan.h \
-	%D%/model/problem.c %D%/model/problem.h %D%/model/problem_type.c \
+	%D%/model/problem.c %D%/model/problem.h \
+	%D%/model/problem_type.c \
 	%D%/model/record.c %D%/model/record.h \
+	%D%/model/resources.c %D%/model/resources.h \
 	%D%/model/restore_check.c %D%/model/restore_check.h \
 	%D%/model/retry.c %D%/model/retry.h \
 	%D%/model/start_rule.c %D%/model/start_rule.h \
@@ -79,7 +81,6 @@ libcore_a_SOURCES = \
 	%D%/placement/place.c %D%/placement/place.h \
 	%D%/placement/policy.c %D%/placement/policy.h \
 	%D%/placement/reason.c %D%/placement/reason.h \
-	%D%/placement/resources.c %D%/placement/resources.h \
 	%D%/placement/round.c %D%/placement/round.h \
 	%D%/placement/where.c %D%/placement/where.h \
 	%D%/submitter.h \
@@ -96,7 +97,6 @@ libcore_a_SOURCES = \
 	%D%/submitter/wait.c \
 	%D%/time/calendar.c %D%/time/calendar.h \
 	%D%/time/cron_expr.c %D%/time/cron_expr.h \
-	%D%/time/date.c %D%/time/date.h \
 	%D%/time/run_table.c %D%/time/run_table.h \
 	%D%/time/schedule.c %D%/time/schedule.h \
 	%D%/time/schedule_run.c %D%/time/schedule_run.h \
@@ -137,6 +137,7 @@ libcore_a_SOURCES = \
 	%D%/util/alloc.c %D%/util/alloc.h \
 	%D%/util/arena.c %D%/util/arena.h \
 	%D%/util/array.c %D%/util/array.h \
+	%D%/util/date.c %D%/util/date.h \
 	%D%/util/decimal.c %D%/util/decimal.h \
 	%D%/util/histogram.c %D%/util/histogram.h \
 	%D%/util/json_scan.c %D%/util/json_scan.h \

@@ -109,8 +109,8 @@ libclient_a_SOURCES = \
 	%D%/methods/schedule/zones.c %D%/methods/schedule/zones.h \
 	%D%/methods/store/attach.c %D%/methods/store/attach.h \
 	%D%/methods/store/client.c %D%/methods/store/client.h \
-	%D%/methods/store/input.c %D%/methods/store/input.h \
 	%D%/methods/store/http.c %D%/methods/store/http.h \
+	%D%/methods/store/input.c %D%/methods/store/input.h \
 	%D%/methods/store/prune.c \
 	%D%/methods/store/records.c %D%/methods/store/records.h \
 	%D%/methods/task/change.c %D%/methods/task/change.h \

@@ -17,7 +17,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
-#include "core/limits.h"
+#include "core/model/limits.h"
 #include "core/util/alloc.h"
 #include "io/cgroup.h"
 #include "io/clock.h"

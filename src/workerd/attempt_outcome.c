@@ -16,7 +16,7 @@
 
 #include "base/log.h"
 #include "codec/shell_text.h"
-#include "core/limits.h"
+#include "core/model/limits.h"
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"
 #include "workerd/task_io.h"

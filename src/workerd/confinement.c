@@ -13,7 +13,7 @@
 #include <string.h>
 
 #include "base/log.h"
-#include "core/placement/resources.h"
+#include "core/model/resources.h"
 #include "core/util/arena.h"
 #include "io/cgroup.h"
 

@@ -22,7 +22,7 @@
 
 #include "base/log.h"
 #include "base/trusted_path.h"
-#include "core/limits.h"
+#include "core/model/limits.h"
 #include "core/util/alloc.h"
 #include "core/util/arena.h"
 #include "core/util/array.h"

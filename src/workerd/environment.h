@@ -6,7 +6,7 @@
 
 #include "codec/json.h"
 #include "core/model/node.h"
-#include "core/placement/resources.h"
+#include "core/model/resources.h"
 #include "core/util/arena.h"
 
 struct task_io_setup;

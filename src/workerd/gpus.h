@@ -7,7 +7,7 @@
  */
 #pragma once
 
-#include "core/placement/resources.h"
+#include "core/model/resources.h"
 #include "core/util/arena.h"
 
 /* Returns the number of NVIDIA GPUs or, if there is none, of AMD GPUs. */

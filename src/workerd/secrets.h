@@ -11,7 +11,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "core/limits.h"
+#include "core/model/limits.h"
 
 /*
  * secrets_mask() hides any part of a secret that is at least this many bytes long. Shorter parts would often match

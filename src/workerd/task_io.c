@@ -19,7 +19,7 @@
 #include <unistd.h>
 
 #include "codec/path.h"
-#include "core/limits.h"
+#include "core/model/limits.h"
 #include "core/model/record.h"
 #include "core/util/alloc.h"
 #include "core/util/arena.h"

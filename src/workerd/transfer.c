@@ -29,7 +29,7 @@
 
 #include "base/exit_codes.h"
 #include "base/manifest_tar.h"
-#include "core/limits.h"
+#include "core/model/limits.h"
 #include "core/util/alloc.h"
 #include "io/descriptors.h"
 #include "io/directory.h"

@@ -16,7 +16,7 @@
 
 #include "base/manifest.h"
 #include "codec/input.h"
-#include "core/limits.h"
+#include "core/model/limits.h"
 
 #define HELPER_TRANSFER "--transfer"
 #define TRANSFER_STALL_S 300 /* unpacking may pause this long, for example while a slow disk catches up */

@@ -12,8 +12,8 @@
 #include <stddef.h>
 
 #include "codec/raw.h"
-#include "core/limits.h"
 #include "core/model/key_role.h"
+#include "core/model/limits.h"
 #include "core/util/arena.h"
 
 struct access_key {

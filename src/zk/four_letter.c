@@ -21,7 +21,7 @@
 #include <unistd.h>
 
 #include "codec/connect.h"
-#include "core/limits.h"
+#include "core/model/limits.h"
 #include "core/util/alloc.h"
 
 #define TEXT_MAX (64 * 1024)

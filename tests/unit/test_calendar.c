@@ -12,7 +12,7 @@
 #include "codec/time.h"
 #include "codec/zone_file.h"
 #include "core/time/calendar.h"
-#include "core/time/date.h"
+#include "core/util/date.h"
 #include "lib/methods/schedule/zones.h"
 
 #define BERLIN "CET-1CEST,M3.5.0,M10.5.0/3"

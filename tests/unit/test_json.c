@@ -15,7 +15,7 @@
 #include "codec/time.h"
 #include "core/model/notification.h"
 #include "core/model/retry.h"
-#include "core/time/date.h"
+#include "core/util/date.h"
 #include "core/util/json_scan.h"
 #include "core/util/rng.h"
 

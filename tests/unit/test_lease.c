@@ -3,8 +3,8 @@
 #include <check.h>
 #include <stdlib.h>
 
-#include "core/limits.h"
 #include "core/model/lease.h"
+#include "core/model/limits.h"
 
 START_TEST(ends_before_the_leader_may_revoke)
 {

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/limits.h"
+#include "core/model/limits.h"
 #include "core/model/node.h"
 #include "core/model/plan.h"
 #include "core/model/record.h"

@@ -22,7 +22,7 @@
 #include <unistd.h>
 
 #include "base/exit_codes.h"
-#include "core/limits.h"
+#include "core/model/limits.h"
 #include "daemon/helper.h"
 #include "io/cgroup.h"
 #include "io/clock.h"

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/limits.h"
 #include "core/model/lease.h"
+#include "core/model/limits.h"
 #include "core/worker.h"
 #include "core/worker/step.h"
 

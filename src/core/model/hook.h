@@ -10,7 +10,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "core/limits.h"
+#include "core/model/limits.h"
 #include "core/util/arena.h"
 
 struct rec_hook;

@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "core/limits.h"
+#include "core/model/limits.h"
 
 enum node_kind {
 	NODE_FOREIGN,    /* a child whose name zkq does not recognize; the name is in text */

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/limits.h"
+#include "core/model/limits.h"
 
 #define RANGE_SIZE sizeof ",4294967295-4294967295"
 

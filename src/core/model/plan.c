@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/limits.h"
+#include "core/model/limits.h"
 #include "core/util/alloc.h"
 
 const char *

@@ -15,8 +15,8 @@
 #include "core/model/end_reason.h"
 #include "core/model/hook.h"
 #include "core/model/node.h"
+#include "core/model/resources.h"
 #include "core/model/start_rule.h"
-#include "core/placement/resources.h"
 
 enum record_kind {
 	REC_NONE,      /* no data */

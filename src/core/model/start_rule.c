@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/time/date.h"
 #include "core/util/alloc.h"
+#include "core/util/date.h"
 
 #define DAY_MS 86400000LL
 

@@ -2,7 +2,7 @@
 /*
  * place.h: whether a worker can take a task of a given class now, and if not, why. The leader and zkq explain both
  * use these functions, which have no side effects outside their arguments. Slots are counted in thousandths
- * (core/placement/resources.h).
+ * (core/model/resources.h).
  *
  * A class is a set of tasks with the same requirements, and a claim is a task that is assigned to a worker. A suspect
  * is a task that may have crashed a worker, and therefore runs alone.
@@ -13,7 +13,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "core/limits.h"
+#include "core/model/limits.h"
 #include "core/model/record.h"
 #include "core/placement/policy.h"
 #include "core/placement/where.h"

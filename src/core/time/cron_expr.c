@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "core/time/date.h"
+#include "core/util/date.h"
 #include "core/util/rng.h"
 
 #define DAY_S 86400

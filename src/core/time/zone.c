@@ -6,7 +6,7 @@
 
 #include <string.h>
 
-#include "core/time/date.h"
+#include "core/util/date.h"
 
 #define HOUR_S 3600
 #define DAY_S 86400

@@ -19,7 +19,7 @@
 #include <stdint.h>
 #include <uthash.h>
 
-#include "core/limits.h"
+#include "core/model/limits.h"
 #include "core/model/plan.h"
 #include "core/placement/round.h"
 #include "core/tree/clock.h"

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "core/limits.h"
+#include "core/model/limits.h"
 #include "core/model/plan.h"
 #include "core/model/retry.h"
 

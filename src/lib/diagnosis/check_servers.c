@@ -8,7 +8,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "core/limits.h"
+#include "core/model/limits.h"
 #include "lib/diagnosis/finding.h"
 #include "zk/zk.h"
 

@@ -12,8 +12,8 @@
 #include <assert.h>
 #include <string.h>
 
-#include "core/time/date.h"
 #include "core/util/alloc.h"
+#include "core/util/date.h"
 #include "lib/methods/schedule/table.h"
 #include "lib/reader/members.h"
 #include "lib/reader/select.h"

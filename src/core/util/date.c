@@ -3,7 +3,7 @@
  * date.c: calendar arithmetic, following Howard Hinnant's description of the civil date algorithms, and the
  * parser for the times of RFC 3339.
  */
-#include "core/time/date.h"
+#include "core/util/date.h"
 
 #include <assert.h>
 #include <string.h>

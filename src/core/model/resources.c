@@ -2,7 +2,7 @@
 /*
  * resources.c: arithmetic on named resources, and the packing of fractional shares.
  */
-#include "core/placement/resources.h"
+#include "core/model/resources.h"
 
 #include <assert.h>
 #include <string.h>

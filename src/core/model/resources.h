@@ -9,7 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "core/limits.h"
+#include "core/model/limits.h"
 
 #define UNIT 1000 /* one whole slot, or one unit of a named resource */
 #define MEMORY "mem"
