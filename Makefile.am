@@ -49,6 +49,7 @@ include src/codec/local.mk
 include src/core/local.mk
 include src/daemon/local.mk
 include src/dispatcher/local.mk
+include src/files/local.mk
 include src/io/local.mk
 include src/lib/local.mk
 include src/python/local.mk

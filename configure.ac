@@ -83,7 +83,7 @@ AM_CONDITIONAL([HAVE_CHECK], [test "x$have_check" = xyes])
 
 AC_CHECK_HEADER([uthash.h], [], [ZKQ_MISSING([uthash.h], [uthash-dev])])
 
-# libarchive is loaded at run time (src/base/manifest_tar.c), so only its headers are used here.
+# libarchive is loaded at run time (src/files/manifest_tar.c), so only its headers are used here.
 ZKQ_REQUIRE([ARCHIVE], [libarchive >= 3.3], [libarchive-dev])
 AC_SEARCH_LIBS([dlopen], [dl])
 ZKQ_REQUIRE([INIH], [inih], [libinih-dev])

@@ -11,13 +11,13 @@
 
 #include "base/conf.h"
 #include "base/duration.h"
-#include "base/manifest_tar.h"
 #include "base/options.h"
 #include "base/task_text.h"
 #include "base/words.h"
 #include "base/yaml_text.h"
 #include "codec/field_rules.h"
 #include "core/util/alloc.h"
+#include "files/manifest_tar.h"
 
 /* The members that zkq derives from others, or that describe_task() handles before the rest. */
 #define DERIVED_MEMBERS \

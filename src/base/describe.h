@@ -5,8 +5,8 @@
  */
 #pragma once
 
-#include "base/manifest.h"
 #include "base/members.h"
+#include "files/manifest.h"
 
 /* The members of a task that carry its files. */
 #define FILE_MEMBERS "files_base64 files_digest inputs"

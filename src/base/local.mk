@@ -4,7 +4,6 @@ libbase_a_SOURCES = \
 	%D%/callers.c %D%/callers.h \
 	%D%/complete.c %D%/complete.h \
 	%D%/conf.c %D%/conf.h \
-	%D%/confine.c %D%/confine.h \
 	%D%/credential.c %D%/credential.h \
 	%D%/describe.c %D%/describe.h \
 	%D%/directive.c %D%/directive.h \
@@ -14,25 +13,14 @@ libbase_a_SOURCES = \
 	%D%/help.c %D%/help.h \
 	%D%/last_id.c %D%/last_id.h \
 	%D%/log.c %D%/log.h \
-	%D%/manifest.c %D%/manifest.h \
-	%D%/manifest_contents.c \
-	%D%/manifest_internal.h \
-	%D%/manifest_merge.c %D%/manifest_merge.h \
-	%D%/manifest_path.c \
-	%D%/manifest_scan.c \
-	%D%/manifest_tar.c %D%/manifest_tar.h \
-	%D%/manifest_text.c \
-	%D%/manifest_unpack.c \
 	%D%/members.c %D%/members.h \
 	%D%/message.c %D%/message.h \
 	%D%/notify.c %D%/notify.h \
 	%D%/options.c %D%/options.h \
 	%D%/options_find.c \
 	%D%/output.c %D%/output.h \
-	%D%/output_path.c %D%/output_path.h \
 	%D%/read_ahead.c %D%/read_ahead.h \
 	%D%/reason_text.c %D%/reason_text.h \
-	%D%/return_pattern.c %D%/return_pattern.h \
 	%D%/sha256.c %D%/sha256.h \
 	%D%/size.c %D%/size.h \
 	%D%/table.c %D%/table.h \

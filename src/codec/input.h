@@ -4,7 +4,7 @@
  *
  * An input consists of pieces, each of which is named by its SHA-256. Its piece list has one line "SHA256 SIZE" for
  * each piece, and is itself stored as a piece. The task has the name of that list, and so determines every byte. A tree
- * of files has a manifest (base/manifest.h) in place of the list.
+ * of files has a manifest (files/manifest.h) in place of the list.
  */
 #pragma once
 

@@ -13,7 +13,7 @@
  *         one byte 1 (stdout) or 2 (stderr), three bytes of length (big-endian), then the data. With lines, the
  *         header Zkq-From-Stderr is the other offset.
  *     GET /log/<id>/<attempt>/files?piece=SHA256&from=OFFSET
- *         Only on a worker: a piece of the returned files (base/manifest.h), unless they went straight to the store.
+ *         Only on a worker: a piece of the returned files (files/manifest.h), unless they went straight to the store.
  *     GET /log/<id>/<attempt>/result?from=OFFSET
  *         The attempt's result data, if it was withheld from ZooKeeper.
  *

@@ -18,10 +18,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/manifest.h"
 #include "base/sha256.h"
 #include "codec/input.h"
 #include "core/util/alloc.h"
+#include "files/manifest.h"
 #include "io/random.h"
 #include "lib/methods/store/input.h"
 

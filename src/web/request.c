@@ -12,9 +12,9 @@
 
 #include "base/directive.h"
 #include "base/foreign.h"
-#include "base/manifest_tar.h"
 #include "base/words.h"
 #include "core/util/alloc.h"
+#include "files/manifest_tar.h"
 #include "zkq.h"
 
 #define LAYERS_MERGED_MAX 16 /* merging takes time for each pair, and libzkq refuses a request with more anyway */

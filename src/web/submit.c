@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/manifest_tar.h"
 #include "core/util/alloc.h"
+#include "files/manifest_tar.h"
 #include "web/access.h"
 #include "web/handlers.h"
 #include "web/request.h"

@@ -16,10 +16,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/manifest_merge.h"
-#include "base/return_pattern.h"
 #include "core/util/alloc.h"
 #include "core/util/array.h"
+#include "files/manifest_merge.h"
+#include "files/return_pattern.h"
 #include "workerd/kept.h"
 
 /* ---- what the task was given ---- */

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "base/manifest.h"
+#include "files/manifest.h"
 
 /* A flag of the given entries. It is stored as one that only results use otherwise. */
 #define ENTRY_RECEIVED ENTRY_UNCHANGED

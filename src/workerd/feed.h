@@ -11,7 +11,7 @@
  */
 #pragma once
 
-#include "base/manifest.h"
+#include "files/manifest.h"
 #include "lib/methods/store/client.h"
 #include "workerd/transfer.h"
 

@@ -10,7 +10,7 @@
  */
 #pragma once
 
-#include "base/manifest.h"
+#include "files/manifest.h"
 
 #define ENTRY_SHARED (1U << 16) /* a flag of an entry that its text never has */
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * piece_file.h: a series of pieces (base/manifest.h), each after a line with its SHA-256 and its size. A transfer sends
- * returned files to the stager in this form, or else writes them to the file ATTEMPT.files next to the output.
+ * piece_file.h: a series of pieces (files/manifest.h), each after a line with its SHA-256 and its size. A transfer
+ * sends returned files to the stager in this form, or else writes them to the file ATTEMPT.files next to the output.
  *
  * The functions block. They do not verify the contents of a piece, which its final reader does.
  */

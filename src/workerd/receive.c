@@ -11,8 +11,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "base/manifest_merge.h"
 #include "core/util/utf8.h"
+#include "files/manifest_merge.h"
 #include "lib/methods/output/piece_window.h"
 #include "lib/reader/sources.h"
 

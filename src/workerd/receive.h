@@ -7,7 +7,7 @@
 #include "workerd/feed.h"
 
 /*
- * Sends an OBJECT_RECEIVED for each source that contributes an entry (base/manifest_merge.h); no two have the same
+ * Sends an OBJECT_RECEIVED for each source that contributes an entry (files/manifest_merge.h); no two have the same
  * path. request has the members "receive", which is task_spec.receive, and "script", the path of the task's
  * own script, if any. Returns as the functions of feed.h do.
  */

@@ -10,7 +10,7 @@
  */
 #pragma once
 
-#include "base/manifest.h"
+#include "files/manifest.h"
 
 /*
  * Writes the record to the empty file fd, which is on the same file system. placed has the entries that have been

@@ -28,9 +28,9 @@
 #include <utlist.h>
 
 #include "base/exit_codes.h"
-#include "base/manifest_tar.h"
 #include "core/model/limits.h"
 #include "core/util/alloc.h"
+#include "files/manifest_tar.h"
 #include "io/descriptors.h"
 #include "io/directory.h"
 #include "io/process_mark.h"

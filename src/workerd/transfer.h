@@ -14,9 +14,9 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-#include "base/manifest.h"
 #include "codec/input.h"
 #include "core/model/limits.h"
+#include "files/manifest.h"
 
 #define HELPER_TRANSFER "--transfer"
 #define TRANSFER_STALL_S 300 /* unpacking may pause this long, for example while a slow disk catches up */

@@ -13,7 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/manifest_tar.h"
+#include "files/manifest_tar.h"
 #include "fuzz.h"
 
 #define BLOCK 512

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tests base/manifest.h and base/manifest_tar.h. Shell commands create the trees, and find(1) compares them.
+ * Tests files/manifest.h and files/manifest_tar.h. Shell commands create the trees, and find(1) compares them.
  */
 #include "config.h"
 
@@ -12,9 +12,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/confine.h"
-#include "base/manifest_tar.h"
 #include "core/util/alloc.h"
+#include "files/confine.h"
+#include "files/manifest_tar.h"
 
 #define EMPTY_SHA256 "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
 #define FILE_LINE(path) "f - 644 0.0 0 " EMPTY_SHA256 " - " path "\n"

@@ -8,8 +8,8 @@
 
 #include <stdio.h>
 
-#include "base/confine.h"
 #include "cli/common/cli.h"
+#include "files/confine.h"
 
 /* A row of a command's own table, so that neither a YAML file nor a script can set it. */
 #define TRUST_FILE_ROW \
@@ -24,7 +24,7 @@ void local_permit(const char *path);
 void local_confine(void);
 /* Returns whether the confinement has started and applies. */
 bool local_is_confined(void);
-/* Returns the permitted places as the borrowed roots of base/confine.h. */
+/* Returns the permitted places as the borrowed roots of files/confine.h. */
 const json_t *local_roots(void);
 /* Returns whether a file exists in one of these places, also before the confinement has started. */
 bool local_is_permitted(const char *path);

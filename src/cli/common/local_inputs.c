@@ -11,9 +11,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "base/manifest.h"
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"
+#include "files/manifest.h"
 
 static json_t *trees;     /* for each path, the array of the patterns that are excluded below it */
 static json_t *elsewhere; /* for each path of a manifest that was sent from another directory, that directory */

@@ -16,15 +16,15 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#include "base/confine.h"
 #include "base/exit_codes.h"
-#include "base/manifest_merge.h"
 #include "cli/common/task_view.h"
 #include "cli/returned/delivery.h"
 #include "cli/returned/fetch.h"
 #include "cli/returned/snapshot.h"
 #include "cli/submit/files_progress.h"
 #include "core/util/alloc.h"
+#include "files/confine.h"
+#include "files/manifest_merge.h"
 
 #define ACL_NAME "system.posix_acl_access"
 #define ACL_SIZE_MAX 4096

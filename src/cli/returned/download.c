@@ -10,7 +10,6 @@
 #include <string.h>
 
 #include "base/exit_codes.h"
-#include "base/manifest_merge.h"
 #include "cli/common/task_view.h"
 #include "cli/returned/delivery.h"
 #include "cli/returned/edits.h"
@@ -19,6 +18,7 @@
 #include "cli/returned/snapshot.h"
 #include "cli/submit/files_stored.h"
 #include "core/util/alloc.h"
+#include "files/manifest_merge.h"
 
 static struct {
 	struct manifest_merge chosen; /* the newest version of each path */

@@ -7,7 +7,7 @@
  */
 #pragma once
 
-#include "base/manifest.h"
+#include "files/manifest.h"
 
 /* Records that a task has changed a path, which is therefore no edit of the user. */
 void edits_add_returned(const char *path);

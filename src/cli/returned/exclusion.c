@@ -9,11 +9,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/confine.h"
-#include "base/return_pattern.h"
 #include "cli/common/cli.h"
 #include "cli/returned/path_list.h"
 #include "core/util/alloc.h"
+#include "files/confine.h"
+#include "files/return_pattern.h"
 
 static struct path_list skipped_paths;
 

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "base/manifest.h"
+#include "files/manifest.h"
 
 enum fetch_scope {
 	FETCH_MANIFEST,

@@ -11,11 +11,11 @@
 #include <unistd.h>
 
 #include "base/last_id.h"
-#include "base/return_pattern.h"
 #include "base/sha256.h"
 #include "cli/common/local_inputs.h"
 #include "cli/returned/snapshot.h"
 #include "core/util/alloc.h"
+#include "files/return_pattern.h"
 
 static const char *const note_files[] = { [PERMIT_TASK] = "notes", [PERMIT_SCHEDULE] = "schedules" };
 static json_t *notes[PERMIT_SCHEDULE + 1]; /* of each file that has been read */

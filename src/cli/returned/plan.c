@@ -11,10 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/confine.h"
 #include "base/exit_codes.h"
-#include "base/manifest_merge.h"
-#include "base/return_pattern.h"
 #include "cli/common/cli.h"
 #include "cli/common/local_inputs.h"
 #include "cli/common/task_view.h"
@@ -22,6 +19,9 @@
 #include "cli/returned/permit.h"
 #include "cli/returned/snapshot.h"
 #include "core/util/alloc.h"
+#include "files/confine.h"
+#include "files/manifest_merge.h"
+#include "files/return_pattern.h"
 
 #define LINKS_MAX 40 /* in one path, as in Linux */
 

@@ -10,10 +10,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/manifest_merge.h"
 #include "base/members.h"
 #include "cli/common/local_inputs.h"
 #include "core/util/alloc.h"
+#include "files/manifest_merge.h"
 
 static json_t *own_files; /* an array with the "send_each" of each task, until those are among the inputs */
 

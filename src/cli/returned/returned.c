@@ -10,7 +10,6 @@
 #include <string.h>
 #include <uthash.h>
 
-#include "base/manifest_merge.h"
 #include "base/words.h"
 #include "cli/common/task_view.h"
 #include "cli/returned/delivery.h"
@@ -25,6 +24,7 @@
 #include "cli/submit/files_stored.h"
 #include "codec/task_fields.h"
 #include "core/util/alloc.h"
+#include "files/manifest_merge.h"
 
 #define DEPENDENCY_FIELDS "after after_any after_fail final needs needs_any receive receive_each receive_stages"
 

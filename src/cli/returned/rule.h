@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "base/manifest.h"
+#include "files/manifest.h"
 
 enum decision {
 	DECISION_KEEP,    /* the local file stays as it is */

@@ -7,7 +7,7 @@
 
 #include <sys/stat.h>
 
-#include "base/manifest.h"
+#include "files/manifest.h"
 
 /* Gets each file. name is its name in the directory parent. Returns whether to visit the contents of a directory. */
 typedef bool visit_fn(void *context, int parent, const char *name, const char *path, const struct stat *file);

@@ -11,13 +11,13 @@
 #include <string.h>
 
 #include "base/conf.h"
-#include "base/manifest.h"
 #include "cli/common/local_files.h"
 #include "cli/returned/permit.h"
 #include "cli/submit/job_options.h"
 #include "cli/submit/script.h"
 #include "cli/submit/task_options.h"
 #include "core/util/alloc.h"
+#include "files/manifest.h"
 
 static struct layer *given;
 static struct layer *contents;

@@ -14,13 +14,13 @@
 #include <string.h>
 
 #include "base/exit_codes.h"
-#include "base/manifest_tar.h"
-#include "base/return_pattern.h"
 #include "base/words.h"
 #include "cli/common/local_files.h"
 #include "cli/common/local_inputs.h"
 #include "cli/submit/files_progress.h"
 #include "core/util/alloc.h"
+#include "files/manifest_tar.h"
+#include "files/return_pattern.h"
 
 #define ELF_MAGIC "\177ELF"
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"

@@ -5,8 +5,8 @@
  */
 #pragma once
 
-#include "base/manifest.h"
 #include "cli/common/call.h"
+#include "files/manifest.h"
 
 /* A local program that is sent with a task. */
 struct script {

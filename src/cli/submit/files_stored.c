@@ -15,10 +15,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/confine.h"
 #include "base/exit_codes.h"
-#include "base/manifest_tar.h"
 #include "core/util/alloc.h"
+#include "files/confine.h"
+#include "files/manifest_tar.h"
 
 int
 files_open_directory(const char *directory, const char *subdirectory, int *fd)

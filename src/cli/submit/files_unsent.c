@@ -11,8 +11,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "base/confine.h"
 #include "core/util/alloc.h"
+#include "files/confine.h"
 
 /* Returns whether the array has the path, or a pattern that matches it. */
 static bool

@@ -19,7 +19,6 @@
 #include "base/directive.h"
 #include "base/exit_codes.h"
 #include "base/foreign.h"
-#include "base/manifest.h"
 #include "base/words.h"
 #include "cli/common/call.h"
 #include "cli/common/cli.h"
@@ -29,6 +28,7 @@
 #include "cli/submit/layer.h"
 #include "cli/submit/task_options.h"
 #include "core/util/alloc.h"
+#include "files/manifest.h"
 
 #define BLANK " \t\r"
 #define PEEK_BYTES (64 * 1024) /* how much of a file that is not sent is searched for directives */

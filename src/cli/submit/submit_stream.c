@@ -17,7 +17,6 @@
 #include "base/exit_codes.h"
 #include "base/last_id.h"
 #include "base/output.h"
-#include "base/output_path.h"
 #include "base/words.h"
 #include "cli/common/local_files.h"
 #include "cli/common/number.h"
@@ -27,6 +26,7 @@
 #include "cli/submit/submit.h"
 #include "cli/submit/task_options.h"
 #include "core/util/alloc.h"
+#include "files/output_path.h"
 
 #define SCRIPTS_KEPT 100         /* packed scripts, of up to 86 kB each */
 #define BATCH_TASKS 500          /* lines in one call */

@@ -13,9 +13,7 @@
 #include <string.h>
 
 #include "base/conf.h"
-#include "base/confine.h"
 #include "base/describe.h"
-#include "base/manifest.h"
 #include "cli/submit/assembly.h"
 #include "cli/submit/files.h"
 #include "cli/submit/job_options.h"
@@ -23,6 +21,8 @@
 #include "cli/yaml/mapping.h"
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"
+#include "files/confine.h"
+#include "files/manifest.h"
 
 /* Each stage gets a copy of the inherited fields and files, so a small file could otherwise fill the memory. */
 #define COPIED_BYTES_MAX (512 << 20)

@@ -233,7 +233,7 @@ def _check_entry(
 
 
 def _is_protected(name: PurePosixPath) -> bool:
-    """Like confine_is_protected() of src/base/confine.h. A link to the top directory would expose its hidden files."""
+    """Like confine_is_protected() of src/files/confine.h. A link to the top directory would expose its hidden files."""
     return not name.parts or name.parts[0].startswith(".") or any(
         GIT_NAME.fullmatch(INVISIBLE.sub("", part)) for part in name.parts)
 

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Turns the entries of a tree into pieces or a tar archive; see "Trees of files" in zkq-task(5).
 
-The rules are those of src/base/manifest.h, which is not available over HTTP.
+The rules are those of src/files/manifest.h, which is not available over HTTP.
 """
 from __future__ import annotations
 

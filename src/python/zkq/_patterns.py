@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Patterns of file names. Those of the option "exclude" follow src/base/manifest_path.c.
+"""Patterns of file names. Those of the option "exclude" follow src/files/manifest_path.c.
 
 The module fnmatch would not do, because it knows neither the backslash nor the character classes of glob(7).
 """

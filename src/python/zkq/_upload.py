@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Finds the files of a task, and uploads the input that does not fit in it; see "inputs" in zkq-task(5).
 
-The rules are those of src/base/manifest_scan.c, which is not available over HTTP.
+The rules are those of src/files/manifest_scan.c, which is not available over HTTP.
 """
 from __future__ import annotations
 

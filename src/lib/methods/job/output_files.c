@@ -14,8 +14,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/output_path.h"
 #include "codec/hash.h"
+#include "files/output_path.h"
 #include "lib/methods/task/submit.h"
 #include "lib/reader/member_names.h"
 

@@ -10,12 +10,12 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "base/manifest_merge.h"
-#include "base/manifest_tar.h"
-#include "base/return_pattern.h"
 #include "core/util/alloc.h"
 #include "core/util/array.h"
 #include "core/util/utf8.h"
+#include "files/manifest_merge.h"
+#include "files/manifest_tar.h"
+#include "files/return_pattern.h"
 #include "lib/handle/method.h"
 #include "lib/methods/output/piece_window.h"
 #include "lib/methods/store/input.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * returned.h: downloads and verifies the pieces of the tree (base/manifest.h) that an attempt has returned, from the
+ * returned.h: downloads and verifies the pieces of the tree (files/manifest.h) that an attempt has returned, from the
  * store or else from its worker.
  *
  * The functions block store->call. After an error, store->why describes it. It is one of call_wait(), or one of these:
@@ -12,7 +12,7 @@
  */
 #pragma once
 
-#include "base/manifest.h"
+#include "files/manifest.h"
 #include "lib/methods/store/client.h"
 
 /* Set the first members, from the task's result, and zero the others. It owns nothing. */

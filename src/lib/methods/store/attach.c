@@ -17,13 +17,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/confine.h"
-#include "base/manifest_tar.h"
 #include "codec/json.h"
 #include "core/model/numbers.h"
 #include "core/util/alloc.h"
 #include "core/util/array.h"
 #include "core/util/utf8.h"
+#include "files/confine.h"
+#include "files/manifest_tar.h"
 #include "lib/handle/connect.h"
 #include "lib/handle/method.h"
 

@@ -16,10 +16,10 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "base/confine.h"
-#include "base/manifest_tar.h"
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"
+#include "files/confine.h"
+#include "files/manifest_tar.h"
 #include "lib/handle/connect.h"
 #include "lib/handle/method.h"
 

@@ -7,8 +7,8 @@
  */
 #pragma once
 
-#include "base/manifest.h"
 #include "codec/input.h"
+#include "files/manifest.h"
 #include "lib/methods/store/client.h"
 
 #define INPUT_NAME_SIZE 129 /* as for the name of a task */

@@ -11,12 +11,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/manifest.h"
-#include "base/return_pattern.h"
 #include "base/words.h"
 #include "codec/hash.h"
 #include "core/util/alloc.h"
 #include "core/util/json_scan.h"
+#include "files/manifest.h"
+#include "files/return_pattern.h"
 #include "lib/definition/definition.h"
 #include "lib/methods/task/submit.h"
 

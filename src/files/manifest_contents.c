@@ -13,8 +13,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/manifest_internal.h"
 #include "core/util/alloc.h"
+#include "files/manifest_internal.h"
 
 /* An extent of this size is a whole piece. For less, two more requests do not pay off. */
 #define LARGE_FILE_BYTES (512 << 10)

@@ -12,7 +12,7 @@
  */
 #pragma once
 
-#include "base/manifest.h"
+#include "files/manifest.h"
 
 #define HISTORY_MARK_LEN 16 /* hexadecimal digits */
 

@@ -4,14 +4,14 @@
  */
 #include "config.h"
 
-#include "base/return_pattern.h"
+#include "files/return_pattern.h"
 
 #include <fnmatch.h>
 #include <glob.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/manifest.h"
+#include "files/manifest.h"
 
 static bool
 matches(const char *pattern, const char *path, bool with_wildcards)

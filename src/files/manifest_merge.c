@@ -4,7 +4,7 @@
  */
 #include "config.h"
 
-#include "base/manifest_merge.h"
+#include "files/manifest_merge.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -4,7 +4,7 @@
  */
 #include "config.h"
 
-#include "base/confine.h"
+#include "files/confine.h"
 
 #include <errno.h>
 #include <fcntl.h>

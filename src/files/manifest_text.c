@@ -12,8 +12,8 @@
 #include <sys/stat.h>
 #include <zlib.h>
 
-#include "base/manifest_internal.h"
 #include "core/util/alloc.h"
+#include "files/manifest_internal.h"
 
 #define PART_AVERAGE_BYTES (64 * 1024) /* a member of a job reads about this much to find its own files */
 #define PART_MAX_BYTES (512 * 1024)    /* unless a single line is longer */

@@ -7,7 +7,7 @@
  */
 #pragma once
 
-#include "base/manifest.h"
+#include "files/manifest.h"
 
 #define NOT_INLINED __attribute__((noinline))
 #define BLOCK_SIZE (64 * 1024)

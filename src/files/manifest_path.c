@@ -10,10 +10,10 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "base/confine.h"
-#include "base/manifest.h"
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"
+#include "files/confine.h"
+#include "files/manifest.h"
 
 char *
 path_normalize(const char *path)

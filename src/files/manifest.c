@@ -12,8 +12,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "base/manifest_internal.h"
 #include "core/util/alloc.h"
+#include "files/manifest_internal.h"
 
 #define DIGEST_MODE_MASK 0755 /* two checkouts of a repository differ in the rest if their umasks do */
 #define ALLOCATION_BYTES 24   /* that malloc() adds to a small block */

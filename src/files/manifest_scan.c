@@ -15,9 +15,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/confine.h"
-#include "base/manifest_internal.h"
 #include "core/util/alloc.h"
+#include "files/confine.h"
+#include "files/manifest_internal.h"
 
 #define READ_BITS (S_IRUSR | S_IRGRP | S_IROTH)
 

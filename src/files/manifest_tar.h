@@ -7,7 +7,7 @@
  */
 #pragma once
 
-#include "base/manifest.h"
+#include "files/manifest.h"
 
 #define TAR_HEADER_SIZE 512
 #define TAR_INLINE_MAX (64 * 1024) /* compressed size of the files in a task; every ZooKeeper server holds them */

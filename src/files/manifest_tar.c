@@ -4,7 +4,7 @@
  */
 #include "config.h"
 
-#include "base/manifest_tar.h"
+#include "files/manifest_tar.h"
 
 #include <archive.h>
 #include <archive_entry.h>
@@ -15,8 +15,8 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
-#include "base/manifest_internal.h"
 #include "core/util/alloc.h"
+#include "files/manifest_internal.h"
 
 #define LIBRARY "libarchive.so.13"
 #define GZIP_MAGIC "\x1f\x8b\x08"

@@ -4,7 +4,7 @@
  */
 #include "config.h"
 
-#include "base/output_path.h"
+#include "files/output_path.h"
 
 #include <stdlib.h>
 #include <string.h>
