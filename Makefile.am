@@ -57,6 +57,8 @@ include src/store/local.mk
 include src/web/local.mk
 include src/workerd/local.mk
 include src/zk/local.mk
+# This one adds to the archives of base and lib.
+include src/definition/local.mk
 
 include etc/local.mk
 include man/local.mk

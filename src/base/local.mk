@@ -5,11 +5,8 @@ libbase_a_SOURCES = \
 	%D%/complete.c %D%/complete.h \
 	%D%/conf.c %D%/conf.h \
 	%D%/credential.c %D%/credential.h \
-	%D%/describe.c %D%/describe.h \
-	%D%/directive.c %D%/directive.h \
 	%D%/duration.c %D%/duration.h \
 	%D%/exit_codes.c %D%/exit_codes.h \
-	%D%/foreign.c %D%/foreign.h \
 	%D%/help.c %D%/help.h \
 	%D%/last_id.c %D%/last_id.h \
 	%D%/log.c %D%/log.h \
@@ -24,13 +21,11 @@ libbase_a_SOURCES = \
 	%D%/sha256.c %D%/sha256.h \
 	%D%/size.c %D%/size.h \
 	%D%/table.c %D%/table.h \
-	%D%/task_text.c %D%/task_text.h \
 	%D%/terminal.c %D%/terminal.h \
 	%D%/timestamp.c %D%/timestamp.h \
 	%D%/tls.c %D%/tls.h \
 	%D%/trusted_path.c %D%/trusted_path.h \
 	%D%/words.c %D%/words.h \
-	%D%/wrap.c %D%/wrap.h \
-	%D%/yaml_text.c %D%/yaml_text.h
+	%D%/wrap.c %D%/wrap.h
 # The zkq program does not link libcore.a.
 libbase_a_SOURCES += src/core/util/alloc.c src/core/util/date.c src/core/util/json_scan.c src/core/util/utf8.c

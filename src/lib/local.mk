@@ -8,9 +8,6 @@ libclient_a_SOURCES = \
 	%D%/api/methods.c \
 	%D%/api/typed.c \
 	%D%/api/watch.c \
-	%D%/definition/definition.c %D%/definition/definition.h \
-	%D%/definition/digest.c \
-	%D%/definition/request_layers.c \
 	%D%/diagnosis/check_access.c \
 	%D%/diagnosis/check_output.c \
 	%D%/diagnosis/check_quotas.c \

@@ -10,10 +10,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/directive.h"
-#include "base/foreign.h"
 #include "base/words.h"
 #include "core/util/alloc.h"
+#include "definition/text/directive.h"
+#include "definition/text/foreign.h"
 #include "files/manifest_tar.h"
 #include "zkq.h"
 

@@ -8,7 +8,7 @@
 
 #include "base/sha256.h"
 #include "core/util/alloc.h"
-#include "lib/definition/definition.h"
+#include "definition/merge/definition.h"
 #include "tests/lib/fixture.h"
 
 #define ROUNDS 3000

@@ -12,11 +12,11 @@
 #include "base/conf.h"
 #include "base/duration.h"
 #include "base/exit_codes.h"
-#include "base/task_text.h"
 #include "base/words.h"
 #include "cli/common/selector.h"
 #include "cli/submit/files.h"
 #include "core/util/alloc.h"
+#include "definition/text/task_text.h"
 
 void
 print_labelled(const char *label, const char *format, ...)

@@ -12,13 +12,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/describe.h"
 #include "base/words.h"
-#include "base/yaml_text.h"
 #include "cli/cron/cron.h"
 #include "cli/submit/files.h"
 #include "cli/submit/files_stored.h"
 #include "core/util/alloc.h"
+#include "definition/text/describe.h"
+#include "definition/text/yaml_text.h"
 
 #define NAMED_FILES_MAX 20 /* for each schedule; more would hide its other differences */
 

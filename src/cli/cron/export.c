@@ -15,16 +15,16 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/describe.h"
-#include "base/directive.h"
 #include "base/exit_codes.h"
 #include "base/words.h"
-#include "base/yaml_text.h"
 #include "cli/common/local_files.h"
 #include "cli/cron/apply.h"
 #include "cli/submit/files_stored.h"
 #include "cli/submit/script.h"
 #include "core/util/alloc.h"
+#include "definition/text/describe.h"
+#include "definition/text/directive.h"
+#include "definition/text/yaml_text.h"
 
 /* The name of a schedule comes from the cluster, so it must not choose one of the user's own directories. */
 #define FILES_DIRECTORY "schedules.d"

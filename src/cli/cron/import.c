@@ -16,9 +16,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/describe.h"
 #include "base/exit_codes.h"
-#include "base/yaml_text.h"
 #include "cli/common/line_reader.h"
 #include "cli/cron/cron.h"
 #include "cli/cron/crontab.h"
@@ -27,6 +25,8 @@
 #include "cli/submit/task_options.h"
 #include "core/util/alloc.h"
 #include "core/util/keywords.h"
+#include "definition/text/describe.h"
+#include "definition/text/yaml_text.h"
 
 #define CRONTAB_LINE (64 * 1024)
 #define USER_SIZE 64

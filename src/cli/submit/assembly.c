@@ -13,11 +13,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/task_text.h"
 #include "cli/submit/files_unsent.h"
 #include "cli/submit/job_options.h"
 #include "cli/submit/task_options.h"
 #include "core/util/alloc.h"
+#include "definition/text/task_text.h"
 
 /* ---- the script ---- */
 

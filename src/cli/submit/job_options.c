@@ -10,8 +10,8 @@
 #include <string.h>
 
 #include "base/conf.h"
-#include "base/foreign.h"
 #include "base/words.h"
+#include "definition/text/foreign.h"
 
 #define DIGITS "0123456789"
 #define MEMBERS_MAX 9999999

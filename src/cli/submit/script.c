@@ -16,9 +16,7 @@
 #include <unistd.h>
 
 #include "base/conf.h"
-#include "base/directive.h"
 #include "base/exit_codes.h"
-#include "base/foreign.h"
 #include "base/words.h"
 #include "cli/common/call.h"
 #include "cli/common/cli.h"
@@ -28,6 +26,8 @@
 #include "cli/submit/layer.h"
 #include "cli/submit/task_options.h"
 #include "core/util/alloc.h"
+#include "definition/text/directive.h"
+#include "definition/text/foreign.h"
 #include "files/manifest.h"
 
 #define BLANK " \t\r"

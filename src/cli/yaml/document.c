@@ -17,11 +17,11 @@
 #include "base/conf.h"
 #include "base/exit_codes.h"
 #include "base/words.h"
-#include "base/yaml_text.h"
 #include "cli/common/fatal.h"
 #include "cli/common/local_files.h"
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"
+#include "definition/text/yaml_text.h"
 
 #define DEPTH_MAX 16         /* twice what the format needs; libyaml takes quadratic time for deep nesting */
 #define BYTES_MAX (16 << 20) /* of the text, and of the values after aliases are expanded */

@@ -12,13 +12,13 @@
 #include <sys/stat.h>
 
 #include "base/conf.h"
-#include "base/task_text.h"
 #include "base/words.h"
 #include "cli/common/local_files.h"
 #include "cli/submit/job_options.h"
 #include "cli/submit/script.h"
 #include "cli/submit/task_options.h"
 #include "core/util/alloc.h"
+#include "definition/text/task_text.h"
 
 #define SHELL_CHARACTERS "|&;<>`*#\n"
 #define RESTRICTED_FIELDS \

@@ -13,7 +13,6 @@
 #include <string.h>
 
 #include "base/conf.h"
-#include "base/describe.h"
 #include "cli/submit/assembly.h"
 #include "cli/submit/files.h"
 #include "cli/submit/job_options.h"
@@ -21,6 +20,7 @@
 #include "cli/yaml/mapping.h"
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"
+#include "definition/text/describe.h"
 #include "files/confine.h"
 #include "files/manifest.h"
 

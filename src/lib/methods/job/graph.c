@@ -17,7 +17,7 @@
 #include "base/conf.h"
 #include "core/model/numbers.h"
 #include "core/util/alloc.h"
-#include "lib/definition/definition.h"
+#include "definition/merge/definition.h"
 #include "lib/methods/store/input.h"
 #include "lib/methods/task/submit.h"
 #include "lib/reader/sources.h"

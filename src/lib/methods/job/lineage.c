@@ -18,7 +18,7 @@
 #include "codec/hash.h"
 #include "codec/json.h"
 #include "core/util/alloc.h"
-#include "lib/definition/definition.h"
+#include "definition/merge/definition.h"
 #include "lib/handle/parse.h"
 #include "lib/methods/store/input.h"
 

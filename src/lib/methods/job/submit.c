@@ -15,9 +15,9 @@
 #include <sys/param.h>
 #include <time.h>
 
-#include "base/foreign.h"
 #include "core/util/alloc.h"
-#include "lib/definition/definition.h"
+#include "definition/merge/definition.h"
+#include "definition/text/foreign.h"
 #include "lib/handle/connect.h"
 #include "lib/handle/method.h"
 #include "lib/methods/job/graph.h"

@@ -16,7 +16,7 @@
 #include "core/tree/match.h"
 #include "core/util/alloc.h"
 #include "core/util/array.h"
-#include "lib/definition/definition.h"
+#include "definition/merge/definition.h"
 #include "lib/handle/connect.h"
 #include "lib/methods/cluster/worker.h"
 #include "lib/methods/task/submit.h"

@@ -11,7 +11,7 @@
 
 #include "codec/template.h"
 #include "core/util/alloc.h"
-#include "lib/definition/definition.h"
+#include "definition/merge/definition.h"
 
 /* Adds "kept_fields" to the reply: the options that are, at least in part, from earlier requests. */
 static void

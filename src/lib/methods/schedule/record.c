@@ -15,7 +15,7 @@
 #include <time.h>
 
 #include "core/util/alloc.h"
-#include "lib/definition/definition.h"
+#include "definition/merge/definition.h"
 #include "lib/methods/job/output_files.h"
 #include "lib/methods/job/submit.h"
 #include "lib/methods/schedule/zones.h"

@@ -15,9 +15,9 @@
 #include "codec/hash.h"
 #include "core/util/alloc.h"
 #include "core/util/json_scan.h"
+#include "definition/merge/definition.h"
 #include "files/manifest.h"
 #include "files/return_pattern.h"
-#include "lib/definition/definition.h"
 #include "lib/methods/task/submit.h"
 
 /* No program starts with less memory, so a smaller amount was meant in another unit. */

@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "base/duration.h"
-#include "lib/definition/definition.h"
+#include "definition/merge/definition.h"
 #include "lib/handle/connect.h"
 #include "lib/handle/method.h"
 #include "lib/handle/parse.h"

@@ -9,8 +9,8 @@
 
 #include <stdlib.h>
 
-#include "base/describe.h"
 #include "core/time/schedule.h"
+#include "definition/text/describe.h"
 #include "lib/methods/schedule/list.h"
 #include "lib/methods/store/input.h"
 #include "lib/methods/view/row.h"

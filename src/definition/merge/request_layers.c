@@ -10,7 +10,7 @@
 #include <assert.h>
 
 #include "core/util/alloc.h"
-#include "lib/definition/definition.h"
+#include "definition/merge/definition.h"
 #include "zkq.h"
 
 #define LAYERS_MAX 10 /* of a request, with its options; each is read again for every task */

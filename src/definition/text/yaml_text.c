@@ -4,7 +4,7 @@
  */
 #include "config.h"
 
-#include "base/yaml_text.h"
+#include "definition/text/yaml_text.h"
 
 #include <string.h>
 #include <yaml.h>

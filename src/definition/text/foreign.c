@@ -4,7 +4,7 @@
  */
 #include "config.h"
 
-#include "base/foreign.h"
+#include "definition/text/foreign.h"
 
 #include <regex.h>
 #include <stdlib.h>

@@ -4,7 +4,7 @@
  */
 #include "config.h"
 
-#include "base/directive.h"
+#include "definition/text/directive.h"
 
 #include <ctype.h>
 #include <stdlib.h>

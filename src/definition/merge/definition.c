@@ -8,7 +8,7 @@
  */
 #include "config.h"
 
-#include "lib/definition/definition.h"
+#include "definition/merge/definition.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -4,7 +4,7 @@
  */
 #include "config.h"
 
-#include "base/task_text.h"
+#include "definition/text/task_text.h"
 
 #include <ctype.h>
 #include <stdio.h>

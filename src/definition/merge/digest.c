@@ -15,7 +15,7 @@
 #include "base/sha256.h"
 #include "base/words.h"
 #include "core/util/alloc.h"
-#include "lib/definition/definition.h"
+#include "definition/merge/definition.h"
 
 /* Gives inline standard input the checksum that it would have in the store, which is that of its piece list. */
 static void

@@ -4,7 +4,7 @@
  */
 #include "config.h"
 
-#include "base/describe.h"
+#include "definition/text/describe.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -12,11 +12,11 @@
 #include "base/conf.h"
 #include "base/duration.h"
 #include "base/options.h"
-#include "base/task_text.h"
 #include "base/words.h"
-#include "base/yaml_text.h"
 #include "codec/field_rules.h"
 #include "core/util/alloc.h"
+#include "definition/text/task_text.h"
+#include "definition/text/yaml_text.h"
 #include "files/manifest_tar.h"
 
 /* The members that zkq derives from others, or that describe_task() handles before the rest. */
