@@ -53,12 +53,14 @@ include src/files/local.mk
 include src/io/local.mk
 include src/lib/local.mk
 include src/python/local.mk
+include src/status/local.mk
 include src/store/local.mk
 include src/web/local.mk
 include src/workerd/local.mk
 include src/zk/local.mk
 # This one adds to the archives of base and lib.
 include src/definition/local.mk
+include src/status/local.mk
 
 include etc/local.mk
 include man/local.mk

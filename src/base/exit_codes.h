@@ -26,8 +26,3 @@ enum {
 	EXIT_NOT_FOUND = 127,
 	EXIT_SIGNAL = 128, /* plus the signal number */
 };
-
-struct json_t;
-
-/* Returns the exit code of a command that exits as the task did, or EXIT_ZKQ_ERROR if the task has none or is NULL. */
-int task_exit_code(const struct json_t *task);

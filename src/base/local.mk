@@ -1,14 +1,12 @@
 # Code that all programs share: options, configuration, logging and terminal output.
 noinst_LIBRARIES += libbase.a
 libbase_a_SOURCES = \
-	%D%/callers.c %D%/callers.h \
 	%D%/complete.c %D%/complete.h \
 	%D%/conf.c %D%/conf.h \
 	%D%/credential.c %D%/credential.h \
 	%D%/duration.c %D%/duration.h \
-	%D%/exit_codes.c %D%/exit_codes.h \
+	%D%/exit_codes.h \
 	%D%/help.c %D%/help.h \
-	%D%/last_id.c %D%/last_id.h \
 	%D%/log.c %D%/log.h \
 	%D%/members.c %D%/members.h \
 	%D%/message.c %D%/message.h \
@@ -17,7 +15,6 @@ libbase_a_SOURCES = \
 	%D%/options_find.c \
 	%D%/output.c %D%/output.h \
 	%D%/read_ahead.c %D%/read_ahead.h \
-	%D%/reason_text.c %D%/reason_text.h \
 	%D%/sha256.c %D%/sha256.h \
 	%D%/size.c %D%/size.h \
 	%D%/table.c %D%/table.h \

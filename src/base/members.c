@@ -74,16 +74,6 @@ get_bytes(const json_t *object, const char *key, size_t *len)
 	return NULL;
 }
 
-char *
-get_exact_tail(const json_t *task, size_t *len)
-{
-	/* After a failure, the worker adds the end of the task's output files. */
-	const bool has_files = get_string(task, "stdout_file") || get_string(task, "stderr_file");
-	const bool altered = get_bool(task, "tail_masked") || (has_files && !has_string(task, "state", "done"));
-
-	return get_bytes(altered ? NULL : task, "tail", len);
-}
-
 bool
 get_bool(const json_t *object, const char *key)
 {

@@ -31,11 +31,6 @@ bool has_any(const json_t *object, const char *key, const char *words);
 bool contains_string(const json_t *array, const char *text);
 /* Returns a copy of KEY or the decoded KEY_base64, with a NUL appended, or NULL. The caller frees it. */
 char *get_bytes(const json_t *object, const char *key, size_t *len);
-/*
- * Like get_bytes() for the tail of a task, but returns NULL and a length of 0 unless the tail is the unaltered end of
- * the stored output. Code that passes a tail on as output must get it here; other tails are only for display.
- */
-char *get_exact_tail(const json_t *task, size_t *len);
 bool get_bool(const json_t *object, const char *key);
 int64_t get_int(const json_t *object, const char *key, int64_t absent);
 /* Returns an integer member in the type that printf() and json_pack() take, or 0 if it is absent. */

@@ -15,6 +15,7 @@ libcli_a_SOURCES = \
 	%D%/cluster/worker_drain.c \
 	%D%/cluster/worker_list.c \
 	%D%/common/call.c %D%/common/call.h \
+	%D%/common/callers.c %D%/common/callers.h \
 	%D%/common/causes.c %D%/common/causes.h \
 	%D%/common/cli.c %D%/common/cli.h \
 	%D%/common/complete.c %D%/common/complete.h \
@@ -22,6 +23,7 @@ libcli_a_SOURCES = \
 	%D%/common/early_call.c %D%/common/early_call.h \
 	%D%/common/fatal.c %D%/common/fatal.h \
 	%D%/common/ids.c %D%/common/ids.h \
+	%D%/common/last_id.c %D%/common/last_id.h \
 	%D%/common/line_reader.c %D%/common/line_reader.h \
 	%D%/common/local_files.c %D%/common/local_files.h \
 	%D%/common/local_inputs.c %D%/common/local_inputs.h \

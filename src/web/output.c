@@ -19,6 +19,7 @@
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"
 #include "io/timer.h"
+#include "status/result.h"
 #include "web/handlers.h"
 #include "web/settings.h"
 

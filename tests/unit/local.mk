@@ -102,6 +102,7 @@ EXTRA_DIST += %D%/support.h
 %C%_test_channel_LDFLAGS = -Wl,--wrap=evbuffer_expand \
 	-Wl,--wrap=evbuffer_read,--wrap=evbuffer_write,--wrap=event_add,--wrap=poll
 %C%_test_crontab_LDADD = libcli.a $(LDADD)
+%C%_test_trusted_path_LDADD = libcli.a $(LDADD)
 %C%_test_write_back_LDADD = libcli.a $(LDADD)
 %C%_test_disk_LDFLAGS = -Wl,--wrap=close,--wrap=fcntl,--wrap=ftruncate \
 	-Wl,--wrap=mkdir,--wrap=mkdirat,--wrap=open,--wrap=openat,--wrap=pipe2,--wrap=pread \

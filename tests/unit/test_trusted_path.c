@@ -10,8 +10,8 @@
 #include <unistd.h>
 
 #include "base/conf.h"
-#include "base/last_id.h"
 #include "base/trusted_path.h"
+#include "cli/common/last_id.h"
 #include "support.h"
 
 static char dir[] = "/tmp/zkq-trusted-XXXXXX";

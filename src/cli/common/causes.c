@@ -16,6 +16,7 @@
 #include "base/words.h"
 #include "cli/common/number.h"
 #include "core/util/alloc.h"
+#include "status/result.h"
 
 #define GROUPS_SHOWN 10 /* the number of error groups listed without --verbose */
 #define NUMBERS_SHOWN 8 /* the member numbers listed for each group */

@@ -14,10 +14,11 @@
 #include "base/conf.h"
 #include "base/duration.h"
 #include "base/exit_codes.h"
-#include "base/reason_text.h"
 #include "base/size.h"
 #include "base/timestamp.h"
 #include "core/util/alloc.h"
+#include "status/reason_text.h"
+#include "status/result.h"
 
 /* Bytes of a task's own text that are shown in a column beside other text. */
 #define QUOTE_MAX 200

@@ -13,8 +13,8 @@
 #include <string.h>
 
 #include "base/exit_codes.h"
-#include "base/last_id.h"
 #include "base/words.h"
+#include "cli/common/last_id.h"
 #include "cli/common/local_files.h"
 #include "cli/common/run_time.h"
 #include "cli/cron/advice.h"

@@ -9,11 +9,11 @@
 
 #include "base/duration.h"
 #include "base/exit_codes.h"
-#include "base/reason_text.h"
 #include "base/size.h"
 #include "base/words.h"
 #include "cli/common/task_view.h"
 #include "core/util/alloc.h"
+#include "status/reason_text.h"
 
 static const struct table_column columns[] = {
 	{ .title = "QUEUE", .field = "name" },

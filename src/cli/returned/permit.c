@@ -10,8 +10,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/last_id.h"
 #include "base/sha256.h"
+#include "cli/common/last_id.h"
 #include "cli/common/local_inputs.h"
 #include "cli/returned/snapshot.h"
 #include "core/util/alloc.h"

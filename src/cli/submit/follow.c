@@ -25,6 +25,7 @@
 #include "cli/submit/job_progress.h"
 #include "cli/submit/stage_progress.h"
 #include "core/util/alloc.h"
+#include "status/result.h"
 
 #define NAMES_SHOWN 5           /* the number of received files that are listed by name */
 #define REASON_DELAY_MS 3000    /* after this time, print why the task has not started */

@@ -29,6 +29,7 @@
 #include "cli/submit/stage_output.h"
 #include "cli/submit/stage_progress.h"
 #include "core/util/alloc.h"
+#include "status/result.h"
 
 #define WARNINGS_SHOWN 20 /* the maximum number of warnings about incomplete output */
 /* Reading the running members costs more in a large cluster, so the pause is this many times the last query's time. */

@@ -20,6 +20,7 @@
 #include "cli/submit/reread.h"
 #include "cli/submit/stage_progress.h"
 #include "core/util/alloc.h"
+#include "status/result.h"
 
 #define BAR_COLUMNS_MAX 30
 #define BAR_COLUMNS_MIN 5

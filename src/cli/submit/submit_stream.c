@@ -15,9 +15,9 @@
 #include <unistd.h>
 
 #include "base/exit_codes.h"
-#include "base/last_id.h"
 #include "base/output.h"
 #include "base/words.h"
+#include "cli/common/last_id.h"
 #include "cli/common/local_files.h"
 #include "cli/common/number.h"
 #include "cli/submit/files.h"

@@ -6,12 +6,12 @@
 #include <sys/param.h>
 
 #include "base/duration.h"
-#include "base/reason_text.h"
 #include "base/words.h"
 #include "cli/common/selector.h"
 #include "cli/common/task_detail.h"
 #include "cli/submit/job_progress.h"
 #include "core/util/alloc.h"
+#include "status/reason_text.h"
 
 static const struct option_row options[] = {
 	SELECTOR_ROWS,

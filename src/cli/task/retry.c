@@ -16,10 +16,10 @@
 #include <unistd.h>
 
 #include "base/exit_codes.h"
-#include "base/last_id.h"
 #include "base/output.h"
 #include "base/words.h"
 #include "cli/common/ids.h"
+#include "cli/common/last_id.h"
 #include "cli/common/local_files.h"
 #include "cli/common/request.h"
 #include "cli/common/task_view.h"

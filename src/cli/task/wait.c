@@ -19,6 +19,7 @@
 #include "cli/common/selector.h"
 #include "cli/submit/follow.h"
 #include "cli/submit/job_progress.h"
+#include "status/result.h"
 
 #define SHOW_MS 200       /* between two updates of the line on a terminal */
 #define FAILURES_SHOWN 20 /* without --verbose */

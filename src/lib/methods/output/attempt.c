@@ -14,6 +14,7 @@
 
 #include "lib/methods/output/claim_search.h"
 #include "lib/reader/describe.h"
+#include "status/result.h"
 
 #define SILENCE_MS 3000                          /* after this much silence, check whether the attempt still runs */
 #define UNKNOWN_TIME "-                        " /* as a worker writes it, in the width of a timestamp */

@@ -11,7 +11,6 @@
 
 #include "base/conf.h"
 #include "base/exit_codes.h"
-#include "base/reason_text.h"
 #include "core/model/retry.h"
 #include "core/tree/awaited.h"
 #include "core/tree/claim.h"
@@ -31,6 +30,7 @@
 #include "lib/reader/position.h"
 #include "lib/reader/refusal_text.h"
 #include "lib/reader/select.h"
+#include "status/reason_text.h"
 
 #define PATHS_MAX 8
 #define NO_ENTRY_MESSAGE "the entry of the job was deleted, so its members cannot start; see 'zkq admin fsck'"

@@ -4,7 +4,7 @@
  */
 #include "config.h"
 
-#include "base/reason_text.h"
+#include "status/reason_text.h"
 
 #include <string.h>
 

@@ -5,7 +5,7 @@
  */
 #include "config.h"
 
-#include "base/callers.h"
+#include "cli/common/callers.h"
 
 #include <signal.h>
 #include <stdio.h>

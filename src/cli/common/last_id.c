@@ -5,7 +5,7 @@
  */
 #include "config.h"
 
-#include "base/last_id.h"
+#include "cli/common/last_id.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -18,8 +18,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/callers.h"
 #include "base/trusted_path.h"
+#include "cli/common/callers.h"
+#include "cli/common/print.h"
 #include "core/util/alloc.h"
 
 #define LINE_SIZE 1024
@@ -134,10 +135,10 @@ write_entries(const char *path, const char *cluster, const char *id, FILE *out)
 
 	callers_find(&callers);
 	for (int i = 1; i < callers.waiting; i++)
-		fprintf(out, "%s %s %s\n", id, callers.tags[i], cluster);
+		print_format(out, "%s %s %s\n", id, callers.tags[i], cluster);
 	while (ftell(out) < FILE_MAX - LINE_SIZE && read_entry(in, &entry))
 		if (find_caller(&entry, &callers, cluster) >= callers.waiting && !callers_has_ended(entry.caller))
-			fprintf(out, "%s %s %s\n", entry.id, entry.caller, entry.cluster);
+			print_format(out, "%s %s %s\n", entry.id, entry.caller, entry.cluster);
 	if (in)
 		fclose(in);
 }

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * exit_codes.c: maps the outcome of a task to an exit code, for the commands and the HTTP API.
+ * result.c: the exit code and the tail of a task; see result.h.
  */
 #include "config.h"
 
-#include "base/exit_codes.h"
+#include "status/result.h"
 
 #include <signal.h>
 
 #include "base/conf.h"
-#include "base/members.h"
+#include "base/exit_codes.h"
 
 int
 task_exit_code(const json_t *task)
@@ -29,4 +29,14 @@ task_exit_code(const json_t *task)
 		return code;
 	/* A task that exits with 0 after it was told to stop has not succeeded. */
 	return has_string(task, "state", "timeout") ? EXIT_SIGNAL + SIGTERM : EXIT_ZKQ_ERROR;
+}
+
+char *
+get_exact_tail(const json_t *task, size_t *len)
+{
+	/* After a failure, the worker adds the end of the task's output files. */
+	const bool has_files = get_string(task, "stdout_file") || get_string(task, "stderr_file");
+	const bool altered = get_bool(task, "tail_masked") || (has_files && !has_string(task, "state", "done"));
+
+	return get_bytes(altered ? NULL : task, "tail", len);
 }
