@@ -68,7 +68,7 @@ AC_SUBST([ZKQ_CFLAGS])
 ZKQ_REQUIRE([EVENT], [libevent_core >= 2.1 libevent_extra >= 2.1], [libevent-dev])
 # OpenSSL is loaded at run time (src/base/sha256.c, src/base/tls.c), so only its headers are used here.
 ZKQ_REQUIRE([TLS], [openssl >= 1.1.1], [libssl-dev])
-# libzkq loads libcurl at run time (src/lib/handle/https.c). Only zkq-store links it, if it can sign requests for S3.
+# libzkq loads libcurl at run time (src/lib/remote/https.c). Only zkq-store links it, if it can sign requests for S3.
 ZKQ_REQUIRE([CURL], [libcurl >= 7.61], [libcurl4-openssl-dev])
 AC_ARG_WITH([s3], [AS_HELP_STRING([--without-s3], [build zkq-store without S3 support; default: if libcurl is recent enough])])
 AS_IF([test "x$with_s3" != xno],

@@ -6,6 +6,7 @@ libclient_a_SOURCES = \
 	%D%/api/forward.c \
 	%D%/api/invoke.c \
 	%D%/api/methods.c \
+	%D%/api/open.c \
 	%D%/api/typed.c \
 	%D%/api/watch.c \
 	%D%/diagnosis/check_access.c \
@@ -29,14 +30,11 @@ libclient_a_SOURCES = \
 	%D%/handle/ensemble_clock.c %D%/handle/ensemble_clock.h \
 	%D%/handle/error.c %D%/handle/error.h \
 	%D%/handle/handle.h \
-	%D%/handle/https.c %D%/handle/https.h \
 	%D%/handle/loop.c %D%/handle/loop.h \
 	%D%/handle/method.c %D%/handle/method.h \
-	%D%/handle/open.c \
 	%D%/handle/params.c \
 	%D%/handle/parse.c %D%/handle/parse.h \
 	%D%/handle/pool.c %D%/handle/pool.h \
-	%D%/handle/remote.c %D%/handle/remote.h \
 	%D%/handle/requests.c %D%/handle/requests.h \
 	%D%/handle/snapshot.c %D%/handle/snapshot.h \
 	%D%/handle/submission.c %D%/handle/submission.h \
@@ -105,11 +103,8 @@ libclient_a_SOURCES = \
 	%D%/methods/schedule/workers.c %D%/methods/schedule/workers.h \
 	%D%/methods/schedule/zones.c %D%/methods/schedule/zones.h \
 	%D%/methods/store/attach.c %D%/methods/store/attach.h \
-	%D%/methods/store/client.c %D%/methods/store/client.h \
-	%D%/methods/store/http.c %D%/methods/store/http.h \
 	%D%/methods/store/input.c %D%/methods/store/input.h \
 	%D%/methods/store/prune.c \
-	%D%/methods/store/records.c %D%/methods/store/records.h \
 	%D%/methods/task/change.c %D%/methods/task/change.h \
 	%D%/methods/task/dependencies.c %D%/methods/task/dependencies.h \
 	%D%/methods/task/dismiss.c %D%/methods/task/dismiss.h \
@@ -150,7 +145,12 @@ libclient_a_SOURCES = \
 	%D%/reader/sources.c %D%/reader/sources.h \
 	%D%/reader/stuck.c %D%/reader/stuck.h \
 	%D%/reader/totals.c %D%/reader/totals.h \
-	%D%/reader/tries.c %D%/reader/tries.h
+	%D%/reader/tries.c %D%/reader/tries.h \
+	%D%/remote/https.c %D%/remote/https.h \
+	%D%/remote/remote.c %D%/remote/remote.h \
+	%D%/store_client/client.c %D%/store_client/client.h \
+	%D%/store_client/http.c %D%/store_client/http.h \
+	%D%/store_client/records.c %D%/store_client/records.h
 
 dist_doc_DATA += %D%/api/openapi.json
 EXTRA_DIST += %D%/api/console.json

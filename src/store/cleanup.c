@@ -18,7 +18,7 @@
 #include "io/thread_call.h"
 #include "io/timer.h"
 #include "lib/handle/method.h"
-#include "lib/methods/store/records.h"
+#include "lib/store_client/records.h"
 #include "store/sweep.h"
 #include "store/usage.h"
 

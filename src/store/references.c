@@ -16,8 +16,8 @@
 #include "codec/path.h"
 #include "core/util/array.h"
 #include "lib/methods/store/input.h"
-#include "lib/methods/store/records.h"
 #include "lib/reader/describe.h"
+#include "lib/store_client/records.h"
 
 /* ---- sets ---- */
 

@@ -18,7 +18,7 @@
 #include "io/random.h"
 #include "lib/handle/connect.h"
 #include "lib/handle/method.h"
-#include "lib/methods/store/records.h"
+#include "lib/store_client/records.h"
 #include "store/backend.h"
 #include "store/tokens.h"
 

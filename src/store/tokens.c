@@ -12,7 +12,7 @@
 
 #include "core/util/alloc.h"
 #include "io/random.h"
-#include "lib/methods/store/records.h"
+#include "lib/store_client/records.h"
 
 #define BEARER_LEN 40 /* about 200 bits */
 

@@ -13,7 +13,7 @@
 #include "core/util/alloc.h"
 #include "io/timer.h"
 #include "lib/handle/method.h"
-#include "lib/methods/store/records.h"
+#include "lib/store_client/records.h"
 #include "store/sweep.h"
 
 /* The pause between two writes. It grows with the queues, because each write makes the instances read all of them. */

@@ -12,7 +12,7 @@
 #pragma once
 
 #include "files/manifest.h"
-#include "lib/methods/store/client.h"
+#include "lib/store_client/client.h"
 #include "workerd/transfer.h"
 
 struct feed;

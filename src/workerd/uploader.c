@@ -24,7 +24,7 @@
 #include "io/directory.h"
 #include "io/log_cleanup.h"
 #include "lib/handle/method.h"
-#include "lib/methods/store/client.h"
+#include "lib/store_client/client.h"
 #include "workerd/feed.h"
 #include "workerd/piece_file.h"
 #include "workerd/stager.h"

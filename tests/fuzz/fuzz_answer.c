@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "fuzz.h"
-#include "lib/methods/store/http.h"
+#include "lib/store_client/http.h"
 
 #define INPUT_MAX 60000
 

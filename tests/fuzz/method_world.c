@@ -10,7 +10,7 @@
 #include "core/model/job.h"
 #include "core/model/numbers.h"
 #include "fuzz.h"
-#include "lib/methods/store/client.h"
+#include "lib/store_client/client.h"
 #include "tests/lib/fixture.h"
 
 #define PIPELINE \

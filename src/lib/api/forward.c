@@ -20,10 +20,10 @@
 #include "definition/merge/definition.h"
 #include "lib/api/api.h"
 #include "lib/handle/loop.h"
-#include "lib/handle/remote.h"
 #include "lib/methods/output/items.h"
 #include "lib/methods/schedule/record.h"
 #include "lib/methods/task/submit.h"
+#include "lib/remote/remote.h"
 
 /* The limit of concurrent calls that do not wait for tasks. zkq-web admits 128 requests from all of its clients. */
 #define SHORT_CALLS_MAX 16

@@ -23,7 +23,7 @@
 #include "lib/handle/method.h"
 #include "lib/methods/admin/fsck.h"
 #include "lib/methods/schedule/zones.h"
-#include "lib/methods/store/http.h"
+#include "lib/store_client/http.h"
 #include "zk/four_letter.h"
 
 #define WORDS_MS 4000     /* a server that has not answered by then will not answer */

@@ -21,10 +21,10 @@
 #include "lib/methods/cluster/queue.h"
 #include "lib/methods/cluster/worker.h"
 #include "lib/methods/schedule/list.h"
-#include "lib/methods/store/records.h"
 #include "lib/methods/view/row.h"
 #include "lib/methods/view/schedules.h"
 #include "lib/reader/refusal_text.h"
+#include "lib/store_client/records.h"
 
 /* The name and cause of a live task cost two round trips. In further problems, a task appears under its id. */
 #define TASKS_NAMED_MAX 100

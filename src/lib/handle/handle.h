@@ -95,7 +95,7 @@ struct zkq {
 
 	struct idle_connection *pool; /* pool.c; the oldest first */
 
-	/* methods/store: */
+	/* store_client and its users: */
 	struct store_client *last_store; /* a copy of the client that has last found the store, or NULL */
 	struct json_t *manifests;        /* methods/output/files.c: recent root pieces by task and name, or NULL */
 	size_t manifest_bytes;           /* their memory */

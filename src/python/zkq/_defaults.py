@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The default queue of a client without libzkq, by the rule of choose_queue() in src/lib/handle/open.c."""
+"""The default queue of a client without libzkq, by the rule of choose_queue() in src/lib/api/open.c."""
 from __future__ import annotations
 
 import os

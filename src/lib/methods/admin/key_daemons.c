@@ -13,7 +13,7 @@
 #include "lib/handle/method.h"
 #include "lib/methods/cluster/queue.h"
 #include "lib/methods/cluster/worker.h"
-#include "lib/methods/store/records.h"
+#include "lib/store_client/records.h"
 
 /*
  * Describes the workers, but omits the assignment znodes that cannot be read. Every worker key can create such a

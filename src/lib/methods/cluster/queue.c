@@ -23,7 +23,7 @@
 #include "core/util/alloc.h"
 #include "lib/handle/connect.h"
 #include "lib/handle/method.h"
-#include "lib/methods/store/records.h"
+#include "lib/store_client/records.h"
 
 struct queue_summary {
 	const struct queue *queue;

@@ -9,7 +9,7 @@
 
 #include "lib/handle/requests.h"
 #include "lib/methods/output/items.h"
-#include "lib/methods/store/client.h"
+#include "lib/store_client/client.h"
 
 #define FRAME_HEADER_SIZE 4
 #define FINAL_SILENCE_MS 5000 /* after this much silence of a worker, give up if no new output is expected */

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "lib/methods/output/items.h"
-#include "lib/methods/store/client.h"
+#include "lib/store_client/client.h"
 
 /*
  * Like get_task(), but uses the parameter "task" of the call if that describes this result, which saves the requests to

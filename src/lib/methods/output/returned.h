@@ -13,7 +13,7 @@
 #pragma once
 
 #include "files/manifest.h"
-#include "lib/methods/store/client.h"
+#include "lib/store_client/client.h"
 
 /* Set the first members, from the task's result, and zero the others. It owns nothing. */
 struct returned_tree {

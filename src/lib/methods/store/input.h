@@ -9,7 +9,7 @@
 
 #include "codec/input.h"
 #include "files/manifest.h"
-#include "lib/methods/store/client.h"
+#include "lib/store_client/client.h"
 
 #define INPUT_NAME_SIZE 129 /* as for the name of a task */
 

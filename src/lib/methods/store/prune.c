@@ -10,10 +10,10 @@
 #include "core/util/alloc.h"
 #include "lib/handle/connect.h"
 #include "lib/handle/method.h"
-#include "lib/methods/store/client.h"
 #include "lib/reader/describe.h"
 #include "lib/reader/select.h"
 #include "lib/reader/tries.h"
+#include "lib/store_client/client.h"
 
 #define UNUSED_MS (3600 * 1000)
 #define POLL_MS 100

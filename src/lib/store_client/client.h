@@ -23,7 +23,7 @@
 #include "base/sha256.h"
 #include "codec/store.h"
 #include "lib/handle/requests.h"
-#include "lib/methods/store/http.h"
+#include "lib/store_client/http.h"
 
 #define STORE_PATIENCE_MS 5000 /* outlasts the restart of an instance, or the replacement of its tokens */
 #define STORE_ENDPOINTS_MAX 16 /* of more addresses, a client uses a random selection */

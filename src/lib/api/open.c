@@ -25,9 +25,9 @@
 #include "lib/handle/error.h"
 #include "lib/handle/loop.h"
 #include "lib/handle/pool.h"
-#include "lib/handle/remote.h"
 #include "lib/handle/requests.h"
 #include "lib/handle/submission.h"
+#include "lib/remote/remote.h"
 
 #define DEFAULT_TIMEOUT_MS 10000
 #define MESSAGE_SIZE 1024

@@ -4,7 +4,7 @@
  */
 #include "config.h"
 
-#include "lib/handle/remote.h"
+#include "lib/remote/remote.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -15,7 +15,7 @@
 #include "base/words.h"
 #include "core/util/alloc.h"
 #include "lib/handle/error.h"
-#include "lib/handle/https.h"
+#include "lib/remote/https.h"
 
 #define LINK_KEY_MARK "#key="
 #define FIRST_DELAY_MS 50

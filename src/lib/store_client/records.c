@@ -4,7 +4,7 @@
  */
 #include "config.h"
 
-#include "lib/methods/store/records.h"
+#include "lib/store_client/records.h"
 
 #include <string.h>
 

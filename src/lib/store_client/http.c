@@ -7,7 +7,7 @@
  */
 #include "config.h"
 
-#include "lib/methods/store/http.h"
+#include "lib/store_client/http.h"
 
 #include <assert.h>
 #include <errno.h>

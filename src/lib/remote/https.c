@@ -5,7 +5,7 @@
  */
 #include "config.h"
 
-#include "lib/handle/https.h"
+#include "lib/remote/https.h"
 
 #include <arpa/inet.h>
 #include <assert.h>

@@ -4,7 +4,7 @@
  */
 #include "config.h"
 
-#include "lib/methods/store/client.h"
+#include "lib/store_client/client.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -13,8 +13,8 @@
 
 #include "core/util/alloc.h"
 #include "lib/handle/error.h"
-#include "lib/handle/remote.h"
-#include "lib/methods/store/records.h"
+#include "lib/remote/remote.h"
+#include "lib/store_client/records.h"
 
 #define CONNECT_MS 4000   /* allows for two lost packets */
 #define STALL_MS 20000    /* allows the store to pass one piece to a slow backend */
