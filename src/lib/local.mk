@@ -3,6 +3,7 @@ noinst_LIBRARIES += libclient.a
 libclient_a_CFLAGS = $(AM_CFLAGS) -Wno-unused-parameter
 libclient_a_SOURCES = \
 	%D%/api/api.h \
+	%D%/api/daemon.c %D%/api/daemon.h \
 	%D%/api/forward.c \
 	%D%/api/invoke.c \
 	%D%/api/methods.c \

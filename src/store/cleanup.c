@@ -17,8 +17,7 @@
 #include "core/util/alloc.h"
 #include "io/thread_call.h"
 #include "io/timer.h"
-#include "lib/handle/method.h"
-#include "lib/store_client/records.h"
+#include "lib/api/daemon.h"
 #include "store/sweep.h"
 #include "store/usage.h"
 
@@ -161,7 +160,7 @@ run_on_thread(struct zkq_call *call, enum backend_status (*run)(void))
 	call_set_timeout(call, -1);
 	while (work.run && error == ZKQ_OK)
 		error = call_wait(call, NEVER);
-	call_set_timeout(call, call->handle->timeout_ms);
+	call_set_timeout(call, handle_get_state(call->handle).timeout_ms);
 	if (error == ZKQ_OK && work.status != BACKEND_OK)
 		return call_fail(call, ZKQ_EINVAL, "%s", work.error);
 	return error;
@@ -354,7 +353,7 @@ on_cleanup_ended(void *context, int error, json_t *reply)
 {
 	(void)context;
 	cleanup.call = NULL;
-	if (cleanup.handle->closing)
+	if (handle_get_state(cleanup.handle).closing)
 		return;
 	if (error != ZKQ_OK) {
 		log_warning("cleanup: %s; trying again later", get_string(json_object_get(reply, "error"), "message"));

@@ -15,9 +15,7 @@
 #include "codec/json.h"
 #include "codec/path.h"
 #include "core/util/array.h"
-#include "lib/methods/store/input.h"
-#include "lib/reader/describe.h"
-#include "lib/store_client/records.h"
+#include "lib/api/daemon.h"
 
 /* ---- sets ---- */
 

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "lib/handle/call.h"
+#include "lib/api/daemon.h"
 
 /* A set of hashes of names. A zeroed struct is empty. One thread at a time may use it. */
 struct name_set {

@@ -16,9 +16,7 @@
 #include "core/util/alloc.h"
 #include "io/listener.h"
 #include "io/random.h"
-#include "lib/handle/connect.h"
-#include "lib/handle/method.h"
-#include "lib/store_client/records.h"
+#include "lib/api/daemon.h"
 #include "store/backend.h"
 #include "store/tokens.h"
 
@@ -225,7 +223,7 @@ find_address(struct session *session)
 		snprintf(session->tokens.address, sizeof session->tokens.address, "%s", session->config.advertise);
 		return true;
 	}
-	return zk_local_address(link_zk(session->handle->link), host, sizeof host) &&
+	return zk_local_address(handle_get_zk(session->handle), host, sizeof host) &&
 	    listener_address(session->config.listener, host, session->tokens.address);
 }
 
@@ -247,7 +245,7 @@ describe_instance(const struct session *session)
 	put_string(record, "version", PACKAGE_VERSION);
 	if (session->problem[0])
 		put_format(record, "problem", "%s", session->problem);
-	acl_key_fingerprints(session->handle->auth, keys, sizeof keys);
+	acl_key_fingerprints(handle_get_state(session->handle).keys, keys, sizeof keys);
 	for (char *key = strtok_r(keys, " ", &rest); key; key = strtok_r(NULL, " ", &rest))
 		add_string(ensure_array(record, "keys"), key);
 	return record;
@@ -257,7 +255,7 @@ static int
 announce(struct session *session, const struct zk_reply *own)
 {
 	struct plan *plan = &session->call->plan;
-	const bool is_current = own->rc == RC_OK && own->stat.owner == session->handle->session_id;
+	const bool is_current = own->rc == RC_OK && own->stat.owner == handle_get_state(session->handle).session_id;
 
 	session->announced_session = is_current ? own->stat.owner : 0;
 	if (!is_current) {
@@ -321,7 +319,7 @@ run_pass(struct session *session)
 	bool awaits_answer = false;
 
 	/* 'zkq admin init' creates the znodes first, and then sets their ACLs. */
-	if (error == ZKQ_ENOAUTH && session->awaits_tree && !session->handle->broken)
+	if (error == ZKQ_ENOAUTH && session->awaits_tree && !handle_get_state(session->handle).refuses_tree)
 		return postpone(session, "the new tree does not admit this instance; it needs the access key 'store'");
 	if (error != ZKQ_OK)
 		return error;
@@ -361,7 +359,7 @@ run_session(struct zkq_call *call, const json_t *request)
 		const struct arena_mark mark = arena_mark(&call->arena);
 
 		call->watch_fired = false;
-		call_set_timeout(call, call->handle->timeout_ms);
+		call_set_timeout(call, handle_get_state(call->handle).timeout_ms);
 		error = run_pass(session);
 		if (error == ZKQ_ETIMEOUT || error == ZKQ_EUNREACHABLE)
 			error = postpone(session,
@@ -386,7 +384,7 @@ on_call_ended(void *context, int error, json_t *reply)
 
 	session->call = NULL;
 	session->announced_session = 0;
-	if (session->handle->closing)
+	if (handle_get_state(session->handle).closing)
 		return;
 	log_error("store: %s%s%s", get_string(object, "message"), hint ? "; " : "", hint ? hint : "");
 	session->config.on_fatal(session->config.context, error == ZKQ_ENOAUTH ? EXIT_NOT_ALLOWED : EXIT_CONFIG);
@@ -416,7 +414,7 @@ request_pass(struct session *session)
 static void
 check_keys(struct session *session)
 {
-	const struct zk *zk = link_zk(session->handle->link);
+	const struct zk *zk = handle_get_zk(session->handle);
 	char digest[TRUST_MAC_SIZE];
 
 	if (zk_keys_generation(zk) == session->keys_generation)
@@ -439,11 +437,11 @@ on_dispatch(evutil_socket_t fd, short events, void *context)
 	(void)fd, (void)events;
 	zkq_dispatch(handle);
 	check_keys(session);
-	if (handle->connected) {
+	if (handle_get_state(handle).connected) {
 		session->expiry_ms = NEVER;
 	} else if (session->expiry_ms == NEVER) {
 		/* ZooKeeper's client notices a silent server after two thirds of the session timeout. */
-		session->expiry_ms = link_now_ms() + handle->session_timeout_ms / 3;
+		session->expiry_ms = link_now_ms() + handle_get_state(handle).session_timeout_ms / 3;
 		request_pass(session);
 	}
 	session_wake(session);
@@ -471,7 +469,7 @@ session_new(struct event_base *base, struct zkq *handle, const struct session_co
 	session->tokens.pin = config->pin;
 	choose_name(session->tokens.instance);
 	if (!config->open_ok)
-		zk_set_accept(link_zk(handle->link), ZK_ACCEPT_CLOSED);
+		zk_set_accept(handle_get_zk(handle), ZK_ACCEPT_CLOSED);
 	session->readable = xcheck(event_new(base, zkq_fd(handle), EV_READ | EV_PERSIST, on_dispatch, session));
 	session->timer = xcheck(evtimer_new(base, on_dispatch, session));
 	event_add(session->readable, NULL);
@@ -496,7 +494,8 @@ session_free(struct session *session)
 bool
 session_is_ready(const struct session *session)
 {
-	return session->announced_session && session->announced_session == session->handle->session_id &&
+	return session->announced_session &&
+	    session->announced_session == handle_get_state(session->handle).session_id &&
 	    link_now_ms() < session->expiry_ms;
 }
 
@@ -544,8 +543,6 @@ session_set_problem(struct session *session, const char *problem)
 void
 session_reload_keys(struct session *session, const char *keys)
 {
-	free(session->handle->auth);
-	session->handle->auth = xstrdup(keys);
-	link_set_auth(session->handle->link, keys);
+	handle_set_keys(session->handle, keys);
 	request_pass(session);
 }

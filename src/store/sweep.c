@@ -23,7 +23,7 @@
 #include "core/util/alloc.h"
 #include "files/manifest.h"
 #include "io/random.h"
-#include "lib/methods/store/input.h"
+#include "lib/api/daemon.h"
 
 #define GRACE_S 86400 /* longer than any upload, and than the time to notice a mistake */
 #define NOTICE_POLL_US 50000

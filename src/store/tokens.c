@@ -12,7 +12,7 @@
 
 #include "core/util/alloc.h"
 #include "io/random.h"
-#include "lib/store_client/records.h"
+#include "lib/api/daemon.h"
 
 #define BEARER_LEN 40 /* about 200 bits */
 

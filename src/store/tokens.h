@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "lib/handle/call.h"
+#include "lib/api/daemon.h"
 #include "store/session.h"
 
 struct tokens {

@@ -12,8 +12,7 @@
 
 #include "core/util/alloc.h"
 #include "io/timer.h"
-#include "lib/handle/method.h"
-#include "lib/store_client/records.h"
+#include "lib/api/daemon.h"
 #include "store/sweep.h"
 
 /* The pause between two writes. It grows with the queues, because each write makes the instances read all of them. */
@@ -139,7 +138,7 @@ on_written(void *context, int error, json_t *reply)
 {
 	(void)context, (void)error, (void)reply;
 	scheduled = false;
-	for (struct usage *usage = usages; usage && !handle->closing; usage = usage->hh.next)
+	for (struct usage *usage = usages; usage && !handle_get_state(handle).closing; usage = usage->hh.next)
 		if (usage->changed)
 			mark_changed(usage);
 	writing = false;

@@ -10,7 +10,7 @@
 
 #include "codec/input.h"
 #include "core/util/alloc.h"
-#include "lib/handle/method.h"
+#include "lib/api/daemon.h"
 #include "workerd/feed.h"
 #include "workerd/receive.h"
 #include "workerd/stager.h"

@@ -12,7 +12,7 @@
 #pragma once
 
 #include "files/manifest.h"
-#include "lib/store_client/client.h"
+#include "lib/api/daemon.h"
 #include "workerd/transfer.h"
 
 struct feed;

@@ -13,8 +13,7 @@
 
 #include "core/util/utf8.h"
 #include "files/manifest_merge.h"
-#include "lib/methods/output/piece_window.h"
-#include "lib/reader/sources.h"
+#include "lib/api/daemon.h"
 
 #define PATHS_MAX 2000000 /* of all sources together; they take about 1 GB of memory */
 

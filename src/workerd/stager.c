@@ -25,7 +25,7 @@
 #include "io/loop.h"
 #include "io/poller.h"
 #include "io/self.h"
-#include "lib/handle/method.h"
+#include "lib/api/daemon.h"
 #include "workerd/stager_client.h"
 #include "workerd/uploads.h"
 #include "workerd/users.h"
@@ -77,7 +77,7 @@ open_handle(const json_t *connection)
 		log_error("stager: %s", zkq_last_error());
 		_exit(EXIT_SYSTEM);
 	}
-	zk_set_accept(link_zk(handle->link), get_bool(connection, "open") ? ZK_ACCEPT_ANY : ZK_ACCEPT_CLOSED);
+	zk_set_accept(handle_get_zk(handle), get_bool(connection, "open") ? ZK_ACCEPT_ANY : ZK_ACCEPT_CLOSED);
 	poller = poller_new(loop, zkq_fd(handle), get_timeout, on_dispatch, handle);
 	free(keys);
 }

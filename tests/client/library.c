@@ -10,6 +10,7 @@
 
 #include "base/members.h"
 #include "lib/api/api.h"
+#include "lib/handle/handle.h"
 #include "lib/handle/submission.h"
 #include "server.h"
 

@@ -6,6 +6,7 @@
 #include <signal.h>
 #include <stdlib.h>
 
+#include "lib/handle/handle.h"
 #include "lib/handle/method.h"
 #include "tests/lib/fixture.h"
 

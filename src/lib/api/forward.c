@@ -19,6 +19,7 @@
 #include "core/util/alloc.h"
 #include "definition/merge/definition.h"
 #include "lib/api/api.h"
+#include "lib/handle/handle.h"
 #include "lib/handle/loop.h"
 #include "lib/methods/output/items.h"
 #include "lib/methods/schedule/record.h"

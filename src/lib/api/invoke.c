@@ -10,6 +10,7 @@
 
 #include "core/util/alloc.h"
 #include "lib/api/api.h"
+#include "lib/handle/handle.h"
 
 /* 15 digits print a rounded decimal such as 0.1 as it was written. */
 #define DUMP_FLAGS (JSON_COMPACT | JSON_REAL_PRECISION(15))

@@ -23,6 +23,7 @@
 #include "core/util/alloc.h"
 #include "lib/handle/cache.h"
 #include "lib/handle/error.h"
+#include "lib/handle/handle.h"
 #include "lib/handle/loop.h"
 #include "lib/handle/pool.h"
 #include "lib/handle/requests.h"

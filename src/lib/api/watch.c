@@ -14,6 +14,7 @@
 
 #include "lib/api/api.h"
 #include "lib/handle/cache.h"
+#include "lib/handle/handle.h"
 
 #define DEFAULT_INTERVAL_MS 500
 /* Run a round after this long even without a watch event, because some states change with the clock alone. */

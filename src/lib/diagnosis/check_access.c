@@ -6,6 +6,7 @@
 
 #include <string.h>
 
+#include "base/credential.h"
 #include "lib/diagnosis/finding.h"
 #include "lib/handle/error.h"
 

@@ -11,6 +11,7 @@
 
 #include "lib/diagnosis/doctor.h"
 #include "lib/diagnosis/finding.h"
+#include "lib/handle/handle.h"
 
 #define QUOTAS "/zookeeper/quota"
 

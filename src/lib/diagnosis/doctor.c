@@ -20,6 +20,7 @@
 #include "core/util/alloc.h"
 #include "lib/diagnosis/finding.h"
 #include "lib/handle/connect.h"
+#include "lib/handle/handle.h"
 #include "lib/handle/method.h"
 #include "lib/methods/admin/fsck.h"
 #include "lib/methods/schedule/zones.h"

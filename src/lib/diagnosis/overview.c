@@ -22,6 +22,7 @@
 #include "lib/diagnosis/problems.h"
 #include "lib/diagnosis/task_list.h"
 #include "lib/handle/connect.h"
+#include "lib/handle/handle.h"
 #include "lib/handle/loop.h"
 #include "lib/methods/view/progress.h"
 #include "lib/methods/view/row.h"

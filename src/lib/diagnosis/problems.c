@@ -18,6 +18,7 @@
 #include "core/tree/job.h"
 #include "core/tree/queue.h"
 #include "core/tree/task.h"
+#include "lib/handle/handle.h"
 #include "lib/methods/cluster/queue.h"
 #include "lib/methods/cluster/worker.h"
 #include "lib/methods/schedule/list.h"

@@ -17,6 +17,7 @@
 #include "lib/diagnosis/finding.h"
 #include "lib/handle/ensemble_clock.h"
 #include "lib/handle/error.h"
+#include "lib/handle/handle.h"
 #include "lib/methods/admin/keys.h"
 #include "lib/methods/admin/single.h"
 #include "zk/trust.h"

@@ -17,6 +17,7 @@
 
 #include "core/util/alloc.h"
 #include "lib/handle/ensemble_clock.h"
+#include "lib/handle/handle.h"
 
 /* With the burst, no second has more than 500 requests, which is about 2.5 % of what one server can answer. */
 #define READS_PER_SECOND 450

@@ -14,7 +14,7 @@
  */
 #pragma once
 
-#include "lib/handle/handle.h"
+#include "lib/handle/call.h"
 
 /* The tag of the requests that the cache makes by itself. */
 #define TAG_CACHE 0x43414348u

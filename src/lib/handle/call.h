@@ -15,8 +15,13 @@
 #include <poll.h>
 #include <stdatomic.h>
 
+#include "base/conf.h"
 #include "base/members.h"
-#include "lib/handle/handle.h"
+#include "codec/json.h"
+#include "codec/path.h"
+#include "core/model/plan.h"
+#include "zk/link.h"
+#include "zkq.h"
 
 /* For json_bytes: the state and the item that a method keeps for each task or id in its request. */
 #define ITEM_MEMORY_BYTES 1024

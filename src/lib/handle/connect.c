@@ -11,6 +11,7 @@
 
 #include "base/duration.h"
 #include "lib/handle/error.h"
+#include "lib/handle/handle.h"
 #include "lib/handle/loop.h"
 #include "zk/four_letter.h"
 

@@ -6,6 +6,8 @@
 
 #include "lib/handle/ensemble_clock.h"
 
+#include "lib/handle/handle.h"
+
 /* A smaller difference may be a delay between the servers, and is too small to matter. */
 #define TOLERANCE_MS 2000
 

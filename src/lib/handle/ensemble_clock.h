@@ -8,7 +8,7 @@
  */
 #pragma once
 
-#include "lib/handle/handle.h"
+#include "lib/handle/call.h"
 
 /* Returns the estimated time of the servers, in milliseconds since 1970. */
 int64_t ensemble_clock_now(const struct zkq *handle);

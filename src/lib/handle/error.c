@@ -9,10 +9,12 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/credential.h"
 #include "base/words.h"
 #include "codec/path.h"
 #include "core/model/record.h"
 #include "lib/handle/error.h"
+#include "lib/handle/handle.h"
 #include "zk/trust.h"
 #include "zk/zk.h"
 #include "zkq.h"

@@ -6,7 +6,7 @@
 
 #include "base/members.h"
 #include "core/submitter.h"
-#include "lib/handle/handle.h"
+#include "lib/handle/call.h"
 
 #define OUTDATED_KEY_REMEDY "copy the current key file from a machine that has it"
 

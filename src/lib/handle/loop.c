@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "lib/handle/cache.h"
+#include "lib/handle/handle.h"
 #include "lib/handle/pool.h"
 #include "lib/handle/requests.h"
 #include "lib/handle/submission.h"

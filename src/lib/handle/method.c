@@ -12,6 +12,7 @@
 #include "core/util/alloc.h"
 #include "lib/handle/cache.h"
 #include "lib/handle/connect.h"
+#include "lib/handle/handle.h"
 
 /* The longest wait for the names of the queues, which only improve an error message. */
 #define HINT_TIMEOUT_MS 2000

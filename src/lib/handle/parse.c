@@ -7,6 +7,7 @@
 #include "lib/handle/parse.h"
 
 #include "core/util/json_scan.h"
+#include "lib/handle/handle.h"
 
 json_t *
 call_parse_json(struct zkq_call *call, const char *text, size_t len, size_t flags)

@@ -13,6 +13,7 @@
 #include <utlist.h>
 
 #include "core/util/alloc.h"
+#include "lib/handle/handle.h"
 
 #define IDLE_MS 10000 /* well before a server or a firewall would drop the connection */
 #define IDLE_MAX 16   /* more than the uploads that a worker runs at once */

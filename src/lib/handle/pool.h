@@ -6,7 +6,7 @@
 #pragma once
 
 #include "base/tls.h"
-#include "lib/handle/handle.h"
+#include "lib/handle/call.h"
 
 /* Takes ownership of a socket and its TLS state, and closes them unless pool_take() wants them soon. */
 void pool_put(struct zkq *handle, const char *pin, int fd, struct tls *tls);

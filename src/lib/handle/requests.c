@@ -17,6 +17,7 @@
 #include "core/util/alloc.h"
 #include "lib/handle/cache.h"
 #include "lib/handle/error.h"
+#include "lib/handle/handle.h"
 #include "zk/request.h"
 
 /* The delay before requests that were held back by the rate limit (the budget in cache.h) are considered again. */

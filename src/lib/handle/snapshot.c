@@ -15,6 +15,7 @@
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
 #include "lib/handle/ensemble_clock.h"
+#include "lib/handle/handle.h"
 
 #define READS_MAX 4000 /* in one round; the server is idle between rounds, and 1,000 workers need 3,000 */
 #define TRIES 3        /* a queue may be recreated while it is being read */

@@ -7,6 +7,7 @@
 #include "lib/handle/submission.h"
 
 #include "core/util/alloc.h"
+#include "lib/handle/handle.h"
 
 static void
 deliver_answer(struct zkq *handle, const struct answer *answer)

@@ -13,6 +13,7 @@
 #include "core/model/error_line.h"
 #include "core/util/array.h"
 #include "lib/handle/connect.h"
+#include "lib/handle/handle.h"
 #include "lib/reader/results.h"
 
 /* Retry records change, so every scan reads them again. It counts those beyond this number as unexamined. */

@@ -25,6 +25,7 @@
 #include "core/model/retry.h"
 #include "core/util/alloc.h"
 #include "core/util/array.h"
+#include "lib/handle/handle.h"
 #include "lib/handle/parse.h"
 #include "lib/reader/describe.h"
 #include "lib/reader/retry_key.h"

@@ -15,6 +15,7 @@
 #include "base/words.h"
 #include "core/util/alloc.h"
 #include "lib/handle/error.h"
+#include "lib/handle/handle.h"
 #include "lib/remote/https.h"
 
 #define LINK_KEY_MARK "#key="

@@ -10,6 +10,8 @@
 
 #include "lib/handle/call.h"
 
+struct remote;
+
 enum remote_repeat {
 	/* The call ends with ZKQ_EUNKNOWN. */
 	REPEAT_NEVER,

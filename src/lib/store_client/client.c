@@ -13,6 +13,7 @@
 
 #include "core/util/alloc.h"
 #include "lib/handle/error.h"
+#include "lib/handle/handle.h"
 #include "lib/remote/remote.h"
 #include "lib/store_client/records.h"
 

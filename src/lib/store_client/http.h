@@ -14,7 +14,7 @@
 #include "base/members.h"
 #include "base/tls.h"
 #include "codec/store.h"
-#include "lib/handle/handle.h"
+#include "lib/handle/call.h"
 
 enum http_state {
 	HTTP_CLOSED,

@@ -16,6 +16,7 @@
 
 #include "core/util/alloc.h"
 #include "core/util/array.h"
+#include "lib/handle/handle.h"
 #include "lib/handle/method.h"
 #include "lib/methods/schedule/record.h"
 

@@ -5,6 +5,7 @@
 #include "config.h"
 
 #include "codec/dump.h"
+#include "lib/handle/handle.h"
 #include "lib/handle/method.h"
 #include "lib/methods/admin/single.h"
 #include "lib/methods/admin/tree.h"

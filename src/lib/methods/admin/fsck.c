@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "base/words.h"
+#include "lib/handle/handle.h"
 #include "lib/handle/method.h"
 #include "lib/methods/admin/invariants.h"
 #include "lib/methods/admin/single.h"

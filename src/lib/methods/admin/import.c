@@ -16,6 +16,7 @@
 #include "codec/hash.h"
 #include "core/util/array.h"
 #include "lib/handle/connect.h"
+#include "lib/handle/handle.h"
 #include "lib/handle/method.h"
 #include "lib/methods/admin/keys.h"
 #include "lib/methods/admin/restore.h"

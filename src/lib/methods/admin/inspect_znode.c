@@ -9,6 +9,7 @@
 
 #include "codec/wire.h"
 #include "core/model/task_end.h"
+#include "lib/handle/handle.h"
 #include "lib/methods/admin/violation.h"
 
 static bool

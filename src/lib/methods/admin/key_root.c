@@ -16,6 +16,7 @@
 #include "base/conf.h"
 #include "base/credential.h"
 #include "core/util/rng.h"
+#include "lib/handle/handle.h"
 #include "lib/handle/method.h"
 #include "lib/methods/cluster/queue.h"
 

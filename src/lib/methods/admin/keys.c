@@ -21,6 +21,7 @@
 
 #include "base/duration.h"
 #include "lib/handle/connect.h"
+#include "lib/handle/handle.h"
 #include "lib/handle/method.h"
 #include "lib/methods/admin/key_daemons.h"
 #include "lib/methods/admin/key_root.h"

@@ -6,6 +6,8 @@
 
 #include "lib/methods/admin/single.h"
 
+#include "lib/handle/handle.h"
+
 struct single {
 	struct arena *arena;
 	struct raw_reply *reply;

@@ -16,6 +16,7 @@
 #include "core/util/array.h"
 #include "lib/handle/connect.h"
 #include "lib/handle/error.h"
+#include "lib/handle/handle.h"
 #include "lib/methods/admin/single.h"
 
 #define READS_MAX 400       /* the maximum number of outstanding reads */

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "core/util/array.h"
+#include "lib/handle/handle.h"
 
 const struct violation_type violation_types[] = {
 	[VIOLATION_CHILD_OF_TASK] = { "ChildOfTask", "children", true },

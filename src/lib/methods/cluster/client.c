@@ -4,6 +4,7 @@
  */
 #include "config.h"
 
+#include "lib/handle/handle.h"
 #include "lib/handle/method.h"
 
 static int

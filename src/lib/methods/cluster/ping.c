@@ -8,6 +8,7 @@
 #include <sys/param.h>
 
 #include "lib/handle/connect.h"
+#include "lib/handle/handle.h"
 #include "lib/handle/loop.h"
 #include "lib/handle/method.h"
 #include "lib/methods/cluster/worker.h"

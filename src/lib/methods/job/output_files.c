@@ -16,6 +16,7 @@
 
 #include "codec/hash.h"
 #include "files/output_path.h"
+#include "lib/handle/handle.h"
 #include "lib/methods/task/submit.h"
 #include "lib/reader/member_names.h"
 

@@ -12,6 +12,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "lib/handle/handle.h"
+
 #define PATH_SIZE 320
 #define STORE_SILENCE_MS 20000 /* a store may have to wait for its backend */
 #define AVOID_STORE_MS 60000   /* a store that is down must not delay the output of each member of a job */

@@ -16,6 +16,7 @@
 #include "files/manifest_merge.h"
 #include "files/manifest_tar.h"
 #include "files/return_pattern.h"
+#include "lib/handle/handle.h"
 #include "lib/handle/method.h"
 #include "lib/methods/output/piece_window.h"
 #include "lib/methods/store/input.h"

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "core/util/utf8.h"
+#include "lib/handle/handle.h"
 #include "lib/methods/output/fetch.h"
 
 struct piece_download {

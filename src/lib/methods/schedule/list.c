@@ -20,6 +20,7 @@
 #include "core/util/alloc.h"
 #include "core/util/array.h"
 #include "lib/handle/connect.h"
+#include "lib/handle/handle.h"
 #include "lib/methods/schedule/record.h"
 #include "lib/methods/schedule/table.h"
 #include "lib/reader/describe.h"

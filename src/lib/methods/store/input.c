@@ -21,6 +21,7 @@
 #include "files/confine.h"
 #include "files/manifest_tar.h"
 #include "lib/handle/connect.h"
+#include "lib/handle/handle.h"
 #include "lib/handle/method.h"
 
 #define LINE_SIZE (SHA256_HEX_SIZE + sizeof "8388608\n")

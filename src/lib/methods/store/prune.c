@@ -9,6 +9,7 @@
 
 #include "core/util/alloc.h"
 #include "lib/handle/connect.h"
+#include "lib/handle/handle.h"
 #include "lib/handle/method.h"
 #include "lib/reader/describe.h"
 #include "lib/reader/select.h"

@@ -24,6 +24,7 @@
 #include "core/tree/task.h"
 #include "core/tree/unreadable.h"
 #include "core/tree/waiting.h"
+#include "lib/handle/handle.h"
 #include "lib/methods/cluster/worker.h"
 #include "lib/reader/describe.h"
 #include "lib/reader/members.h"

@@ -20,6 +20,7 @@
 #include "core/tree/job.h"
 #include "core/tree/task.h"
 #include "core/util/alloc.h"
+#include "lib/handle/handle.h"
 #include "lib/handle/method.h"
 #include "lib/methods/task/request_group.h"
 #include "lib/reader/describe.h"

@@ -12,6 +12,7 @@
 #include <sys/param.h>
 #include <utlist.h>
 
+#include "lib/handle/handle.h"
 #include "lib/handle/method.h"
 #include "lib/methods/task/request_group.h"
 #include "lib/reader/describe.h"

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <utlist.h>
 
+#include "lib/handle/handle.h"
 #include "lib/methods/task/request_group.h"
 
 /* Finishes a live target that needs no request, or for which none is possible. */

@@ -13,6 +13,7 @@
 
 #include "core/util/alloc.h"
 #include "core/util/array.h"
+#include "lib/handle/handle.h"
 #include "lib/handle/parse.h"
 #include "lib/handle/submission.h"
 #include "lib/reader/describe.h"
