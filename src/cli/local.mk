@@ -32,6 +32,7 @@ libcli_a_SOURCES = \
 	%D%/common/print.c %D%/common/print.h \
 	%D%/common/request.c %D%/common/request.h \
 	%D%/common/run_time.c %D%/common/run_time.h \
+	%D%/common/schedule_view.c %D%/common/schedule_view.h \
 	%D%/common/selector.c %D%/common/selector.h \
 	%D%/common/spill.c %D%/common/spill.h \
 	%D%/common/task_detail.c %D%/common/task_detail.h \

@@ -16,6 +16,7 @@
 
 #include "base/words.h"
 #include "cli/common/run_time.h"
+#include "cli/common/schedule_view.h"
 #include "core/util/alloc.h"
 
 /* ---- commands ---- */
@@ -367,19 +368,4 @@ advice_report_moves(const char *queue, const json_t *names, bool dry_run)
 		else
 			cli_message("%s follows %s: check that their times still fit together", name, followed);
 	}
-}
-
-void
-advice_report_repeat(const char *queue, const char *name)
-{
-	json_t *reply;
-
-	if (settings.quiet || settings.json)
-		return;
-	cli_try("schedule.list", json_pack("{ss ss si}", "queue", queue, "follows", name, "history", 0), NULL, NULL,
-	    &reply);
-	EACH_ITEM (follower, json_object_get(reply, "items"))
-		cli_message_once("%s follows %s, but does not repeat its ended or missed runs; to list them: "
-				 "zkq cron show %s -Q %s",
-		    get_string(follower, "name"), name, get_string(follower, "name"), queue);
 }

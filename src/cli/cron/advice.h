@@ -25,5 +25,3 @@ void advice_report_change(const json_t *reply, bool dry_run);
 bool advice_is_moved(const json_t *reply);
 /* Names the followers that are affected because the schedules with these names have moved. Calls a method. */
 void advice_report_moves(const char *queue, const json_t *names, bool dry_run);
-/* Names the followers of a schedule whose past times run again. Calls a method. */
-void advice_report_repeat(const char *queue, const char *name);

@@ -243,36 +243,6 @@ cron_print_yaml(const char *text)
 		fwrite(text, 1, strlen(text), stdout);
 }
 
-static const char *
-format_clock(const struct tm *tm, char text[CRON_TEXT])
-{
-	strftime(text, CRON_TEXT, tm->tm_sec ? "%a %Y-%m-%d %H:%M:%S" : "%a %Y-%m-%d %H:%M", tm);
-	return text;
-}
-
-const char *
-cron_clock(const char *time, char text[CRON_TEXT])
-{
-	struct tm tm = { 0 };
-
-	if (!time || !strptime(time, "%Y-%m-%dT%H:%M:%S", &tm))
-		return NULL;
-	return format_clock(&tm, text);
-}
-
-const char *
-cron_clock_here(int64_t wall_ms, char text[CRON_TEXT])
-{
-	const time_t seconds = (time_t)(wall_ms / 1000);
-	struct tm tm = { 0 };
-
-	if (settings.utc)
-		gmtime_r(&seconds, &tm);
-	else
-		localtime_r(&seconds, &tm);
-	return format_clock(&tm, text);
-}
-
 void
 cron_warn_of_missing(const char *name, const json_t *reply)
 {

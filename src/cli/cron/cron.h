@@ -7,7 +7,6 @@
 
 #include "cli/submit/definition.h"
 
-#define CRON_TEXT 40
 #define CRON_SCHEDULES_MAX 1000 /* the library's limit for one queue */
 #define CRON_ALL_ROWS 10000     /* the largest history that the library accepts */
 
@@ -49,13 +48,6 @@ int cron_find(const char *name, json_t **schedule);
 void cron_warn_left_behind(const json_t *schedule);
 /* Prints YAML, or with --json an object that contains it. */
 void cron_print_yaml(const char *text);
-/*
- * Formats a timestamp from a reply as local time in the schedule's zone: "Thu 2026-12-24 02:30". Returns NULL if time
- * is NULL.
- */
-const char *cron_clock(const char *time, char text[CRON_TEXT]);
-/* Like cron_clock(), but formats a wall-clock time in this machine's zone. */
-const char *cron_clock_here(int64_t wall_ms, char text[CRON_TEXT]);
 /*
  * Records the current permit for a schedule as it is stored now; see returned/permit.h. Unless earlier is NULL, it
  * only inherits what was recorded for that item of schedule.list.

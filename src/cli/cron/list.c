@@ -13,6 +13,7 @@
 #include "base/duration.h"
 #include "base/exit_codes.h"
 #include "base/words.h"
+#include "cli/common/schedule_view.h"
 #include "cli/common/task_detail.h"
 #include "cli/common/task_view.h"
 #include "cli/cron/advice.h"

@@ -5,6 +5,7 @@
 #include "config.h"
 
 #include "base/exit_codes.h"
+#include "cli/common/schedule_view.h"
 #include "cli/cron/cron.h"
 
 static const char *reason;

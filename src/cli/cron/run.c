@@ -17,6 +17,7 @@
 #include "cli/common/last_id.h"
 #include "cli/common/local_files.h"
 #include "cli/common/run_time.h"
+#include "cli/common/schedule_view.h"
 #include "cli/cron/advice.h"
 #include "cli/returned/permit.h"
 #include "cli/submit/follow.h"
@@ -244,7 +245,7 @@ submit_runs(json_t *request, json_t **reply)
 	const bool is_past = date || get_bool(*reply, "is_retry");
 	const bool has_runs = get_string(*reply, "scheduled_time") || get_element(*reply, "runs", 0);
 	if (is_past && has_runs)
-		advice_report_repeat(get_string(*reply, "queue"), name);
+		cron_report_repeat(get_string(*reply, "queue"), name);
 	return cancel_replaced(name, json_object_get(*reply, "replaced"));
 }
 

@@ -20,6 +20,7 @@
 #include "base/exit_codes.h"
 #include "base/words.h"
 #include "cli/common/local_files.h"
+#include "cli/common/schedule_view.h"
 #include "cli/cron/advice.h"
 #include "cli/cron/cron.h"
 #include "cli/returned/permit.h"

@@ -22,8 +22,8 @@
 #include "cli/common/last_id.h"
 #include "cli/common/local_files.h"
 #include "cli/common/request.h"
+#include "cli/common/schedule_view.h"
 #include "cli/common/task_view.h"
-#include "cli/cron/advice.h"
 #include "cli/returned/permit.h"
 #include "cli/submit/definition.h"
 #include "cli/submit/files.h"
@@ -455,7 +455,7 @@ name_followers(void)
 {
 	EACH_ITEM (item, state.created)
 		if (get_string(item, "schedule"))
-			advice_report_repeat(get_string(item, "queue"), get_string(item, "schedule"));
+			cron_report_repeat(get_string(item, "queue"), get_string(item, "schedule"));
 }
 
 static int

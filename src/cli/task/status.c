@@ -20,10 +20,10 @@
 #include "base/words.h"
 #include "cli/admin/progress.h"
 #include "cli/common/causes.h"
+#include "cli/common/schedule_view.h"
 #include "cli/common/selector.h"
 #include "cli/common/task_detail.h"
 #include "cli/common/task_view.h"
-#include "cli/cron/cron.h"
 #include "cli/task/problems.h"
 
 /* The lines of a redrawn terminal that are not rows: the header, the summary, hints, problems and failures. */
