@@ -11,7 +11,7 @@
  * candidates. For "words", each further line is "CANDIDATE<tab>DESCRIPTION", and the candidate begins with PREFIX.
  *
  * The placeholder of an option, or of an operand in the first usage line, determines the candidates: FILE, DIR,
- * COMMAND, SIGNAL and others here, and QUEUE, ID and others in cli/common/complete.c. If the placeholder contains a
+ * COMMAND, SIGNAL and others here, and QUEUE, ID and others in cli/complete.c. If the placeholder contains a
  * comma, the argument is a list.
  *
  * The functions write to standard output, and are for the main thread only.

@@ -7,7 +7,6 @@ libcli_a_SOURCES = \
 	%D%/admin/import.c \
 	%D%/admin/key.c %D%/admin/key.h \
 	%D%/admin/key_file.c %D%/admin/key_file.h \
-	%D%/admin/progress.c %D%/admin/progress.h \
 	%D%/admin/reset_store.c \
 	%D%/cluster/doctor.c \
 	%D%/cluster/limit.c \
@@ -18,25 +17,22 @@ libcli_a_SOURCES = \
 	%D%/common/callers.c %D%/common/callers.h \
 	%D%/common/causes.c %D%/common/causes.h \
 	%D%/common/cli.c %D%/common/cli.h \
-	%D%/common/complete.c %D%/common/complete.h \
-	%D%/common/configuration.c %D%/common/configuration.h \
 	%D%/common/early_call.c %D%/common/early_call.h \
 	%D%/common/fatal.c %D%/common/fatal.h \
 	%D%/common/ids.c %D%/common/ids.h \
 	%D%/common/last_id.c %D%/common/last_id.h \
 	%D%/common/line_reader.c %D%/common/line_reader.h \
-	%D%/common/local_files.c %D%/common/local_files.h \
-	%D%/common/local_inputs.c %D%/common/local_inputs.h \
 	%D%/common/number.c %D%/common/number.h \
 	%D%/common/output_stream.c %D%/common/output_stream.h \
 	%D%/common/print.c %D%/common/print.h \
-	%D%/common/request.c %D%/common/request.h \
+	%D%/common/progress.c %D%/common/progress.h \
 	%D%/common/run_time.c %D%/common/run_time.h \
 	%D%/common/schedule_view.c %D%/common/schedule_view.h \
 	%D%/common/selector.c %D%/common/selector.h \
 	%D%/common/spill.c %D%/common/spill.h \
-	%D%/common/task_detail.c %D%/common/task_detail.h \
 	%D%/common/task_view.c %D%/common/task_view.h \
+	%D%/complete.c %D%/complete.h \
+	%D%/configuration.c %D%/configuration.h \
 	%D%/cron/advice.c %D%/cron/advice.h \
 	%D%/cron/apply.c %D%/cron/apply.h \
 	%D%/cron/cron.c %D%/cron/cron.h \
@@ -50,8 +46,35 @@ libcli_a_SOURCES = \
 	%D%/cron/set.c \
 	%D%/cron/shell_line.c %D%/cron/shell_line.h \
 	%D%/cron/times.c %D%/cron/times.h \
+	%D%/define/assembly.c %D%/define/assembly.h \
+	%D%/define/command_line.c %D%/define/command_line.h \
+	%D%/define/definition.c %D%/define/definition.h \
+	%D%/define/document.c %D%/define/document.h \
+	%D%/define/job_input.c %D%/define/job_input.h \
+	%D%/define/job_options.c %D%/define/job_options.h \
+	%D%/define/layer.c %D%/define/layer.h \
+	%D%/define/local_options.c %D%/define/local_options.h \
+	%D%/define/mapping.c %D%/define/mapping.h \
+	%D%/define/origin.c %D%/define/origin.h \
+	%D%/define/pipeline.c %D%/define/pipeline.h \
+	%D%/define/reread.c %D%/define/reread.h \
+	%D%/define/script.c %D%/define/script.h \
+	%D%/define/task_options.c %D%/define/task_options.h \
 	%D%/dev/children.c %D%/dev/children.h \
 	%D%/dev/dev.c \
+	%D%/files/files.c %D%/files/files.h \
+	%D%/files/files_progress.c %D%/files/files_progress.h \
+	%D%/files/files_stored.c %D%/files/files_stored.h \
+	%D%/files/files_unsent.c %D%/files/files_unsent.h \
+	%D%/files/local_files.c %D%/files/local_files.h \
+	%D%/files/local_inputs.c %D%/files/local_inputs.h \
+	%D%/follow/follow.c %D%/follow/follow.h \
+	%D%/follow/follow_job.c %D%/follow/follow_job.h \
+	%D%/follow/job_progress.c %D%/follow/job_progress.h \
+	%D%/follow/job_write_back.c %D%/follow/job_write_back.h \
+	%D%/follow/known_members.c %D%/follow/known_members.h \
+	%D%/follow/stage_output.c %D%/follow/stage_output.h \
+	%D%/follow/stage_progress.c %D%/follow/stage_progress.h \
 	%D%/main.c \
 	%D%/notify/notify.c \
 	%D%/notify/text.c %D%/notify/text.h \
@@ -74,34 +97,12 @@ libcli_a_SOURCES = \
 	%D%/returned/returned.c %D%/returned/returned.h \
 	%D%/returned/rule.c %D%/returned/rule.h \
 	%D%/returned/snapshot.c %D%/returned/snapshot.h \
-	%D%/submit/assembly.c %D%/submit/assembly.h \
-	%D%/submit/command_line.c %D%/submit/command_line.h \
-	%D%/submit/definition.c %D%/submit/definition.h \
-	%D%/submit/files.c %D%/submit/files.h \
-	%D%/submit/files_progress.c %D%/submit/files_progress.h \
-	%D%/submit/files_stored.c %D%/submit/files_stored.h \
-	%D%/submit/files_unsent.c %D%/submit/files_unsent.h \
-	%D%/submit/follow.c %D%/submit/follow.h \
-	%D%/submit/follow_job.c %D%/submit/follow_job.h \
-	%D%/submit/job_input.c %D%/submit/job_input.h \
-	%D%/submit/job_options.c %D%/submit/job_options.h \
 	%D%/submit/job_preview.c %D%/submit/job_preview.h \
-	%D%/submit/job_progress.c %D%/submit/job_progress.h \
-	%D%/submit/job_write_back.c %D%/submit/job_write_back.h \
-	%D%/submit/known_members.c %D%/submit/known_members.h \
-	%D%/submit/layer.c %D%/submit/layer.h \
-	%D%/submit/local_options.c %D%/submit/local_options.h \
-	%D%/submit/origin.c %D%/submit/origin.h \
-	%D%/submit/reread.c %D%/submit/reread.h \
 	%D%/submit/run.c \
-	%D%/submit/script.c %D%/submit/script.h \
-	%D%/submit/stage_output.c %D%/submit/stage_output.h \
-	%D%/submit/stage_progress.c %D%/submit/stage_progress.h \
 	%D%/submit/stream_lines.c %D%/submit/stream_lines.h \
 	%D%/submit/submit.c %D%/submit/submit.h \
 	%D%/submit/submit_stream.c \
 	%D%/submit/submit_warnings.c \
-	%D%/submit/task_options.c %D%/submit/task_options.h \
 	%D%/task/cancel.c \
 	%D%/task/dismiss.c \
 	%D%/task/explain.c \
@@ -110,16 +111,16 @@ libcli_a_SOURCES = \
 	%D%/task/logs.c \
 	%D%/task/migrate.c \
 	%D%/task/problems.c %D%/task/problems.h \
+	%D%/task/request.c %D%/task/request.h \
 	%D%/task/results.c \
 	%D%/task/results_csv.c %D%/task/results_csv.h \
 	%D%/task/retry.c \
 	%D%/task/show.c \
 	%D%/task/status.c \
+	%D%/task/task_detail.c %D%/task/task_detail.h \
 	%D%/task/update.c \
 	%D%/task/wait.c %D%/task/wait.h \
-	%D%/yaml/document.c %D%/yaml/document.h \
-	%D%/yaml/mapping.c %D%/yaml/mapping.h \
-	%D%/yaml/pipeline.c %D%/yaml/pipeline.h
+	%D%/web.c
 # Most functions here are callbacks that use only some of their parameters.
 libcli_a_CFLAGS = $(AM_CFLAGS) -Wno-unused-parameter
 

@@ -20,9 +20,9 @@
 #include "base/words.h"
 #include "cli/common/call.h"
 #include "cli/common/cli.h"
-#include "cli/common/complete.h"
-#include "cli/common/configuration.h"
 #include "cli/common/fatal.h"
+#include "cli/complete.h"
+#include "cli/configuration.h"
 #include "core/util/alloc.h"
 
 /* The commands, in the order of --help-all. */

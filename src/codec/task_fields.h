@@ -11,7 +11,7 @@
  *     The same for a member that is declared in json.h, or in one of its structs.
  * CUSTOM(key, (rules), TYPE, convert, (codec), option...)
  *     A field whose TYPE, which may also be SIZE or LIST, applies only to the option. convert is NULL, or the function
- *     in cli/submit/task_options.c that adds one argument of the option to the JSON.
+ *     in cli/define/task_options.c that adds one argument of the option to the JSON.
  * INTERNAL(key, (rules), (codec))
  *     A field without an option of its own.
  *

@@ -30,8 +30,6 @@ zkq_web_LDADD = libzkq.la libio.a libbase.a
 zkq_web_LINK = $(LIBTOOL_LINK)
 EXTRA_zkq_web_DEPENDENCIES = web-data/stamp
 
-libcli_a_SOURCES += %D%/command.c
-
 # The server reads its routes' parameters from this copy, which must exist even if no documentation is installed.
 pkgdata_DATA = src/lib/api/openapi.json
 consoledir = $(pkgdatadir)/console

@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "base/exit_codes.h"
-#include "cli/admin/progress.h"
+#include "cli/common/progress.h"
 #include "core/util/alloc.h"
 
 static const char *file;

@@ -9,7 +9,7 @@
 
 #include "base/exit_codes.h"
 #include "base/words.h"
-#include "cli/admin/progress.h"
+#include "cli/common/progress.h"
 
 static const char *unwanted;
 static bool repair;

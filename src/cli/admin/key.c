@@ -36,7 +36,7 @@
 #include "cli/admin/conf_file.h"
 #include "cli/admin/key.h"
 #include "cli/admin/key_file.h"
-#include "cli/admin/progress.h"
+#include "cli/common/progress.h"
 #include "core/util/alloc.h"
 
 #define CLUSTER_KEYS "admin read store worker" /* the keys that belong to no queue */

@@ -20,8 +20,8 @@
 
 #include "base/exit_codes.h"
 #include "base/words.h"
-#include "cli/admin/progress.h"
 #include "cli/common/last_id.h"
+#include "cli/common/progress.h"
 #include "cli/common/run_time.h"
 #include "cli/common/task_view.h"
 #include "core/util/alloc.h"

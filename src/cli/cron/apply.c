@@ -16,13 +16,13 @@
 #include <string.h>
 
 #include "base/exit_codes.h"
-#include "cli/common/local_files.h"
 #include "cli/cron/advice.h"
 #include "cli/cron/differences.h"
+#include "cli/define/mapping.h"
+#include "cli/define/task_options.h"
+#include "cli/files/files.h"
+#include "cli/files/local_files.h"
 #include "cli/returned/permit.h"
-#include "cli/submit/files.h"
-#include "cli/submit/task_options.h"
-#include "cli/yaml/mapping.h"
 
 #define WORKER_CHECKS_MAX 20 /* each one reads all workers, which would make a large file slow */
 #define REASON_MAX 256       /* the library's limit, in bytes */

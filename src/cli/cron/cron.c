@@ -14,9 +14,9 @@
 #include "base/duration.h"
 #include "base/exit_codes.h"
 #include "cli/cron/times.h"
+#include "cli/define/layer.h"
+#include "cli/define/task_options.h"
 #include "cli/returned/permit.h"
-#include "cli/submit/layer.h"
-#include "cli/submit/task_options.h"
 #include "core/util/keywords.h"
 
 const char *cron_queue;

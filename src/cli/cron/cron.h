@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "cli/submit/definition.h"
+#include "cli/define/definition.h"
 
 #define CRON_SCHEDULES_MAX 1000 /* the library's limit for one queue */
 #define CRON_ALL_ROWS 10000     /* the largest history that the library accepts */

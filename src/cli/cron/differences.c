@@ -14,8 +14,8 @@
 
 #include "base/words.h"
 #include "cli/cron/cron.h"
-#include "cli/submit/files.h"
-#include "cli/submit/files_stored.h"
+#include "cli/files/files.h"
+#include "cli/files/files_stored.h"
 #include "core/util/alloc.h"
 #include "definition/text/describe.h"
 #include "definition/text/yaml_text.h"

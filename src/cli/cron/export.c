@@ -17,10 +17,10 @@
 
 #include "base/exit_codes.h"
 #include "base/words.h"
-#include "cli/common/local_files.h"
 #include "cli/cron/apply.h"
-#include "cli/submit/files_stored.h"
-#include "cli/submit/script.h"
+#include "cli/define/script.h"
+#include "cli/files/files_stored.h"
+#include "cli/files/local_files.h"
 #include "core/util/alloc.h"
 #include "definition/text/describe.h"
 #include "definition/text/directive.h"

@@ -14,9 +14,9 @@
 #include "base/exit_codes.h"
 #include "base/words.h"
 #include "cli/common/schedule_view.h"
-#include "cli/common/task_detail.h"
 #include "cli/common/task_view.h"
 #include "cli/cron/advice.h"
+#include "cli/task/task_detail.h"
 
 /* A run is reported as late only after this time, because the leader needs a moment to create its task. */
 #define LATE_MS 60000

@@ -19,15 +19,15 @@
 
 #include "base/exit_codes.h"
 #include "base/words.h"
-#include "cli/common/local_files.h"
 #include "cli/common/schedule_view.h"
 #include "cli/cron/advice.h"
 #include "cli/cron/cron.h"
+#include "cli/define/job_options.h"
+#include "cli/define/layer.h"
+#include "cli/define/script.h"
+#include "cli/define/task_options.h"
+#include "cli/files/local_files.h"
 #include "cli/returned/permit.h"
-#include "cli/submit/job_options.h"
-#include "cli/submit/layer.h"
-#include "cli/submit/script.h"
-#include "cli/submit/task_options.h"
 #include "core/util/alloc.h"
 
 static bool dry_run, replace;

@@ -10,7 +10,7 @@
 #include "base/exit_codes.h"
 #include "cli/admin/key.h"
 #include "cli/common/call.h"
-#include "cli/submit/files_unsent.h"
+#include "cli/files/files_unsent.h"
 #include "core/util/keywords.h"
 
 #define PAUSE_MAX_MS (366LL * 24 * 3600 * 1000)

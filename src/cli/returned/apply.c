@@ -18,10 +18,10 @@
 
 #include "base/exit_codes.h"
 #include "cli/common/task_view.h"
+#include "cli/files/files_progress.h"
 #include "cli/returned/delivery.h"
 #include "cli/returned/fetch.h"
 #include "cli/returned/snapshot.h"
-#include "cli/submit/files_progress.h"
 #include "core/util/alloc.h"
 #include "files/confine.h"
 #include "files/manifest_merge.h"

@@ -11,12 +11,12 @@
 
 #include "base/exit_codes.h"
 #include "cli/common/task_view.h"
+#include "cli/files/files_stored.h"
 #include "cli/returned/delivery.h"
 #include "cli/returned/edits.h"
 #include "cli/returned/fetch.h"
 #include "cli/returned/permit.h"
 #include "cli/returned/snapshot.h"
-#include "cli/submit/files_stored.h"
 #include "core/util/alloc.h"
 #include "files/manifest_merge.h"
 

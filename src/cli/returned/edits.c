@@ -13,7 +13,7 @@
 
 #include "base/words.h"
 #include "cli/common/cli.h"
-#include "cli/common/local_inputs.h"
+#include "cli/files/local_inputs.h"
 #include "cli/returned/path_list.h"
 #include "cli/returned/snapshot.h"
 #include "core/util/alloc.h"

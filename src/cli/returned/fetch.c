@@ -12,7 +12,7 @@
 
 #include "base/exit_codes.h"
 #include "cli/common/early_call.h"
-#include "cli/submit/files_stored.h"
+#include "cli/files/files_stored.h"
 #include "core/util/alloc.h"
 
 #define NS_PER_S 1000000000

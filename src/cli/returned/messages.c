@@ -12,8 +12,8 @@
 #include "base/exit_codes.h"
 #include "base/words.h"
 #include "cli/common/task_view.h"
+#include "cli/files/files.h"
 #include "cli/returned/path_list.h"
-#include "cli/submit/files.h"
 #include "core/util/alloc.h"
 
 /* Sets of decisions. */

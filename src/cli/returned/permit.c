@@ -12,7 +12,7 @@
 
 #include "base/sha256.h"
 #include "cli/common/last_id.h"
-#include "cli/common/local_inputs.h"
+#include "cli/files/local_inputs.h"
 #include "cli/returned/snapshot.h"
 #include "core/util/alloc.h"
 #include "files/return_pattern.h"

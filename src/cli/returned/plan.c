@@ -13,8 +13,8 @@
 
 #include "base/exit_codes.h"
 #include "cli/common/cli.h"
-#include "cli/common/local_inputs.h"
 #include "cli/common/task_view.h"
+#include "cli/files/local_inputs.h"
 #include "cli/returned/delivery.h"
 #include "cli/returned/permit.h"
 #include "cli/returned/snapshot.h"

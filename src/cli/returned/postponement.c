@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "base/members.h"
-#include "cli/common/local_inputs.h"
+#include "cli/files/local_inputs.h"
 #include "core/util/alloc.h"
 #include "files/manifest_merge.h"
 

@@ -12,6 +12,8 @@
 
 #include "base/words.h"
 #include "cli/common/task_view.h"
+#include "cli/files/files.h"
+#include "cli/files/files_stored.h"
 #include "cli/returned/delivery.h"
 #include "cli/returned/edits.h"
 #include "cli/returned/exclusion.h"
@@ -20,8 +22,6 @@
 #include "cli/returned/permit.h"
 #include "cli/returned/postponement.h"
 #include "cli/returned/snapshot.h"
-#include "cli/submit/files.h"
-#include "cli/submit/files_stored.h"
 #include "codec/task_fields.h"
 #include "core/util/alloc.h"
 #include "files/manifest_merge.h"

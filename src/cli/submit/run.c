@@ -6,10 +6,10 @@
 
 #include "base/exit_codes.h"
 #include "cli/common/cli.h"
-#include "cli/common/local_files.h"
-#include "cli/submit/job_options.h"
+#include "cli/define/job_options.h"
+#include "cli/define/task_options.h"
+#include "cli/files/local_files.h"
 #include "cli/submit/submit.h"
-#include "cli/submit/task_options.h"
 
 static bool no_stdin, tag, keep_order;
 

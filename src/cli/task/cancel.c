@@ -8,8 +8,8 @@
 
 #include "base/exit_codes.h"
 #include "base/words.h"
-#include "cli/common/request.h"
 #include "cli/common/task_view.h"
+#include "cli/task/request.h"
 
 static const char *reason, *signal_name;
 static bool no_wait, dry_run, yes;

@@ -8,8 +8,8 @@
 #include "base/duration.h"
 #include "base/words.h"
 #include "cli/common/selector.h"
-#include "cli/common/task_detail.h"
-#include "cli/submit/job_progress.h"
+#include "cli/follow/job_progress.h"
+#include "cli/task/task_detail.h"
 #include "core/util/alloc.h"
 #include "status/reason_text.h"
 

@@ -7,9 +7,9 @@
 #include <unistd.h>
 
 #include "base/exit_codes.h"
-#include "cli/common/local_files.h"
 #include "cli/common/selector.h"
 #include "cli/common/task_view.h"
+#include "cli/files/local_files.h"
 #include "cli/returned/download.h"
 #include "cli/returned/fetch.h"
 #include "core/util/alloc.h"

@@ -4,7 +4,7 @@
  */
 #include "config.h"
 
-#include "cli/common/request.h"
+#include "cli/task/request.h"
 
 static const char *reason;
 

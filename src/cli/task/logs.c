@@ -11,7 +11,7 @@
 #include "cli/common/output_stream.h"
 #include "cli/common/selector.h"
 #include "cli/common/task_view.h"
-#include "cli/submit/follow.h"
+#include "cli/follow/follow.h"
 #include "core/util/alloc.h"
 
 #define LINES_MAX 1000000

@@ -2,7 +2,7 @@
 /* zkq migrate: moves tasks to a worker. */
 #include "config.h"
 
-#include "cli/common/request.h"
+#include "cli/task/request.h"
 
 static const char *to;
 static bool anywhere, wait_for_it;

@@ -8,7 +8,7 @@
 
 #include <stdlib.h>
 
-#include "cli/common/task_detail.h"
+#include "cli/task/task_detail.h"
 
 static bool
 proposes_retry(const json_t *problems)

@@ -9,7 +9,7 @@
 #include "base/size.h"
 #include "cli/common/causes.h"
 #include "cli/common/selector.h"
-#include "cli/common/task_detail.h"
+#include "cli/task/task_detail.h"
 
 static bool brief;
 

@@ -18,13 +18,13 @@
 #include "base/output.h"
 #include "base/timestamp.h"
 #include "base/words.h"
-#include "cli/admin/progress.h"
 #include "cli/common/causes.h"
+#include "cli/common/progress.h"
 #include "cli/common/schedule_view.h"
 #include "cli/common/selector.h"
-#include "cli/common/task_detail.h"
 #include "cli/common/task_view.h"
 #include "cli/task/problems.h"
+#include "cli/task/task_detail.h"
 
 /* The lines of a redrawn terminal that are not rows: the header, the summary, hints, problems and failures. */
 #define RESERVED_LINES 7

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/timestamp.h"
-#include "cli/common/request.h"
+#include "cli/task/request.h"
 
 static int priority = -1, max_running = -1;
 static int64_t time_limit_ms = -1;

@@ -17,8 +17,8 @@
 #include "base/exit_codes.h"
 #include "cli/common/number.h"
 #include "cli/common/selector.h"
-#include "cli/submit/follow.h"
-#include "cli/submit/job_progress.h"
+#include "cli/follow/follow.h"
+#include "cli/follow/job_progress.h"
 #include "status/result.h"
 
 #define SHOW_MS 200       /* between two updates of the line on a terminal */

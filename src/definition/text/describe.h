@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * describe.h: converts tasks and schedules to the mappings of zkq-yaml(5); the inverse of cli/yaml/mapping.h. Sent
+ * describe.h: converts tasks and schedules to the mappings of zkq-yaml(5); the inverse of cli/define/mapping.h. Sent
  * files have no path yet, so the FILE_MEMBERS of a task or job become the object "files" in its mapping.
  */
 #pragma once

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * yaml_text.h: writes YAML in the form that cli/yaml/document.h reads.
+ * yaml_text.h: writes YAML in the form that cli/define/document.h reads.
  */
 #pragma once
 

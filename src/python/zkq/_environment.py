@@ -10,7 +10,7 @@ from typing import Mapping
 from ._errors import Json
 from ._outage import log
 
-# These describe the machine, session or user, as in add_own_environment() of src/cli/submit/task_options.c.
+# These describe the machine, session or user, as in add_own_environment() of src/cli/define/task_options.c.
 OWN_NAMES = re.compile(r"_|DBUS_SESSION_BUS_ADDRESS|DISPLAY|HOME|HOSTNAME|LOGNAME|(OLD)?PWD|SHLVL|TERM|TMPDIR|USER|"
                        r"XDG_RUNTIME_DIR|(CUDA|HIP|NVIDIA|ROCR)_VISIBLE_DEVICES|(SSH|ZKQ)_.*")
 VARIABLE = re.compile(r"[A-Za-z_][A-Za-z0-9_]*=[^\ud800-\udfff]*")  # surrogates stand for bytes that are not UTF-8

@@ -1,0 +1,511 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * pipeline.c: reads the stages of a pipeline in two passes, because a stage must not read a local file before it is
+ * known what the others return.
+ */
+#include "config.h"
+
+#include "cli/define/pipeline.h"
+
+#include <assert.h>
+#include <fnmatch.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/conf.h"
+#include "cli/define/assembly.h"
+#include "cli/define/job_options.h"
+#include "cli/define/mapping.h"
+#include "cli/define/task_options.h"
+#include "cli/files/files.h"
+#include "core/util/alloc.h"
+#include "core/util/utf8.h"
+#include "definition/text/describe.h"
+#include "files/confine.h"
+#include "files/manifest.h"
+
+/* Each stage gets a copy of the inherited fields and files, so a small file could otherwise fill the memory. */
+#define COPIED_BYTES_MAX (512 << 20)
+#define ITEM_LEVELS 2 /* the list of items, and the columns of each */
+#define DEPENDENCIES "after after_any after_fail receive receive_each"
+
+struct stage {
+	struct assembly assembly;
+	json_t *fields;              /* of its own layer; they become the task */
+	json_t *returns;             /* its patterns, wherever they are written; may be NULL */
+	json_t *dependencies;        /* the DEPENDENCIES of its fields and directives */
+	json_t *files;               /* the members that files_send() has set, borrowed from pipeline.packed */
+	const struct stage *visitor; /* the last stage whose ancestors were searched, and include this one */
+};
+
+struct pipeline {
+	struct stage *stages;
+	size_t count;
+	bool has_generated_labels;
+	json_t *positions; /* by label */
+	json_t *packed;    /* the files of stages, by a description of their paths */
+};
+
+static void
+count_copy(const struct layer *layer, const json_t *value)
+{
+	static size_t copied_bytes;
+
+	copied_bytes += estimate_memory(value);
+	if (copied_bytes > COPIED_BYTES_MAX)
+		layer_fatal(layer, "", "too large with the inherited fields; split the file");
+}
+
+/* ---- the first pass ---- */
+
+/* Only the job as a whole can have these limits. */
+static void
+check_job_fields(const struct layer *layer)
+{
+	const json_t *fields = layer->fields;
+
+	if (get_count(fields, "max_running") || json_object_get(fields, "max_fails"))
+		layer_fatal(layer, json_object_get(fields, "max_fails") ? "max-fails" : "max-running",
+		    "applies to the whole job; move it next to 'stages', or give the stage a 'limit'");
+}
+
+static const char *
+locate_stage(const struct layer *parent, const json_t *mapping, const char *label)
+{
+	if (label)
+		return document_locate(json_array_get(layer_values(parent, "stages"), 0), label);
+	if (json_is_object(mapping))
+		return document_locate(mapping, "");
+	return layer_location(parent, "stages");
+}
+
+/* label is NULL in a list. */
+static void
+read_stage(const struct stack *stack, json_t *mapping, const char *label, json_t *labels, struct stage *stage)
+{
+	const struct layer *parent = stack_find(stack, "stages");
+	const struct mapping_kind kind = { task_starts, label ? "final items" : "label final items", labels };
+	struct layer *layer = mapping_read(mapping, locate_stage(parent, mapping, label), parent, &kind);
+	struct assembly *assembly = &stage->assembly;
+
+	*assembly = (struct assembly){ .stack = stack_push(stack, layer), .own = layer };
+	stage->fields = layer->fields;
+	put_string(stage->fields, "label", label);
+	cli_set_location(layer_location(layer, ""));
+	assembly_load_script(assembly, stack_count(stack));
+
+	json_auto_t *merged = stack_merge(&assembly->stack, 0);
+	json_auto_t *own = stack_merge(STACK(assembly->directives, layer), ZKQ_MERGE_PARTIAL);
+
+	stage->returns = json_incref(json_object_get(merged, "return"));
+	stage->dependencies = copy_members(json_object(), stage->fields, DEPENDENCIES);
+	copy_members(stage->dependencies, own, DEPENDENCIES);
+
+	check_job_fields(assembly->directives);
+	check_job_fields(layer);
+	count_copy(layer, merged);
+}
+
+/* stages is a mapping by label, or a list. The labels come first, because a stage may refer to a later one. */
+static void
+read_stages(struct pipeline *pipeline, const struct stack *stack, json_t *stages)
+{
+	json_auto_t *labels = json_array();
+	struct stage *stage = pipeline->stages;
+	const char *label;
+	json_t *mapping;
+
+	if (json_is_object(stages)) {
+		json_object_foreach (stages, label, mapping)
+			add_string(labels, label);
+		json_object_foreach (stages, label, mapping)
+			read_stage(stack, mapping, label, labels, stage++);
+	} else {
+		EACH_ITEM (item, stages)
+			if (json_object_get(item, "label"))
+				json_array_append(labels, json_object_get(item, "label"));
+		EACH_ITEM (item, stages)
+			read_stage(stack, item, NULL, labels, stage++);
+	}
+	assert(stage == pipeline->stages + pipeline->count);
+
+	for (size_t i = 0; i < pipeline->count; i++) {
+		label = get_string(pipeline->stages[i].fields, "label");
+		if (label)
+			put_int(pipeline->positions, label, (int64_t)i);
+	}
+}
+
+/* ---- the order ---- */
+
+/* The name of a stage serves as its label if it is certain to be a valid one. */
+#define LABEL_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-"
+#define LABEL_BYTES_MAX 64
+
+static const char *
+ensure_label(struct pipeline *pipeline, size_t position)
+{
+	json_t *fields = pipeline->stages[position].fields;
+	const char *name = get_string_or(fields, "name", "");
+
+	if (get_string(fields, "label"))
+		return get_string(fields, "label");
+	pipeline->has_generated_labels = true;
+
+	const bool is_valid = *name && !name[strspn(name, LABEL_CHARACTERS)] && strlen(name) <= LABEL_BYTES_MAX;
+	if (is_valid && !json_object_get(pipeline->positions, name))
+		put_string(fields, "label", name);
+	else
+		put_format(fields, "label", "stage-%zu", position + 1);
+	while (json_object_get(pipeline->positions, get_string(fields, "label")))
+		put_format(fields, "label", "%s_", get_string(fields, "label"));
+	put_int(pipeline->positions, get_string(fields, "label"), (int64_t)position);
+	return get_string(fields, "label");
+}
+
+/* Sets the member "visitor" in all stages that a stage waits for, directly or not. */
+static void
+mark_ancestors(const struct pipeline *pipeline, const struct stage *stage)
+{
+	const struct stage **open = xcalloc(pipeline->count + 1, sizeof *open);
+	size_t count = 0;
+	const char *key;
+	json_t *names;
+
+	for (size_t i = 0; i < pipeline->count; i++)
+		pipeline->stages[i].visitor = NULL;
+
+	open[count++] = stage;
+	while (count > 0) {
+		json_t *dependencies = open[--count]->dependencies;
+
+		json_object_foreach (dependencies, key, names)
+			EACH_ITEM (name, names) {
+				const int64_t position = get_int(pipeline->positions, json_string_value(name), -1);
+
+				if (position < 0 || pipeline->stages[position].visitor)
+					continue;
+				pipeline->stages[position].visitor = stage;
+				open[count++] = &pipeline->stages[position];
+			}
+	}
+	free(open);
+}
+
+/* Makes each stage of a list that names no dependencies wait for the earlier ones. Final stages run last anyway. */
+static void
+order_list(struct pipeline *pipeline)
+{
+	size_t first = 0; /* this stage already waits for those before it */
+
+	for (size_t i = 0; i < pipeline->count; i++) {
+		struct stage *stage = &pipeline->stages[i];
+
+		if (json_object_size(stage->dependencies) || get_bool(stage->fields, "final"))
+			continue;
+		for (; first < i; first++) {
+			const struct stage *earlier = &pipeline->stages[first];
+
+			if (get_bool(earlier->fields, "final"))
+				continue;
+			if (get_string(stage->fields, "label"))
+				mark_ancestors(pipeline, earlier);
+			if (stage->visitor == earlier)
+				layer_fatal(stage->assembly.own, "",
+				    "stages in a list run in order, but an earlier one waits for this one; move it up, "
+				    "or add 'after: []'");
+			add_string(ensure_array(stage->fields, "after"), ensure_label(pipeline, first));
+		}
+		copy_members(stage->dependencies, stage->fields, "after");
+	}
+
+	/* No stage waits for the last ones, but users must be able to name them like the others. */
+	if (pipeline->has_generated_labels)
+		for (size_t i = 0; i < pipeline->count; i++)
+			ensure_label(pipeline, i);
+}
+
+/* ---- the second pass ---- */
+
+/* Replaces each {...} and ${...} by *, because an item or a variable can have any value. */
+static void
+generalize(char *pattern)
+{
+	for (char *start = strchr(pattern, '{'); start; start = strchr(start, '{')) {
+		char *end = strchr(start, '}');
+
+		if (!end)
+			return;
+		if (start > pattern && start[-1] == '$')
+			start--;
+		*end = '*';
+		memmove(start, end, strlen(end) + 1);
+	}
+}
+
+/* is_literal: the pattern must be the path itself. */
+static bool
+is_returned(const char *written, const char *path, bool is_literal)
+{
+	char *pattern = path_in_manifest(written);
+	char *name = path_in_manifest(path);
+
+	generalize(pattern);
+
+	bool matches = strcmp(pattern, name) == 0;
+	if (!matches && !is_literal)
+		matches = !pattern[0] || fnmatch(pattern, name, FNM_PATHNAME | FNM_LEADING_DIR) == 0;
+	free(pattern);
+	free(name);
+	return matches;
+}
+
+/* A local file of that name would be the copy that an earlier run has left. */
+static void
+check_local_file(const struct pipeline *pipeline, const struct stage *stage, const char *option, const char *remedy)
+{
+	const struct layer *layer = stack_find(&stage->assembly.stack, local_option_group(option));
+	const char *text = layer_text(layer, option);
+	const bool is_script = strcmp(option, "script") == 0;
+	const struct stage *source = NULL;
+	const char *matched = NULL;
+
+	if (!text)
+		return;
+
+	/* Files are downloaded to the current directory, which need not be that of the layer. */
+	char *path = layer_path(layer, text);
+	char *name = confine_resolve(NULL, path);
+	mark_ancestors(pipeline, stage);
+	for (const struct stage *other = pipeline->stages; other < pipeline->stages + pipeline->count; other++) {
+		const bool is_earlier = other < stage || other->visitor;
+
+		if (!is_earlier)
+			continue;
+		EACH_ITEM (item, other->returns) {
+			const char *pattern = json_string_value(item);
+
+			if ((path_is_below(text) && is_returned(pattern, text, is_script)) ||
+			    (name && is_returned(pattern, name, is_script))) {
+				source = other;
+				matched = pattern;
+			}
+		}
+	}
+	free(path);
+	free(name);
+
+	if (!source)
+		return;
+	layer_fatal(layer, option,
+	    "%s is returned by the earlier stage %s (return: %s), but would be read from your directory at submission; "
+	    "%s; if it is another file, rename it or narrow that pattern",
+	    text, get_string_or(source->fields, "label", "without a label"), matched, remedy);
+}
+
+static bool
+has_only_text(json_t *value, int levels)
+{
+	if (json_is_array(value)) {
+		EACH_ITEM (element, value)
+			if (levels == 0 || !has_only_text(element, levels - 1))
+				return false;
+		return true;
+	}
+
+	if (json_object_size(value) == 1)
+		value = json_object_get(value, "base64");
+
+	const char *text = json_string_value(value);
+	return text && utf8_ok(text, strlen(text));
+}
+
+static void
+add_members(const struct stage *stage)
+{
+	const struct layer *layer = stack_find(&stage->assembly.stack, LAYER_MEMBERS);
+	json_t *items = json_array_get(layer_values(layer, "items"), 0);
+	json_auto_t *tasks = json_array();
+	struct job_input input = { 0 };
+
+	if (layer_text(layer, "commands") || layer_text(layer, "all-workers"))
+		layer_fatal(layer, layer_text(layer, "commands") ? "commands" : "all-workers",
+		    "not possible for a stage");
+	if (items && !has_only_text(items, ITEM_LEVELS))
+		layer_fatal(layer, "items", "must be a list of texts, or of lists with their columns; quote 'null'");
+
+	job_options_check(&stage->assembly.stack, true);
+	job_options_add_members(&stage->assembly.stack, NULL, &input, stage->fields, tasks);
+	json_decref(input.lines);
+
+	if (json_array_size(tasks) > 0)
+		json_object_update(stage->fields, json_array_get(tasks, 0));
+	else if (layer_text(layer, "each"))
+		layer_fatal(layer, "each", "the file has no items");
+	if (items)
+		json_object_set(stage->fields, "items", items);
+}
+
+/* Returns a new key for pipeline.packed. Paths that contain items differ between stages, so theirs is unique. */
+static char *
+describe_paths(const struct pipeline *pipeline, const struct stage *stage, const json_t *sent)
+{
+	const struct script *script = stage->assembly.script;
+	char *paths = json_dumps(sent, JSON_COMPACT); /* NULL unless they are UTF-8 */
+	bool has_items = false;
+	char *key;
+
+	EACH_ITEM (entry, json_object_get(sent, "files"))
+		if (strchr(get_string(entry, "path"), '{'))
+			has_items = true;
+
+	if (has_items || !paths)
+		key = xasprintf("stage %td", stage - pipeline->stages);
+	else if (script)
+		key = xasprintf("%s\n%s\n%s", paths, script->path, script->name);
+	else
+		key = xstrdup(paths);
+	free(paths);
+	return key;
+}
+
+/* Stages with the same script and paths are packed once. */
+static void
+pack_files(const struct pipeline *pipeline, struct stage *stage)
+{
+	json_auto_t *sent = assembly_list_sent(&stage->assembly);
+	char *key = describe_paths(pipeline, stage, sent);
+
+	stage->files = json_object_get(pipeline->packed, key);
+	if (!stage->files) {
+		stage->files = put_value(pipeline->packed, key, json_object());
+		cli_exit_on_error(files_send(stage->files, stage->assembly.script, sent, stage->fields));
+	}
+	free(key);
+}
+
+static void
+complete_stage(const struct pipeline *pipeline, struct stage *stage)
+{
+	struct assembly *assembly = &stage->assembly;
+
+	cli_set_location(layer_location(assembly->own, ""));
+	check_local_file(pipeline, stage, "each",
+	    "use a fixed number of shards, as in 'Fanning out over a computed list' in 'zkq help cookbook'");
+	check_local_file(pipeline, stage, "stdin", "receive the file, and redirect it in 'shell'");
+	check_local_file(pipeline, stage, "env-file", "receive the file, and read it in 'shell'");
+	check_local_file(pipeline, stage, "script", "receive the file, and run it with 'argv'");
+
+	task_options_read_files(assembly->own);
+	assembly_complete(assembly, true);
+	add_members(stage);
+	pack_files(pipeline, stage);
+	assembly_warn_if_unsent(assembly, stage->files, json_object_get(stage->fields, "items"));
+
+	if (json_object_size(assembly->directives->fields))
+		json_object_set(stage->fields, "directives", assembly->directives->fields);
+	assembly_add_json(assembly->own, stage->fields);
+}
+
+/* Returns the digest of the files that most stages have, or NULL if a stage has none. */
+static const char *
+choose_shared(const struct pipeline *pipeline)
+{
+	json_auto_t *counts = json_object();
+	const char *best = "";
+
+	for (const struct stage *stage = pipeline->stages; stage < pipeline->stages + pipeline->count; stage++) {
+		const char *digest = get_string(stage->files, "files_digest");
+
+		if (!digest)
+			return NULL;
+		add_int(counts, digest, 1);
+		if (get_count(counts, digest) > get_count(counts, best))
+			best = digest;
+	}
+	return best;
+}
+
+static void
+distribute_files(const struct pipeline *pipeline, struct layer *shared)
+{
+	const char *digest = choose_shared(pipeline);
+	json_auto_t *common = json_object();
+
+	for (struct stage *stage = pipeline->stages; stage < pipeline->stages + pipeline->count; stage++) {
+		json_auto_t *own = json_copy(stage->files);
+
+		/* Stages that have the same files may still select them differently. */
+		if (digest && has_string(stage->files, "files_digest", digest)) {
+			json_object_clear(common);
+			copy_members(common, own, FILE_MEMBERS);
+			delete_members(own, FILE_MEMBERS);
+		}
+		count_copy(stage->assembly.own, own);
+		assembly_add_files(stage->assembly.own, own);
+	}
+	assembly_add_files(shared, common);
+}
+
+/* ---- the job ---- */
+
+/* With one stage, --mutex holds for the whole job. A file can name it in that stage. */
+static void
+check_mutex(const struct stack *stack, size_t count)
+{
+	EACH_LAYER (layer, stack) {
+		const json_t *given = json_object_get(layer->locations, "mutex");
+
+		if (given && (count > 1 || layer->file) && !get_bool(layer->cleared, "mutex"))
+			job_options_refuse_mutex(layer);
+	}
+}
+
+static void
+free_pipeline(struct pipeline *pipeline)
+{
+	for (size_t i = 0; i < pipeline->count; i++) {
+		assembly_free(&pipeline->stages[i].assembly);
+		json_decref(pipeline->stages[i].returns);
+		json_decref(pipeline->stages[i].dependencies);
+	}
+	free(pipeline->stages);
+	json_decref(pipeline->positions);
+	json_decref(pipeline->packed);
+}
+
+json_t *
+pipeline_make(const struct stack *stack, struct layer *shared, struct stack **stages, size_t *count)
+{
+	const struct layer *parent = stack_find(stack, "stages");
+	json_t *given = json_array_get(layer_values(parent, "stages"), 0);
+	struct pipeline pipeline = { .positions = json_object(), .packed = json_object() };
+
+	assert(parent);
+	pipeline.count = json_is_array(given) ? json_array_size(given) : json_object_size(given);
+	if (pipeline.count == 0)
+		layer_fatal(parent, "stages", "expected labels with their fields");
+	check_mutex(stack, pipeline.count);
+
+	pipeline.stages = xcalloc(pipeline.count, sizeof *pipeline.stages);
+	read_stages(&pipeline, stack, given);
+	if (json_is_array(given))
+		order_list(&pipeline);
+	for (size_t i = 0; i < pipeline.count; i++)
+		complete_stage(&pipeline, &pipeline.stages[i]);
+	distribute_files(&pipeline, shared);
+	cli_set_location(NULL);
+
+	json_t *job = json_object();
+
+	*count = pipeline.count;
+	*stages = xcalloc(pipeline.count, sizeof **stages);
+	for (size_t i = 0; i < pipeline.count; i++) {
+		json_array_append(ensure_array(job, "tasks"), pipeline.stages[i].fields);
+		(*stages)[i] = pipeline.stages[i].assembly.stack;
+	}
+	free_pipeline(&pipeline);
+
+	assembly_add_json(stack_find(stack, "json"), job);
+	return job;
+}

@@ -1,0 +1,417 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * reread.c: keeps an origin in a lineage, together with what has come from pipes.
+ */
+#include "config.h"
+
+#include "cli/define/reread.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/exit_codes.h"
+#include "cli/common/task_view.h"
+#include "cli/define/task_options.h"
+#include "core/util/alloc.h"
+
+/* ---- recording ---- */
+
+/* Returns a new object with the standard input of a task, which may be NULL. */
+static json_t *
+copy_stdin(const json_t *task)
+{
+	json_t *input = copy_members(json_object(), task, "stdin stdin_base64");
+
+	EACH_ITEM (stored, json_object_get(task, "inputs"))
+		if (has_string(stored, "as", "stdin"))
+			json_array_append(ensure_array(input, "inputs"), stored);
+	return input;
+}
+
+static bool
+is_piped(const json_t *local, const char *name)
+{
+	return job_input_is_stdin(origin_text(local, name));
+}
+
+/* A second copy of the environment could make a task too large, so "inherited" only names what the task has anyway. */
+static void
+omit_inherited(json_t *origin, const json_t *task)
+{
+	json_t *inherited = json_object_get(json_object_get(origin, "fields"), "inherited_env");
+	json_t *value;
+	const char *name;
+
+	json_object_foreach (json_object_get(task, "env"), name, value)
+		if (json_equal(value, json_object_get(inherited, name))) {
+			add_string(ensure_array(origin, "inherited"), name);
+			json_object_del(inherited, name);
+		}
+}
+
+/* Undoes omit_inherited() in a copy of the fields of the old origin. */
+static void
+restore_inherited(const json_t *old, json_t *fields)
+{
+	const json_t *origin = json_object_get(json_object_get(old, "lineage"), "origin");
+	const json_t *variables = json_object_get(json_object_get(old, "task"), "env");
+	json_t *inherited = json_object_get(fields, "inherited_env");
+
+	EACH_ITEM (item, json_object_get(origin, "inherited")) {
+		const char *name = json_string_value(item);
+		json_t *value = json_object_get(variables, name);
+
+		if (inherited && value)
+			json_object_set(inherited, name, value);
+	}
+}
+
+static json_t *
+make_job_lineage(const struct definition *definition, json_t *origin)
+{
+	json_t *fields = json_object_get(origin, "fields");
+
+	/* A single task has its input anyway, but a job loses it when it succeeds. */
+	if (is_piped(json_object_get(origin, "local"), "stdin"))
+		json_object_update_new(fields, copy_stdin(definition->merged));
+
+	/* The library records the options of a job. Those of an earlier definition are part of this one. */
+	if (json_equal(fields, definition->options))
+		json_object_del(origin, "fields");
+	return json_pack("{sO s{}}", "origin", origin, "options");
+}
+
+void
+reread_record(const struct definition *definition)
+{
+	json_t *submitted = definition->job ? definition->job : definition->merged;
+
+	if (!definition->origin) {
+		/* Nothing else would show that the variables, input or items have come from a file. */
+		if (local_option_find_given(READS_FIELD | READS_ITEMS))
+			put_value(submitted, "lineage", json_pack("{sb}", "origin", false));
+		return;
+	}
+
+	json_auto_t *origin = json_deep_copy(definition->origin);
+	json_t *local = json_object_get(origin, "local");
+	const bool inherits = json_object_get(json_object_get(origin, "fields"), "inherited_env") != NULL;
+	const bool is_plain_command = !definition->job && !origin_has_paths(local) && !inherits;
+
+	if (is_plain_command && !definition->stored.local)
+		return;
+
+	origin_set_token(local, &definition->stored);
+	if (definition->has_piped_stdin)
+		add_string(ensure_array(local, "stdin"), ORIGIN_PIPE);
+
+	if (definition->job) {
+		put_value(submitted, "lineage", make_job_lineage(definition, origin));
+	} else {
+		omit_inherited(origin, submitted);
+		put_value(submitted, "lineage", json_pack("{sO}", "origin", origin));
+	}
+}
+
+/* options are those of the job, which stand in for absent fields. */
+static struct origin
+parse_origin(const char *queue, const json_t *lineage, json_t *options)
+{
+	const json_t *stored = json_object_get(lineage, "origin");
+	json_t *local = json_object_get(stored, "local");
+	json_t *fields = json_object_get(stored, "fields");
+	struct origin origin = { .kind = PERMIT_TASK, .queue = queue };
+
+	if (json_is_object(local)) {
+		origin.local = local;
+		origin.fields = json_is_object(fields) ? fields : options;
+	}
+	return origin;
+}
+
+void
+reread_save(const char *queue, const json_t *submitted)
+{
+	const struct origin origin =
+	    parse_origin(queue, json_object_get(submitted, "lineage"), json_object_get(submitted, "options"));
+
+	origin_save(&origin);
+}
+
+struct origin
+reread_get_origin(const json_t *old)
+{
+	const json_t *lineage = json_object_get(old, "lineage");
+	struct origin origin = parse_origin(get_string(old, "queue"), lineage, json_object_get(lineage, "options"));
+
+	origin.name = get_string(old, "id");
+	return origin;
+}
+
+bool
+reread_has_files(const json_t *old)
+{
+	const struct origin origin = reread_get_origin(old);
+
+	EACH_LOCAL_OPTION (option)
+		if (option->reads & READS_PATH && origin_text(origin.local, option->name) &&
+		    !is_piped(origin.local, option->name))
+			return origin_is_own(&origin);
+	return false;
+}
+
+bool
+reread_has_input(const json_t *old)
+{
+	json_auto_t *input = copy_stdin(json_object_get(old, "task"));
+
+	return json_object_size(input) > 0 ||
+	    origin_has_paths(json_object_get(json_object_get(old, "lineage"), "local"));
+}
+
+/* ---- a new definition ---- */
+
+/*
+ * Returns a new array with the piped items of a job, or NULL. If the job was too large to keep them, they are null, and
+ * the library takes those that it needs from the results of the members.
+ */
+static json_t *
+find_items(const json_t *old, const json_t *local)
+{
+	json_t *items = json_object_get(old, "items");
+
+	if (!is_piped(local, "each") || !origin_accepts_items(local, items))
+		return NULL;
+	if (json_is_array(items))
+		return json_incref(items);
+	if (!get_count(old, "size") || origin_text(local, "colsep"))
+		return NULL;
+	items = json_array();
+	for (long long i = 0; i < get_count(old, "size"); i++)
+		add_value(items, json_null());
+	return items;
+}
+
+bool
+reread_is_possible(const json_t *old)
+{
+	struct origin origin = reread_get_origin(old);
+	json_auto_t *items = find_items(old, origin.local);
+
+	origin.items = items;
+	return origin.local && origin_is_readable(&origin);
+}
+
+/* Merges stronger fields into those of a layer, as a retry does. */
+static void
+correct_fields(json_t *fields, json_t *stronger)
+{
+	json_auto_t *layers = json_pack("[OO]", fields, stronger);
+
+	replace_members(fields, zkq_merge(layers, ZKQ_MERGE_PARTIAL | ZKQ_MERGE_REPLACE));
+}
+
+/* Removes a field and the others of its group. fields may be NULL. */
+static void
+remove_group(json_t *fields, const char *key)
+{
+	json_auto_t *removal = json_pack("{sn}", key);
+
+	if (!json_is_object(fields))
+		return;
+	correct_fields(fields, removal);
+	json_object_del(fields, key);
+}
+
+/* Unlike the options of a submission, those of a retry override the stages. */
+static void
+override_stdin(const struct definition *definition)
+{
+	if (!options_given("stdin") && !origin_text(definition->stored.local, STDIN_OF_RETRY))
+		return;
+	if (definition->origin)
+		put_value(json_object_get(definition->origin, "local"), STDIN_OF_RETRY, json_pack("[s]", "true"));
+	EACH_ITEM (task, json_object_get(definition->job, "tasks")) {
+		remove_group(json_object_get(task, "directives"), "stdin");
+		remove_group(task, "stdin");
+	}
+}
+
+/* Removes the earlier corrections that would override what the command line has put into the definition. */
+static void
+withdraw_corrections(const struct definition *definition, json_t *corrections)
+{
+	const char *name;
+	json_t *value;
+
+	if (options_given("env-file")) {
+		json_object_del(corrections, "override_env");
+		json_object_foreach (json_object_get(definition->options, "override_env"), name, value)
+			json_object_del(json_object_get(corrections, "env"), name);
+	}
+	json_object_foreach (json_object_get(definition->changes, "env"), name, value)
+		json_object_del(json_object_get(corrections, "override_env"), name);
+	if (options_given("here"))
+		json_object_del(corrections, "inherited_env");
+	if (options_given("stdin"))
+		remove_group(corrections, "stdin");
+	if (local_option_find_given(READS_COMMANDS) || options_given("shell"))
+		remove_group(corrections, "argv");
+}
+
+/* Adds the command line to the corrections of earlier retries. What it has read is only in the definition. */
+static void
+update_corrections(const struct definition *definition, json_t *corrections)
+{
+	const json_t *local = json_object_get(definition->origin, "local");
+	json_auto_t *changes = json_copy(definition->changes);
+
+	json_object_del(changes, "inherited_env");
+	if (options_given("shell") && origin_text(local, "file"))
+		put_string(changes, "shell", origin_text(local, "shell"));
+	if (!get_string(definition->merged, "cwd") && !get_string(corrections, "cwd")) {
+		cli_exit_on_error(task_resolve_output(NULL, "stdout", get_string(changes, "stdout"), changes));
+		cli_exit_on_error(task_resolve_output(NULL, "stderr", get_string(changes, "stderr"), changes));
+	}
+
+	withdraw_corrections(definition, corrections);
+	correct_fields(corrections, changes);
+}
+
+/* The last definition that was built. Many tasks may have sent the same files. */
+static struct {
+	json_t *source; /* all that it depends on */
+	struct definition definition;
+} latest;
+
+static void
+build_definition(const struct origin *origin, bool dry_run)
+{
+	json_t *source = json_pack("{ss sO so* sO* sb}", "queue", origin->queue, "fields", origin->fields, "local",
+	    json_copy(origin->local), "items", origin->items, "is_own", origin_is_own(origin));
+
+	json_object_del(json_object_get(source, "local"), ORIGIN_TOKEN);
+
+	const bool is_same = json_equal(source, latest.source);
+
+	json_decref(latest.source);
+	latest.source = source;
+	if (is_same) {
+		latest.definition.stored = *origin;
+		return;
+	}
+	definition_free(&latest.definition);
+	latest.definition = (struct definition){ .stored = *origin, .queue = origin->queue, .dry_run = dry_run };
+	definition_build(&latest.definition, (char *[]){ NULL });
+}
+
+/* Returns a copy of the fields of the old origin, with those that only the old task has kept. */
+static json_t *
+restore_fields(const json_t *old, const struct origin *origin)
+{
+	json_t *fields = json_is_object(origin->fields) ? json_deep_copy(origin->fields) : json_object();
+
+	restore_inherited(old, fields);
+	if (is_piped(origin->local, "stdin"))
+		json_object_update_new(fields, copy_stdin(json_object_get(old, "task")));
+	return fields;
+}
+
+void
+reread_add_definition(json_t *request, const json_t *old, json_t *own)
+{
+	const struct definition *definition = &latest.definition;
+	struct origin origin = reread_get_origin(old);
+	json_auto_t *fields = restore_fields(old, &origin);
+	json_auto_t *items = find_items(old, origin.local);
+
+	origin.fields = fields;
+	origin.items = items;
+	build_definition(&origin, get_bool(request, "dry_run"));
+	json_object_set_new(own, origin.name, definition_list_own(definition));
+
+	override_stdin(definition);
+	reread_record(definition);
+	if (definition->job)
+		json_object_set(definition->job, "options", definition->options);
+	put_value(ensure_object(request, "definitions"), origin.name,
+	    json_copy(definition->job ? definition->job : definition->merged));
+
+	const json_t *earlier = json_object_get(json_object_get(old, "lineage"), "corrections");
+	json_t *corrections = ensure_object(ensure_object(request, "corrections"), origin.name);
+
+	if (earlier)
+		json_object_update_new(corrections, json_deep_copy(earlier));
+	update_corrections(definition, corrections);
+}
+
+/* ---- changes of a stored definition ---- */
+
+/* Like origin_copy_directory(), for all of the tasks. */
+static json_t *
+copy_directory(const json_t *tasks)
+{
+	EACH_ITEM (old, tasks) {
+		json_auto_t *fields = origin_copy_directory(old);
+
+		if (json_object_size(fields) == 0)
+			return NULL;
+	}
+	return origin_copy_directory(json_array_get(tasks, 0));
+}
+
+void
+reread_add_changes(json_t *request, const json_t *tasks, json_t *own)
+{
+	const char *queue = get_string(json_array_get(tasks, 0), "queue");
+	json_auto_t *fields = NULL;
+
+	if (options_given("stdout") || options_given("stderr"))
+		fields = copy_directory(tasks);
+
+	struct definition definition = { .stored.fields = fields,
+		.queue = queue,
+		.dry_run = get_bool(request, "dry_run") || !queue,
+		.partial = true };
+
+	definition_build(&definition, (char *[]){ NULL });
+	put_value(request, "changes", definition_omit_stored(&definition, definition.merged));
+	EACH_ITEM (old, tasks)
+		json_object_set_new(own, get_string(old, "id"), definition_list_own(&definition));
+	EACH_LOCAL_OPTION (option)
+		if (option->reads == READS_FIELD && options_given(option->name))
+			copy_members(ensure_object(request, "local"), json_object_get(definition.origin, "local"),
+			    option->name);
+	definition_free(&definition);
+}
+
+void
+reread_check_changes(const json_t *old)
+{
+	const json_t *local = json_object_get(json_object_get(old, "lineage"), "local");
+	json_auto_t *missing = json_array();
+	json_auto_t *input = copy_stdin(json_object_get(old, "task"));
+
+	EACH_LOCAL_OPTION (option) {
+		const char *path = origin_text(local, option->name);
+
+		if (option->reads != READS_FIELD || !path || options_given(option->name))
+			continue;
+		if (is_piped(local, option->name))
+			origin_warn_of_pipe(option->name);
+		else
+			add_value(missing, json_sprintf("--%s=%s", option->name, path));
+	}
+
+	if (json_array_size(missing)) {
+		cli_exit(cli_fail(EXIT_NO_INPUT, "NoInput", TASK_ID(old), true,
+		    "%s: not retried: an earlier retry has added files that are read again only if you name them; if "
+		    "they are yours, add: %s",
+		    TASK_ID(old), join_command(missing)));
+	}
+
+	/* A plain command has no origin that would record its pipe. */
+	if (json_object_size(input) && !reread_get_origin(old).local && !get_string(old, "schedule") &&
+	    !options_given("stdin"))
+		origin_warn_of_pipe("stdin");
+}

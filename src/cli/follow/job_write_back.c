@@ -1,0 +1,153 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * job_write_back.c: see job_write_back.h.
+ */
+#include "config.h"
+
+#include "cli/follow/job_write_back.h"
+
+#include <sys/param.h>
+
+#include "base/output.h"
+#include "base/words.h"
+#include "cli/common/early_call.h"
+#include "cli/follow/job_progress.h"
+#include "cli/follow/known_members.h"
+#include "cli/returned/fetch.h"
+#include "cli/returned/returned.h"
+
+void
+job_write_back_init(struct job_write_back *files, const char *id, const struct follow_options *options)
+{
+	*files = (struct job_write_back){
+		.id = id, .options = options, .received = json_object(), .postponed = json_array()
+	};
+}
+
+void
+job_write_back_destroy(struct job_write_back *files)
+{
+	json_decref(files->received);
+	json_decref(files->postponed);
+	path_list_clear(&files->intermediate);
+}
+
+/* has_succeeded refers to the job. */
+static void
+receive_files(struct job_write_back *files, const json_t *member, bool has_succeeded)
+{
+	const struct write_back options = { .queue = files->options->queue,
+		.is_foreign = files->options->is_foreign,
+		.lacks_output = files->lacks_output || output_broken(),
+		.spares_inputs = !has_succeeded };
+	const struct known_member *known = known_members_find(get_count(member, "member"));
+	json_auto_t *names = json_array();
+
+	if (get_count(member, "files_bytes") == 0)
+		return;
+	if (!known || !known->expected) {
+		path_list_add(&files->intermediate, known && known->label ? known->label : "STAGE");
+		return;
+	}
+	job_progress_erase();
+	if (!has_string(member, "state", "done")) {
+		if (files->unwritten++ == 0)
+			follow_report_unwritten(member);
+		return;
+	}
+	const int code = returned_write_back(member, known->expected, &options, names);
+
+	if (code == RETURNED_POSTPONED)
+		json_array_append(files->postponed, (json_t *)member);
+	else if (code != 0)
+		files->incomplete++;
+	files->lacks_files |= code == RETURNED_UNREADABLE;
+	EACH_ITEM (name, names)
+		json_object_set_nocheck(files->received, json_string_value(name), json_true());
+}
+
+void
+job_write_back_announce(const json_t *member)
+{
+	const struct known_member *known = known_members_find(get_count(member, "member"));
+
+	if (known && known->expected && has_string(member, "state", "done"))
+		fetch_announce(member, FETCH_FILES);
+}
+
+/* Receives the files of one element of an array, and announces the next ones. Call this for each position, in order. */
+static void
+receive_element(struct job_write_back *files, const json_t *members, size_t position, bool has_succeeded)
+{
+	const size_t end = position + READ_AHEAD_DEPTH;
+	const size_t announced = position == 0 ? 0 : end - 1;
+
+	for (size_t i = announced; i < MIN(end, json_array_size(members)); i++)
+		job_write_back_announce(json_array_get(members, i));
+	receive_files(files, json_array_get(members, position), has_succeeded);
+}
+
+void
+job_write_back_receive(struct job_write_back *files, const json_t *member)
+{
+	receive_files(files, member, false);
+}
+
+void
+job_write_back_receive_all(struct job_write_back *files, const json_t *members)
+{
+	for (size_t i = 0; i < json_array_size(members); i++)
+		receive_element(files, members, i, false);
+}
+
+static void
+write_postponed(struct job_write_back *files)
+{
+	const size_t files_before = json_object_size(files->received);
+
+	follow_record_signals();
+	for (size_t i = 0; i < json_array_size(files->postponed); i++) {
+		if (follow_interrupted())
+			files->incomplete++;
+		else
+			receive_element(files, files->postponed, i, true);
+	}
+	if (files->incomplete && json_object_size(files->received) > files_before)
+		cli_message("the input of the job has changed here, so a new run would process some files twice; "
+			    "'zkq get --directory=DIR %s' fetches all results",
+		    files->id);
+}
+
+/* If results are missing, the user has to submit the job again, and needs all of the original input for that. */
+void
+job_write_back_complete(struct job_write_back *files, const json_t *job)
+{
+	const bool is_done = has_string(job, "state", "done");
+	const size_t count = json_array_size(files->postponed);
+
+	if (count == 0)
+		return;
+	if (is_done && !files->lacks_files && !follow_interrupted()) {
+		write_postponed(files);
+		return;
+	}
+	cli_message(
+	    "the files of %zu successful member%s were not written, because they would change the input of the job; "
+	    "they wait in the cluster, and can expire; 'zkq get --directory=DIR %s' fetches them",
+	    count, plural((long long)count), files->id);
+	if (job && !is_done)
+		cli_message("they are written here when a retry with --follow completes the job");
+}
+
+void
+job_write_back_report(const struct job_write_back *files)
+{
+	const size_t count = json_object_size(files->received);
+
+	if (count)
+		cli_message("received %zu file%s", count, plural(count));
+	if (path_list_count(&files->intermediate) > 0)
+		cli_message("the files of %s were passed on, and not downloaded; to fetch them: zkq get %s/%s",
+		    files->intermediate.text, files->id,
+		    path_list_count(&files->intermediate) == 1 ? files->intermediate.text : "STAGE");
+}

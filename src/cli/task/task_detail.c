@@ -1,0 +1,379 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * task_detail.c: prints task details for "zkq show", "zkq explain" and "zkq cron show".
+ */
+#include "config.h"
+
+#include "cli/task/task_detail.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/conf.h"
+#include "base/duration.h"
+#include "base/exit_codes.h"
+#include "base/words.h"
+#include "cli/common/selector.h"
+#include "cli/files/files.h"
+#include "core/util/alloc.h"
+#include "definition/text/task_text.h"
+
+void
+print_labelled(const char *label, const char *format, ...)
+{
+	va_list list;
+
+	print_out("%-*s", LABEL_WIDTH, label);
+	va_start(list, format);
+	print_vformat(stdout, format, list);
+	va_end(list);
+}
+
+void
+print_optional(const char *prefix, const char *text)
+{
+	if (text)
+		print_out("%s%s", prefix, text);
+}
+
+void
+print_line(const char *format, ...)
+{
+	va_list list;
+
+	va_start(list, format);
+	print_vformat(stdout, format, list);
+	va_end(list);
+	putchar('\n');
+}
+
+/* ---- the definition ---- */
+
+void
+print_value(const json_t *value)
+{
+	if (json_is_string(value)) {
+		terminal_print(json_string_value(value));
+	} else if (json_is_number(value)) {
+		print_out("%.15g", json_number_value(value));
+	} else if (json_is_array(value)) {
+		EACH_ITEM (element, value) {
+			if (element_index > 0)
+				print_out(", ");
+			print_value(element);
+		}
+	} else if (json_is_object(value)) {
+		const char *separator = "";
+		const char *key;
+		const json_t *member;
+
+		json_object_foreach ((json_t *)value, key, member) {
+			print_out("%s%s=", separator, key);
+			print_value(member);
+			separator = ", ";
+		}
+	} else {
+		json_dumpf(value, stdout, JSON_ENCODE_ANY);
+	}
+}
+
+static void
+print_shell_word(const char *word)
+{
+	char *quoted = shell_quote(word);
+
+	terminal_print(quoted);
+	free(quoted);
+}
+
+static void
+print_command(const json_t *argv)
+{
+	EACH_ITEM (word, argv) {
+		if (word_index > 0)
+			putchar(' ');
+		if (json_is_string(word))
+			print_shell_word(json_string_value(word));
+		else
+			print_value(word);
+	}
+}
+
+/* Their references to variables are shown as they are written in YAML. */
+#define EXPANDED_FIELDS "argv shell_args env return stdout stderr"
+
+static const struct definition_row {
+	const char *label, *key;
+	const char *unit; /* follows a number */
+} definition_rows[] = {
+	{ "About", "description", "" },
+	{ "Command", "argv", "" },
+	{ "Shell", "shell", "" },
+	{ "Arguments", "shell_args", "" },
+	{ "Directory", "cwd", "" },
+	{ "Variables", "env", "" },
+	{ "Secrets", "secrets", "" },
+	{ "Image", "image", "" },
+	{ "Receives", "receive", "" },
+	{ "By index", "receive_each", "" },
+	{ "Returns", "return", "" },
+	{ "Stdout", "stdout", "" },
+	{ "Stderr", "stderr", "" },
+	{ "By", "by", "" },
+	{ "Retry of", "retry_of", "" },
+	{ "Left out", "removed_workers", "" },
+	{ "Hook of", "hook_of", "" },
+	{ "Schedule", "schedule", "" },
+	{ "Limit", "time_limit", " s" },
+	{ "Warning", "warn_signal", "" },
+	{ "Warned", "warn_before", " s" },
+	{ "Restart", "restart", "" },
+	{ "Retries", "retries", "" },
+	{ "Retry on", "retry_on", "" },
+	{ "Not on", "no_retry_on", "" },
+	{ "Delay", "retry_delay", " s" },
+	{ "Max delay", "retry_max_delay", " s" },
+	{ "Mode", "mode", "" },
+	{ "On loss", "on_lost", "" },
+	{ "On fail", "on_fail", "" },
+	{ "On done", "on_done", "" },
+	{ "On end", "on_end", "" },
+	{ "Notify", "notify", "" },
+	{ "Max pause", "pause_limit", " s" },
+	{ "CPUs", "cpus", "" },
+	{ "Requires", "resources", "" },
+	{ "Where", "where", "" },
+	{ "Never on", "not_on", "" },
+	{ "Spread", "spread", "" },
+	{ "Group", "group", "" },
+	{ "Limits", "limits", "" },
+	{ "Policy", "policy", "" },
+	{ "Near", "near", "" },
+	{ "Affinity", "affinity", "" },
+	{ "Preempt", "preemptible", "" },
+	{ "Nice", "nice", "" },
+	{ "Umask", "umask", "" },
+};
+
+static void
+print_field(const json_t *definition, const struct definition_row *row)
+{
+	json_t *stored = json_object_get(definition, row->key);
+	json_auto_t *value = NULL;
+
+	if (get_bool(definition, "expand_variables") && has_word(EXPANDED_FIELDS, row->key))
+		value = task_value_to_yaml(definition, stored);
+	else
+		value = json_incref(stored);
+	if (!value || json_is_null(value) || (json_is_object(value) && json_object_size(value) == 0))
+		return;
+
+	print_out("%-*s", LABEL_WIDTH, row->label);
+	if (strcmp(row->key, "argv") == 0 && json_is_array(value))
+		print_command(value);
+	else
+		print_value(value);
+	print_out("%s\n", json_is_number(value) ? row->unit : "");
+}
+
+static void
+print_kept(const json_t *kept)
+{
+	const long long members = get_count(kept, "members");
+	char time[32];
+
+	print_labelled("Kept", "the results of %lld member%s", members, plural(members));
+	print_optional(" of stage ", get_string(kept, "stage"));
+	print_optional(" from an earlier definition; chosen by ", get_string_or(kept, "by", "a user"));
+	print_out(", %s\n", cli_format_time(get_time(kept, "at"), time));
+}
+
+void
+task_print_definition(const json_t *definition)
+{
+	for (size_t i = 0; i < sizeof definition_rows / sizeof *definition_rows; i++)
+		print_field(definition, &definition_rows[i]);
+
+	EACH_ITEM (kept, json_object_get(json_object_get(definition, "lineage"), "kept"))
+		print_kept(kept);
+
+	json_auto_t *sent = files_list_sent(definition);
+	if (json_array_size(sent)) {
+		print_out("%-*s", LABEL_WIDTH, "Sends");
+		print_value(sent);
+		putchar('\n');
+	}
+}
+
+/* ---- jobs ---- */
+
+/* Bytes of a list of member numbers that are shown. */
+#define RANGES_SHOWN 200
+
+static void
+print_unsuccessful(json_t *members)
+{
+	const json_t *value;
+	const char *state;
+
+	json_object_foreach (members, state, value) {
+		const char *ranges = json_is_string(value) ? json_string_value(value) : "";
+		size_t len = strnlen(ranges, RANGES_SHOWN);
+
+		len += strcspn(ranges + len, ",");
+		print_labelled("", "%s: %.*s%s", state, (int)len, ranges, ranges[len] ? ",..." : "");
+		putchar('\n');
+	}
+}
+
+void
+task_print_job(const json_t *task)
+{
+	const json_t *job = json_object_get(task, "job");
+	char counts[TASK_TEXT_SIZE];
+
+	if (!job)
+		return;
+	if (*task_member_counts(task, counts))
+		print_out("Members   %s\n", counts);
+	if (!json_object_get(job, "stages"))
+		print_unsuccessful(json_object_get(job, "members"));
+	if (json_object_get(job, "max_running"))
+		print_out("Running   at most %lld at a time\n", get_count(job, "max_running"));
+	if (json_object_get(job, "max_fails"))
+		print_out("Stops     when more than %lld have failed\n", get_count(job, "max_fails"));
+}
+
+/* ---- conditions ---- */
+
+static void
+print_hold(const json_t *hold, bool running)
+{
+	const int64_t since_ms = get_time(hold, "since");
+	char time[32];
+
+	print_labelled("Held", "since %s", since_ms ? cli_format_time(since_ms, time) : "an unknown time");
+	print_optional(" by ", get_string(hold, "by"));
+	print_optional(": ", get_string(hold, "reason"));
+	print_out("%s\n", running ? "; it is running, and will be held if it is requeued" : "");
+}
+
+static void
+print_start_times(const json_t *task)
+{
+	const int64_t now_ms = cli_wall();
+	const int64_t until_ms = get_time(task, "delayed_until");
+	const int64_t deadline_ms = get_time(task, "start_by");
+	const bool delayed = has_string(task, "state", "delayed");
+	const bool waits = until_ms && (delayed || until_ms > now_ms);
+	char time[32], left[DURATION_SIZE];
+
+	if (waits && get_int(task, "attempt", 0))
+		print_out("Delayed   until %s, %s from now\n", cli_format_time(until_ms, time),
+		    duration_age(until_ms - now_ms, left));
+	else if (waits)
+		print_out("Starts    %s %s, in %s\n", delayed ? "at" : "not before", cli_format_time(until_ms, time),
+		    duration_age(until_ms - now_ms, left));
+	if (deadline_ms > now_ms)
+		print_out("Start by  %s, in %s, or it expires\n", cli_format_time(deadline_ms, time),
+		    duration_age(deadline_ms - now_ms, left));
+	else if (deadline_ms)
+		print_out("Start by  %s (passed; the task will expire)\n", cli_format_time(deadline_ms, time));
+}
+
+static void
+print_dependencies(const char *ids, const char *condition)
+{
+	if (!ids)
+		return;
+	print_labelled("Starts", "when %s: %s", condition, ids);
+	putchar('\n');
+}
+
+void
+task_print_conditions(const json_t *task)
+{
+	const bool running = get_string(task, "worker") != NULL;
+
+	if (json_object_get(task, "held"))
+		print_hold(json_object_get(task, "held"), running);
+	if (get_string(task, "to")) {
+		print_labelled("Moves", "to %s", get_string(task, "to"));
+		print_out("%s\n", running ? ", when that worker has enough free capacity" : " and nowhere else");
+	}
+
+	print_start_times(task);
+	print_dependencies(get_string(task, "needs"), "these stages are done");
+	print_dependencies(get_string(task, "needs_any"), "these stages have ended");
+	print_dependencies(get_string(task, "after"), "these are done");
+	print_dependencies(get_string(task, "after_any"), "these have ended");
+	print_dependencies(get_string(task, "after_fail"), "all of these have ended and one has failed");
+}
+
+/* ---- commands ---- */
+
+struct query {
+	void (*print)(const json_t *task, bool first);
+	struct json_stream json;
+	/* the tasks from the first job on; printing a job may call methods, which a callback cannot */
+	json_t *deferred;
+	int items, printed, code;
+};
+
+static void
+print_task(struct query *query, const json_t *task)
+{
+	wrap_begin(LABEL_WIDTH);
+	query->print(task, query->printed == 0);
+	query->printed++;
+	wrap_end();
+}
+
+static void
+on_task(void *context, json_t *task)
+{
+	struct query *query = context;
+	int code = EXIT_OK;
+
+	query->items++;
+	if (json_object_get(task, "error"))
+		code = selector_report_item(task);
+	if (query->code == EXIT_OK)
+		query->code = code;
+	if (settings.json)
+		json_stream_add(&query->json, task);
+	else if (code == EXIT_OK && (json_object_get(task, "job") || json_array_size(query->deferred)))
+		json_array_append(query->deferred, task);
+	else if (code == EXIT_OK)
+		print_task(query, task);
+}
+
+int
+task_query(const char *method, json_t *request, char **operands, void (*print)(const json_t *task, bool first))
+{
+	json_auto_t *deferred = json_array();
+	struct query query = { .print = print, .deferred = deferred };
+	json_t *reply;
+	int code;
+
+	if (operands[0] || selector_has_filter())
+		code = selector_request(operands, request);
+	else
+		code = selector_missing();
+	if (code != EXIT_OK) {
+		json_decref(request);
+		return code;
+	}
+
+	const int error = cli_try(method, request, on_task, &query, &reply);
+	const bool prints_json = settings.json && error == ZKQ_OK && query.items > 0;
+	json_stream_print(&query.json, prints_json ? reply : NULL);
+	if (error != ZKQ_OK)
+		return cli_report(reply);
+	if (query.items == 0)
+		return cli_fail(EXIT_NO, "NotFound", NULL, true, "no task matches");
+
+	EACH_ITEM (task, deferred)
+		print_task(&query, task);
+	return query.code;
+}
