@@ -1,7 +1,7 @@
 # Settings that all tests share. See README for the test tiers.
 
 # The default for test programs. The linker takes only the objects that a program needs.
-LDADD = tests/fuzz/libfuzz.a tests/sim/libensemble.a tests/audit/libaudit.a librunner.a libdaemon.a libclient.a \
+LDADD = tests/fuzz/libfuzz.a tests/sim/libensemble.a tests/audit/libaudit.a libworkerd.a libdaemon.a libclient.a \
 	libzk.a libio.a libbase.a libcodec.a libcore.a $(CHECK_LIBS) $(FUZZER_LIBS) -lm
 
 # The timeouts of libcheck (4 s by default) are there to catch a hang, so they are raised for busy machines.

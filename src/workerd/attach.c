@@ -29,7 +29,7 @@
 #include "io/descriptors.h"
 #include "io/process.h"
 #include "io/self.h"
-#include "workerd/users.h"
+#include "workerd/processes.h"
 
 #define WAIT_MS 10000 /* how long a coordinator waits for the runner to start, or for its predecessor to exit */
 #define RETRY_US 50000

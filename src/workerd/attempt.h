@@ -6,7 +6,7 @@
  * The processes of a CLEARING attempt are killed when their grace is over: ORPHAN_GRACE_MS if the main process ended by
  * itself, and the rest of the kill grace if the attempt is being stopped.
  *
- * All functions run in the runner's loop, and none waits for a task or a disk: see task_io.h, transfer.h and
+ * All functions run in the runner's loop, and none waits for a task or a disk: see task_io.h, transfer_client.h and
  * terminate.h. The watchdog holds all deadlines.
  */
 #pragma once

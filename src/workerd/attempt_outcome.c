@@ -20,7 +20,7 @@
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"
 #include "workerd/task_io.h"
-#include "workerd/transfer.h"
+#include "workerd/transfer_client.h"
 
 #define MASKED_SIZE 400 /* a sentence with a long path */
 #define HINT_SIZE 80    /* room for the longest advice of spawn_error_hint() */

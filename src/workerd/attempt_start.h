@@ -10,7 +10,7 @@
 #include "workerd/attempt.h"
 #include "workerd/staging.h"
 #include "workerd/task_io.h"
-#include "workerd/transfer.h"
+#include "workerd/transfer_client.h"
 
 /* Sets attempt->confinement, directory and io. The context of on_event is the attempt. */
 bool attempt_start_io(struct attempt *attempt, void (*on_event)(void *context, enum task_io_event event));

@@ -22,7 +22,7 @@
 #include "io/loop.h"
 #include "io/process.h"
 #include "io/process_mark.h"
-#include "workerd/transfer.h"
+#include "workerd/transfer_client.h"
 #include "workerd/watchdog_client.h"
 
 #define ORPHANS_MAX 4096 /* children examined in one pass; a later pass handles the rest */

@@ -48,7 +48,7 @@
 #include "workerd/keeper.h"
 #include "workerd/message.h"
 #include "workerd/options.h"
-#include "workerd/users.h"
+#include "workerd/processes.h"
 #include "workerd/watchdog.h"
 #include "zk/link.h"
 

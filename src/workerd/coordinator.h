@@ -5,8 +5,5 @@
  */
 #pragma once
 
-#define HELPER_COORDINATOR "--coordinator"
-#define HELPER_ATTACHED "--attached-coordinator" /* a coordinator that the runner did not start; see attach.h */
-
 /* Runs the coordinator, and returns its exit code. fd is a socket that is connected to the runner. */
 int coordinator_run(int fd);

@@ -20,8 +20,8 @@
 #include "io/loop.h"
 #include "io/self.h"
 #include "workerd/attach.h"
-#include "workerd/coordinator.h"
 #include "workerd/options.h"
+#include "workerd/processes.h"
 #include "workerd/runner.h"
 
 #define ALONE_MS 4000  /* wait for a coordinator this long: a restart takes 1-2 s, and a lease lasts about 20 s */

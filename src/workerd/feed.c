@@ -22,7 +22,6 @@
 #include "core/util/alloc.h"
 #include "io/directory.h"
 #include "workerd/cache.h"
-#include "workerd/kept.h"
 #include "workerd/options.h"
 #include "workerd/stager.h"
 

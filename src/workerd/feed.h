@@ -13,7 +13,7 @@
 
 #include "files/manifest.h"
 #include "lib/api/daemon.h"
-#include "workerd/transfer.h"
+#include "workerd/transfer_protocol.h"
 
 struct feed;
 struct hot_piece;

@@ -24,6 +24,7 @@
 #include "io/directory.h"
 #include "io/process.h"
 #include "workerd/options.h"
+#include "workerd/processes.h"
 
 #define RUNNER_ENDS_MS 1000   /* how long to wait for the runner to exit after its socket has closed */
 #define RETRY_S 1             /* retry interval while processes survive SIGKILL */

@@ -16,8 +16,6 @@
 struct event_base;
 struct helper;
 
-#define HELPER_KEEPER "--keeper"
-
 /*
  * Scans once for the processes and cgroups of the incarnation inc, kills them, and stores the counts in *found. Returns
  * true if none was left.

@@ -11,15 +11,9 @@
 #pragma once
 
 #include "files/manifest.h"
+#include "workerd/transfer_protocol.h"
 
 #define ENTRY_SHARED (1U << 16) /* a flag of an entry that its text never has */
-
-/* The answer of a transfer for each entry of an OBJECT_OFFER. One more byte ends the answers. */
-enum kept_answer {
-	KEPT_PROVIDED = 'n',
-	KEPT_WANTED = 'y',
-	KEPT_MISSING = 'k', /* it is wanted and will be kept, so other transfers should wait for it */
-};
 
 /* Makes the files within the NULL-terminated paths read-only, and sets their ENTRY_SHARED. */
 void kept_mark_shared(struct manifest *manifest, char *const *paths);

@@ -37,7 +37,7 @@
 #include "workerd/log_server.h"
 #include "workerd/message.h"
 #include "workerd/piece_file.h"
-#include "workerd/users.h"
+#include "workerd/processes.h"
 #include "zk/trust.h"
 
 #define ENDED_MAX 4096 /* ended attempts that are remembered, so that one without output is not a 404 */

@@ -20,9 +20,11 @@
 #include "workerd/keeper.h"
 #include "workerd/log_server.h"
 #include "workerd/options.h"
+#include "workerd/processes.h"
 #include "workerd/service.h"
 #include "workerd/stager.h"
 #include "workerd/transfer.h"
+#include "workerd/users.h"
 #include "workerd/watchdog.h"
 
 static int

@@ -23,6 +23,7 @@
 #include "daemon/options.h"
 #include "io/listener.h"
 #include "io/self.h"
+#include "workerd/processes.h"
 #include "workerd/secrets.h"
 
 #define SLOTS_MAX 4096

@@ -10,7 +10,7 @@
 
 #include "codec/path.h"
 #include "workerd/capacity.h"
-#include "workerd/users.h"
+#include "workerd/served.h"
 
 #define NEW_VERSION "idle; exiting to restart with the newly installed version"
 

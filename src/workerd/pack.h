@@ -9,7 +9,7 @@
  */
 #pragma once
 
-#include "workerd/transfer.h"
+#include "workerd/transfer_protocol.h"
 
 struct pack_conf {
 	const char *id;

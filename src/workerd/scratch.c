@@ -25,7 +25,7 @@
 #include "io/directory.h"
 #include "io/thread_call.h"
 #include "io/timer.h"
-#include "workerd/transfer.h"
+#include "workerd/transfer_client.h"
 
 #define UNREMOVED "unremoved-" /* prefix for the name of a directory whose removal has failed */
 #define REMOVALS_MAX 256 /* bounds the processes that pile up if removals are slower than tasks; others are postponed */

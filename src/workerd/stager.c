@@ -26,9 +26,8 @@
 #include "io/poller.h"
 #include "io/self.h"
 #include "lib/api/daemon.h"
-#include "workerd/stager_client.h"
-#include "workerd/uploads.h"
-#include "workerd/users.h"
+#include "workerd/processes.h"
+#include "workerd/stager_protocol.h"
 
 static const struct method *const methods[] = {
 	&stager_download,

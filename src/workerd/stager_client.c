@@ -21,7 +21,8 @@
 #include "io/descriptors.h"
 #include "io/timer.h"
 #include "workerd/message.h"
-#include "workerd/stager.h"
+#include "workerd/processes.h"
+#include "workerd/stager_protocol.h"
 #include "zkq.h"
 
 #define POLL_MS 1000
@@ -44,17 +45,6 @@ static struct stager_call *calls;
 static json_t *connection; /* the servers and access keys */
 static bool has_store;
 static bool replacing; /* the stager has been killed because its connection is outdated */
-
-void
-stager_send(struct channel *channel, json_t *frame)
-{
-	char *text = xcheck(json_dumps(frame, JSON_COMPACT));
-
-	if (channel_send(channel, text, strlen(text)) != 0)
-		out_of_memory();
-	free(text);
-	json_decref(frame);
-}
 
 static void
 close_passed(struct stager_call *call)

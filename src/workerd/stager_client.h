@@ -9,7 +9,6 @@
 
 #include "base/members.h"
 
-struct channel;
 struct event_base;
 struct stager_call;
 struct store_access;
@@ -45,6 +44,3 @@ void stager_client_end(void);
 struct stager_call *stager_call_start(const struct stager_request *request);
 /* Cancels a call, without any further callback. call may be NULL. */
 void stager_call_cancel(struct stager_call *call);
-
-/* For both ends of a call: queues a frame, and takes ownership of it. */
-void stager_send(struct channel *channel, json_t *frame);

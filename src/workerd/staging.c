@@ -20,7 +20,7 @@
 #include "workerd/scratch.h"
 #include "workerd/stager_client.h"
 #include "workerd/task_io.h"
-#include "workerd/transfer.h"
+#include "workerd/transfer_client.h"
 #include "zkq.h"
 
 #define QUIET_POLLS 1 /* a shorter wait is not worth a progress message, which is a write to ZooKeeper */

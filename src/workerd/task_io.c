@@ -32,7 +32,7 @@
 #include "workerd/progress.h"
 #include "workerd/scratch.h"
 #include "workerd/secrets.h"
-#include "workerd/uploads.h"
+#include "workerd/upload_marker.h"
 #include "workerd/users.h"
 
 #define LOG_HEAD_BYTES (64ULL * 1024 * 1024) /* the first bytes of each output stream that are written to its file */

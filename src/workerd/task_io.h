@@ -84,7 +84,9 @@ void task_io_mask(const struct task_io *io, char *text);
  * output if last is set and otherwise before it. len is at most TAIL_OTHER_BYTES, and only then may data be truncated.
  */
 void task_io_add_tail(struct task_io *io, const char *data, size_t len, bool last);
-/* Before task_io_finish(): requests an upload marker (uploads.h), unless the task's result will hold everything. */
+/*
+ * Before task_io_finish(): requests an upload marker (upload_marker.h), unless the task's result will hold everything.
+ */
 void task_io_plan_upload(struct task_io *io, const struct outcome *outcome);
 /*
  * Call this when the task's processes are gone. Reads the remaining output and closes all files and pipes.

@@ -2,7 +2,7 @@
 /*
  * uploader.c: the stager's two methods that write to the store. One passes on the pieces that a transfer sends
  * (pack.h). The other uploads what an attempt has left on the disk (daemon/stored_output.h, piece_file.h), and then
- * removes its marker (uploads.h). Its items report progress, as the number of pieces that the store has accepted.
+ * removes its marker (upload_marker.h). Its items report progress, as the number of pieces that the store has accepted.
  */
 #include "config.h"
 
@@ -27,7 +27,8 @@
 #include "workerd/feed.h"
 #include "workerd/piece_file.h"
 #include "workerd/stager.h"
-#include "workerd/uploads.h"
+#include "workerd/stager_protocol.h"
+#include "workerd/upload_marker.h"
 
 #define PROGRESS_MS 1000
 #define FORWARDED_MAX 8 /* pieces of transfers that are in memory at once */

@@ -24,12 +24,12 @@
 #include "io/log_cleanup.h"
 #include "io/timer.h"
 #include "workerd/stager_client.h"
+#include "workerd/stager_protocol.h"
 
-#define MARKER_SIZE (ID_MAX + 64) /* an id and three numbers */
-#define RUNNING_MAX 8             /* hides the latency of the backend, and bounds the stager's memory */
-#define POLL_MS 1000              /* times are counted in polls, so that a stalled runner does not count */
-#define STALL_POLLS 60            /* outlasts a restart of the store */
-#define PAUSE_POLLS_MAX 3         /* the longest pause after a failure */
+#define RUNNING_MAX 8     /* hides the latency of the backend, and bounds the stager's memory */
+#define POLL_MS 1000      /* times are counted in polls, so that a stalled runner does not count */
+#define STALL_POLLS 60    /* outlasts a restart of the store */
+#define PAUSE_POLLS_MAX 3 /* the longest pause after a failure */
 
 enum upload_state {
 	UPLOAD_AWAITED, /* queued, and an attempt waits for it */
@@ -66,41 +66,6 @@ static int64_t polls = 1;
 static int running;
 static enum upload_status status;
 static void (*report_change)(void);
-
-/* ---- markers ---- */
-
-static const char *
-format_marker(const struct upload_marker *marker, char name[MARKER_SIZE])
-{
-	snprintf(name, MARKER_SIZE, "%s,%u,%" PRId64 ",%" PRIu64, marker->id, marker->run, marker->started_wall_ms,
-	    marker->output_bytes);
-	return name;
-}
-
-bool
-upload_marker_parse(const char *name, struct upload_marker *marker)
-{
-	const size_t id_len = strcspn(name, ",");
-
-	snprintf(marker->id, sizeof marker->id, "%.*s", (int)id_len, name);
-	return id_parse(marker->id, &marker->task) &&
-	    sscanf(name + id_len, ",%u,%" SCNd64 ",%" SCNu64, &marker->run, &marker->started_wall_ms,
-		&marker->output_bytes) == 3;
-}
-
-void
-upload_marker_create(int logs_fd, const struct upload_marker *marker, const struct owner *owner)
-{
-	char name[MARKER_SIZE];
-
-	mkdirat(logs_fd, LOG_UPLOADS, 0700);
-	const int fd = openat(logs_fd, LOG_UPLOADS, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-	if (fd < 0)
-		return;
-	if (!owner || fchown(fd, owner->uid, (gid_t)-1) == 0)
-		mknodat(fd, format_marker(marker, name), S_IFREG | 0600, 0);
-	close(fd);
-}
 
 /* ---- one upload ---- */
 
@@ -304,7 +269,7 @@ upload_start(const struct upload_marker *marker, void (*on_over)(void *context),
 		.queued_at = polls,
 		.on_over = on_over,
 		.context = context };
-	format_marker(marker, upload->name);
+	upload_marker_format(marker, upload->name);
 	DL_APPEND(upload->queue->lists[upload->state], upload);
 	upload->queue->count++;
 	update_status();

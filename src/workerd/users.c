@@ -23,6 +23,7 @@
 #include "base/log.h"
 #include "core/util/alloc.h"
 #include "io/self.h"
+#include "workerd/processes.h"
 
 #define REFRESH_MS (10 * 60 * 1000)
 #define RETRY_MS 60000   /* lookup interval while a queue cannot be served */

@@ -13,24 +13,10 @@
 
 #include "io/directory.h"
 #include "io/spawn.h"
+#include "workerd/served.h"
 
 struct event_base;
 struct users;
-
-#define QUEUES_MAX 64 /* maximum number of queues that one worker serves */
-#define HELPER_USERS "--users"
-/*
- * The service user that the worker's network-facing processes (coordinator and HTTP process) run as. It can read all
- * task output, so tasks must not run as it.
- */
-#define WORKER_USER "zkq-worker"
-
-/* The settings of a queue that this worker serves. NULL = not set; user is required only if the worker is root. */
-struct served {
-	const char *queue, *user;
-	const char *secrets;       /* "NAME=FILE,...": see secrets.h */
-	const char *image_command; /* see container.h */
-};
 
 struct user {
 	const char *name, *home, *shell;

@@ -22,8 +22,6 @@
 
 #include "core/model/lease.h"
 
-#define HELPER_WATCHDOG "--watchdog"
-
 enum watchdog_kind {
 	/* Orders from the runner about attempt n. Each comment lists the members that are used. */
 	WATCHDOG_ADD,     /* it starts at at_ms: exclusive, group, only_uid, lease, time_limit_ms, grace_ms */

@@ -17,6 +17,7 @@
 #include "daemon/helper.h"
 #include "io/channel.h"
 #include "io/loop.h"
+#include "workerd/processes.h"
 
 /*
  * The watchdog is replaced after this many unanswered pings. Counting polls instead of seconds keeps a stall of the

@@ -32,6 +32,7 @@
 #include "io/process_mark.h"
 #include "support.h"
 #include "workerd/message.h"
+#include "workerd/processes.h"
 #include "workerd/runner.h"
 #include "workerd/users.h"
 #include "workerd/watchdog.h"
