@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "fuzz.h"
-#include "workerd/message.h"
+#include "workerd/common/message.h"
 
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

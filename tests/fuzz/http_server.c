@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Runs the worker's HTTP server inside a fuzz target; see http_server.h. */
-#include "workerd/log_server.c"
+#include "workerd/unprivileged/http/log_server.c"
 
 #include "daemon/snapshot.h"
 #include "fuzz.h"

@@ -8,7 +8,7 @@
 #include <signal.h>
 #include <sys/wait.h>
 
-#include "workerd/attempt_state.h"
+#include "workerd/root/runner/attempt/attempt_state.h"
 
 static bool visited[ATTEMPT_ENDED + 1][STOP_FENCED + 1][VERDICT_ALWAYS + 1];
 

@@ -3,8 +3,8 @@
 #include <check.h>
 #include <stdlib.h>
 
-#include "workerd/capacity.h"
-#include "workerd/gpus.h"
+#include "workerd/common/capacity.h"
+#include "workerd/root/runner/attempt/gpus.h"
 
 static struct capacity capacity;
 

@@ -1,15 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tests which directory errors workerd/health.c sends to the coordinator. The rest of the worker is simulated. */
+/*
+ * Tests which directory errors workerd/root/runner/health.c sends to the coordinator. The rest of the worker is
+ * simulated.
+ */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "workerd/directories.h"
-#include "workerd/health.h"
-#include "workerd/keeper.h"
-#include "workerd/log_feed.h"
-#include "workerd/options.h"
-#include "workerd/runner.h"
+#include "workerd/common/options.h"
+#include "workerd/root/keeper/keeper.h"
+#include "workerd/root/runner/directories.h"
+#include "workerd/root/runner/health.h"
+#include "workerd/root/runner/log_feed.h"
+#include "workerd/root/runner/runner.h"
 
 struct directories *__wrap_directories_open(const struct directories_conf *conf, const char **fault);
 void __wrap_runner_send(struct runner *runner, const struct message *message);

@@ -21,8 +21,8 @@
 #include "io/directory.h"
 #include "io/listener.h"
 #include "io/timestamps.h"
-#include "workerd/log_server.h"
-#include "workerd/message.h"
+#include "workerd/common/message.h"
+#include "workerd/unprivileged/http/log_server.h"
 #include "zk/trust.h"
 
 #define DEADLINE_MS 60000

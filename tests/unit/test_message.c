@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "workerd/message.h"
+#include "workerd/common/message.h"
 
 static struct arena arena;
 

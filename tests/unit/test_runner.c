@@ -31,11 +31,11 @@
 #include "io/process.h"
 #include "io/process_mark.h"
 #include "support.h"
-#include "workerd/message.h"
-#include "workerd/processes.h"
-#include "workerd/runner.h"
-#include "workerd/users.h"
-#include "workerd/watchdog.h"
+#include "workerd/common/message.h"
+#include "workerd/common/processes.h"
+#include "workerd/root/runner/runner.h"
+#include "workerd/root/user_lookup/users.h"
+#include "workerd/root/watchdog/watchdog.h"
 
 int open_directory(const char *path); /* test_runner_files.c: core/model/plan.h and sys/stat.h do not go together */
 long long file_size(const char *path);

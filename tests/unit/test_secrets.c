@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "codec/json.h"
-#include "workerd/secrets.h"
+#include "workerd/common/secrets.h"
 
 #define COUNT(array) ((int)(sizeof array / sizeof *array))
 

@@ -1,0 +1,410 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * uploader.c: the stager's two methods that write to the store. One passes on the pieces that a transfer sends
+ * (pack.h). The other uploads what an attempt has left on the disk (daemon/stored_output.h, piece_file.h), and then
+ * removes its marker (upload_marker.h). Its items report progress, as the number of pieces that the store has accepted.
+ */
+#include "config.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/sha256.h"
+#include "codec/input.h"
+#include "codec/path.h"
+#include "core/util/alloc.h"
+#include "daemon/stored_output.h"
+#include "io/directory.h"
+#include "io/log_cleanup.h"
+#include "lib/api/daemon.h"
+#include "workerd/common/piece_file.h"
+#include "workerd/common/stager_protocol.h"
+#include "workerd/common/upload_marker.h"
+#include "workerd/unprivileged/stager/feed.h"
+#include "workerd/unprivileged/stager/stager.h"
+
+#define PROGRESS_MS 1000
+#define FORWARDED_MAX 8 /* pieces of transfers that are in memory at once */
+#define FORWARD_POLL_MS 20
+#define SILENCE_MS 30000 /* within a piece, whose memory a stopped transfer must not keep */
+
+/* What earlier calls have read from ZooKeeper about a queue, so that most uploads cost no request there. */
+struct known_queue {
+	struct store_client store;
+	uint32_t seg; /* this segment belongs to store.space */
+	struct known_queue *next;
+};
+
+struct uploader {
+	struct zkq_call *call;
+	struct store_client store;
+	struct upload_marker marker;
+	int logs_fd;
+	bool distinct; /* the names of the objects include the start time */
+	json_t *files; /* for each name, its "size" and the "sha256" of the blocks that the store has accepted */
+	int returned;  /* the number of pieces of returned files that the store has accepted */
+	int pieces;
+	int64_t reported_ms;
+};
+
+/* For the marker of each failed upload: its "files", "returned" and "distinct", from which the next call continues. */
+static json_t *interrupted;
+
+static struct known_queue *
+find_queue(const char *queue)
+{
+	static struct known_queue *queues;
+	struct known_queue *known;
+
+	for (known = queues; known; known = known->next)
+		if (strcmp(known->store.queue, queue) == 0)
+			return known;
+	known = xcalloc(1, sizeof *known);
+	store_client_init(&known->store, NULL, queue, STORE_OUTPUT);
+	known->next = queues;
+	return queues = known;
+}
+
+/* ---- pieces from a transfer ---- */
+
+static int
+forward_piece(struct store_client *store, const struct piece *piece)
+{
+	static int forwarded;
+	struct zkq_call *call = store->call;
+	int error = ZKQ_OK;
+
+	while (error == ZKQ_OK && forwarded == FORWARDED_MAX)
+		error = call_wait(call, link_now_ms() + FORWARD_POLL_MS);
+	if (error != ZKQ_OK)
+		return error;
+	char *data = xmalloc(piece->size);
+	forwarded++;
+	call_set_timeout(call, SILENCE_MS);
+	error = feed_read(call, data, piece->size);
+	call_set_timeout(call, -1);
+	if (error == ZKQ_OK)
+		error = store_put_piece(store, piece->sha256, data, piece->size);
+	forwarded--;
+	free(data);
+	return error;
+}
+
+/* The transfer runs as the task's user, but can do no harm: the store checks each piece against its name. */
+static int
+forward_pieces(struct zkq_call *call, const json_t *request)
+{
+	const int fd = ((const struct stager_files *)call->context)->passed_fd;
+	struct known_queue *known = find_queue(get_string(request, "queue"));
+	struct store_client store = known->store;
+	char header[PIECE_HEADER_SIZE];
+	struct piece piece;
+	int error;
+
+	store.call = call;
+	store.on_progress = NULL;
+	store.patience_ms = 0; /* until a piece has arrived, a copy on the disk loses nothing */
+	call_set_timeout(call, -1);
+	while ((error = feed_read(call, header, sizeof header)) == ZKQ_OK && piece_file_parse(header, &piece)) {
+		error = piece.size ? forward_piece(&store, &piece) : store_has_piece(&store, piece.sha256);
+		if (error != ZKQ_OK && (error != ZKQ_ENOENT || piece.size))
+			return store_fail(&store, error, "the worker keeps its files for now");
+		send(fd, &(char){ error == ZKQ_OK ? PIECE_STORED : PIECE_MISSING }, 1, MSG_DONTWAIT);
+		store.patience_ms = STORE_PATIENCE_MS;
+		if (strcmp(known->store.space, store.space) != 0)
+			known->seg = UINT32_MAX;
+		known->store = store;
+	}
+	return ZKQ_OK;
+}
+
+const struct method stager_forward = {
+	.name = "forward",
+	.params = (const struct param[]){ { "queue", PARAM_STRING, .required = true }, { 0 } },
+	.run = forward_pieces,
+	.reads = true,
+};
+
+/* ---- files on the disk ---- */
+
+static void
+on_progress(void *context)
+{
+	struct uploader *uploader = context;
+
+	if (link_now_ms() < uploader->reported_ms + PROGRESS_MS)
+		return;
+	uploader->reported_ms = link_now_ms();
+	call_emit(uploader->call, json_pack("{si}", "pieces", uploader->pieces));
+}
+
+static int
+put_piece(struct uploader *uploader, const char *name, int number, const void *data, size_t size)
+{
+	const struct upload_marker *marker = &uploader->marker;
+	const char *path = arena_printf(&uploader->call->arena, "/out/%s/%u/%s?piece=%d&started=%" PRId64, marker->id,
+	    marker->run, name, number, uploader->distinct ? marker->started_wall_ms : 0);
+	const int error = store_send(&uploader->store,
+	    &(struct store_request){ .method = "PUT", .path = path, .body = data, .body_size = size });
+
+	uploader->pieces += error == ZKQ_OK;
+	return error == ZKQ_OK ? ZKQ_OK : store_fail(&uploader->store, error, name);
+}
+
+static int
+fail_reading(const struct uploader *uploader, const char *name)
+{
+	return call_fail(uploader->call, ZKQ_ESYSTEM, "cannot read the file %s: %s", name, strerror(errno));
+}
+
+/* Uploads the pieces that checksums does not cover yet, and extends it. */
+static int
+put_contents(struct uploader *uploader, const char *name, int fd, off_t size, json_t *checksums)
+{
+	char *piece = xmalloc((size_t)MIN(size, STORED_PIECE)), sha256[SHA256_HEX_SIZE];
+	int error = ZKQ_OK;
+
+	for (off_t offset = 0; error == ZKQ_OK && offset < size; offset += STORED_PIECE) {
+		const size_t len = (size_t)MIN(size - offset, STORED_PIECE);
+
+		if ((size_t)(offset / STORED_BLOCK) < json_array_size(checksums)) {
+			uploader->pieces++;
+			continue;
+		}
+		errno = EIO; /* for a short read */
+		if (pread(fd, piece, len, offset) != (ssize_t)len) {
+			error = fail_reading(uploader, name);
+			break;
+		}
+		error = put_piece(uploader, name, (int)(offset / STORED_PIECE), piece, len);
+		for (size_t at = 0; error == ZKQ_OK && at < len; at += STORED_BLOCK) {
+			sha256_hex(piece + at, MIN(len - at, STORED_BLOCK), sha256);
+			add_string(checksums, sha256);
+		}
+	}
+	free(piece);
+	return error;
+}
+
+/* Returns the checksums of the uploaded blocks of a file, which starts again if its size has changed. */
+static json_t *
+find_checksums(struct uploader *uploader, const char *name, off_t size)
+{
+	json_t *file = json_object_get(uploader->files, name);
+
+	if (get_int(file, "size", -1) != size)
+		file = put_value(uploader->files, name, json_pack("{sIs[]}", "size", (json_int_t)size, "sha256"));
+	return json_object_get(file, "sha256");
+}
+
+/* Uploads a file, and fills in its entry in the manifest. A missing file counts as empty. */
+static int
+put_file(struct uploader *uploader, const char *name, json_t *entry)
+{
+	const int fd = directory_open_file(uploader->logs_fd, uploader->marker.id,
+	    arena_printf(&uploader->call->arena, "%u.%s", uploader->marker.run, name));
+	struct stat file;
+	int error = ZKQ_OK;
+
+	put_int(entry, "size", 0);
+	if (fd < 0)
+		return errno == ENOENT || errno == ELOOP ? ZKQ_OK : fail_reading(uploader, name);
+	if (fstat(fd, &file) != 0) {
+		error = fail_reading(uploader, name);
+	} else if (S_ISREG(file.st_mode) && file.st_size > 0 && file.st_size / STORED_PIECE < STORED_PIECES_MAX) {
+		json_t *checksums =
+		    put_value(entry, "sha256", json_incref(find_checksums(uploader, name, file.st_size)));
+
+		put_int(entry, "size", file.st_size);
+		put_int(entry, "time", timestamps_of_file(fd));
+		error = put_contents(uploader, name, fd, file.st_size, checksums);
+	}
+	close(fd);
+	return error;
+}
+
+/* Returns ZKQ_ENOQUEUE if the task's segment is gone, because its results have expired or its queue was deleted. */
+static int
+check_segment(const struct uploader *uploader)
+{
+	struct zkq_call *call = uploader->call;
+	const struct task_id *id = &uploader->marker.task;
+	const struct zk_reply *live = call_exists(call, node_of_segment(NODE_SEGMENT, id->queue, id->seg));
+	const struct zk_reply *done = call_exists(call, node_of_segment(NODE_DONE_SEG, id->queue, id->seg));
+	const int error = call_await(call);
+
+	if (error == ZKQ_OK && live->rc == RC_NONODE && done->rc == RC_NONODE)
+		return ZKQ_ENOQUEUE;
+	return error;
+}
+
+/* A piece that has been damaged on the disk is left out, because no later try could do better. */
+static int
+put_returned_piece(struct uploader *uploader, int fd, off_t offset, const struct piece *piece)
+{
+	int error = store_has_piece(&uploader->store, piece->sha256);
+
+	if (error == ZKQ_ENOENT) {
+		char *data = xmalloc(piece->size);
+		const bool complete = pread(fd, data, piece->size, offset) == (ssize_t)piece->size;
+
+		error = complete ? store_put_piece(&uploader->store, piece->sha256, data, piece->size) : ZKQ_EDAMAGED;
+		free(data);
+	}
+	return error == ZKQ_OK || error == ZKQ_EDAMAGED ? ZKQ_OK
+							: store_fail(&uploader->store, error, "returned files");
+}
+
+/* Uploads the pieces in the file fd, except for the first ones, which the store has accepted earlier. */
+static int
+put_returned_pieces(struct uploader *uploader, int fd, int skipped)
+{
+	struct piece piece;
+	off_t offset = 0;
+	int error = ZKQ_OK, count = 0;
+
+	for (; error == ZKQ_OK && piece_file_next(fd, &offset, &piece); offset += (off_t)piece.size) {
+		if (count >= skipped)
+			error = put_returned_piece(uploader, fd, offset, &piece);
+		count += error == ZKQ_OK;
+		uploader->pieces += error == ZKQ_OK;
+		on_progress(uploader);
+	}
+	uploader->returned = count;
+	return error;
+}
+
+static int
+put_returned(struct uploader *uploader)
+{
+	const int fd = directory_open_file(uploader->logs_fd, uploader->marker.id,
+	    arena_printf(&uploader->call->arena, "%u." CAPTURE_FILES_WORD, uploader->marker.run));
+	const int earlier = uploader->returned;
+	const int64_t began_ms = link_now_ms();
+
+	if (fd < 0)
+		return errno == ENOENT || errno == ELOOP ? ZKQ_OK : fail_reading(uploader, CAPTURE_FILES_WORD);
+	int error = lseek(fd, 0, SEEK_END) > 0 ? check_segment(uploader) : ZKQ_OK;
+	if (error == ZKQ_OK)
+		error = put_returned_pieces(uploader, fd, earlier);
+	/* Nothing has referred to the earlier pieces yet, so the store may have deleted them. */
+	if (error == ZKQ_OK && (earlier || link_now_ms() > began_ms + STORE_RECHECK_MS))
+		error = put_returned_pieces(uploader, fd, 0);
+	close(fd);
+	return error;
+}
+
+static int
+put_attempt(struct uploader *uploader, struct known_queue *known)
+{
+	const struct upload_marker *marker = &uploader->marker;
+	json_auto_t *manifest = json_object();
+	uint64_t output_bytes = 0;
+	int error = put_returned(uploader);
+
+	if (error != ZKQ_OK)
+		return error;
+	for (int i = 0; i < STORED_NAMES; i++) {
+		json_t *entry = put_value(manifest, stored_names[i], json_object());
+
+		if ((error = put_file(uploader, stored_names[i], entry)) != ZKQ_OK)
+			return error;
+		if (i < CAPTURE_STREAMS)
+			output_bytes += (uint64_t)get_count(entry, "size");
+	}
+	if (uploader->pieces == 0)
+		return ZKQ_OK; /* the files have been removed */
+	/* The output of a deleted queue must not become readable in a new one that has the same name. */
+	const bool checked = known->seg == marker->task.seg && strcmp(known->store.space, uploader->store.space) == 0;
+	if (!checked && (error = check_segment(uploader)) != ZKQ_OK)
+		return error;
+	known->store = uploader->store;
+	known->seg = marker->task.seg;
+
+	put_int(manifest, "started", marker->started_wall_ms);
+	put_bool(manifest, "complete", output_bytes == marker->output_bytes);
+	char *text = xcheck(json_dumps(manifest, JSON_COMPACT));
+	error = put_piece(uploader, STORED_MANIFEST, 0, text, strlen(text));
+	free(text);
+	return error;
+}
+
+/* Leaves an empty file, as if the pieces had gone straight to the store. The stager may not change the directory. */
+static void
+drop_returned(const struct uploader *uploader)
+{
+	const char *path = arena_printf(&uploader->call->arena, "%s/%u." CAPTURE_FILES_WORD, uploader->marker.id,
+	    uploader->marker.run);
+	const int fd = openat(uploader->logs_fd, path, O_WRONLY | O_TRUNC | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+
+	if (fd >= 0)
+		close(fd);
+}
+
+static void
+restore_progress(struct uploader *uploader, const char *marker)
+{
+	if (!interrupted)
+		interrupted = json_object();
+	const json_t *progress = json_object_get(interrupted, marker);
+
+	uploader->files = progress ? json_incref(json_object_get(progress, "files")) : json_object();
+	uploader->returned = (int)get_count(progress, "returned");
+	uploader->distinct = get_bool(progress, "distinct");
+	json_object_del(interrupted, marker);
+}
+
+static int
+upload_attempt(struct zkq_call *call, const json_t *request)
+{
+	const struct stager_files *files = call->context;
+	const char *name = get_string(request, "marker");
+	struct uploader uploader = { .call = call, .reported_ms = link_now_ms() };
+
+	if (!upload_marker_parse(name, &uploader.marker))
+		return ZKQ_EREQUEST;
+	uploader.logs_fd = openat(files->state_fd, "logs", O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+	if (uploader.logs_fd < 0)
+		return fail_reading(&uploader, "logs");
+	struct known_queue *known = find_queue(uploader.marker.task.queue);
+	uploader.store = known->store;
+	uploader.store.call = call;
+	uploader.store.on_progress = on_progress;
+	uploader.store.context = &uploader;
+
+	restore_progress(&uploader, name);
+	int error = put_attempt(&uploader, known);
+	if (error == ZKQ_EEXIST && !uploader.distinct) {
+		uploader.distinct = true;
+		json_object_clear(uploader.files);
+		error = put_attempt(&uploader, known);
+	}
+	if (error == ZKQ_OK && uploader.returned > 0)
+		drop_returned(&uploader);
+	if (error == ZKQ_ENOSTORE || (error != ZKQ_OK && check_segment(&uploader) == ZKQ_ENOQUEUE))
+		error = ZKQ_OK; /* the upload is no longer needed */
+	if (error == ZKQ_OK)
+		unlinkat(uploader.logs_fd, arena_printf(&call->arena, LOG_UPLOADS "/%s", name), 0);
+	else if (uploader.pieces > 0)
+		put_value(interrupted, name,
+		    json_pack("{sO si sb}", "files", uploader.files, "returned", uploader.returned, "distinct",
+			uploader.distinct));
+	json_decref(uploader.files);
+	close(uploader.logs_fd);
+	return error;
+}
+
+const struct method method_output_upload = {
+	.name = UPLOAD_METHOD,
+	.params = (const struct param[]){ { "marker", PARAM_STRING, .required = true }, { 0 } },
+	.run = upload_attempt,
+	.reads = true,
+	.items = true,
+};

@@ -1,0 +1,405 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * changes.c: selects the files that a task returns; see changes.h.
+ */
+#include "config.h"
+
+#include "workerd/unprivileged/transfer/changes.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <glob.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "core/util/alloc.h"
+#include "core/util/array.h"
+#include "files/manifest_merge.h"
+#include "files/return_pattern.h"
+#include "workerd/unprivileged/transfer/kept.h"
+
+/* ---- what the task was given ---- */
+
+/* Adds the directories that were created only because of what is in them. given is sorted, and stays so. */
+static void
+add_parents(struct manifest *given)
+{
+	const size_t count = given->count;
+	const char *previous = "";
+
+	for (size_t i = 0; i < count; i++) {
+		if (given->entries[i].type == ENTRY_DELETED)
+			continue;
+		char *path = xstrdup(given->entries[i].path);
+
+		for (char *slash; (slash = strrchr(path, '/'));) {
+			*slash = '\0';
+			if (path_is_within(previous, path))
+				break;
+			manifest_add(given, &(struct manifest_entry){ .path = path, .type = ENTRY_DIRECTORY });
+		}
+		previous = given->entries[i].path;
+		free(path);
+	}
+	manifest_sort(given, &(struct manifest_report){ 0 });
+}
+
+void
+changes_describe(struct manifest *placed)
+{
+	struct stat file;
+
+	add_parents(placed);
+	/* The file system may have rounded a time, and some entries have none. */
+	EACH_ENTRY (entry, placed) {
+		if (entry->type == ENTRY_DELETED || lstat(entry->path, &file) != 0)
+			continue;
+		entry->mtime = file.st_mtim;
+		if (entry->type != ENTRY_LINK)
+			entry->mode = file.st_mode & ACCESSPERMS;
+		entry->inode = entry->type == ENTRY_FILE && file.st_nlink > 1 ? file.st_ino : 0;
+	}
+}
+
+/* The file has the text of the manifest, a NUL, and the inode of each entry. */
+bool
+changes_save_given(struct manifest *placed, int fd, struct manifest_report *report)
+{
+	size_t text_len;
+
+	changes_describe(placed);
+	char *data = manifest_format(placed, &text_len);
+	const size_t size = text_len + 1 + placed->count * sizeof(ino_t);
+
+	data = xrealloc(data, size);
+	for (size_t i = 0; i < placed->count; i++)
+		memcpy(data + text_len + 1 + i * sizeof(ino_t), &placed->entries[i].inode, sizeof(ino_t));
+	errno = ENOSPC; /* the cause of a short write */
+	if (pwrite(fd, data, size, 0) != (ssize_t)size || ftruncate(fd, (off_t)size) != 0)
+		manifest_fail(report, MANIFEST_FAILED, "cannot write the list of its files: %s", strerror(errno));
+	free(data);
+	return report->status == MANIFEST_OK;
+}
+
+static bool
+parse_given(struct manifest *given, const char *data, size_t size, struct manifest_report *report)
+{
+	const size_t text_len = strnlen(data, size);
+
+	if (!manifest_parse(given, data, text_len, report) || size != text_len + 1 + given->count * sizeof(ino_t))
+		return false;
+	for (size_t i = 0; i < given->count; i++)
+		memcpy(&given->entries[i].inode, data + text_len + 1 + i * sizeof(ino_t), sizeof(ino_t));
+	return true;
+}
+
+bool
+changes_load_given(struct manifest *given, int fd, struct manifest_report *report)
+{
+	const off_t size = fd >= 0 ? lseek(fd, 0, SEEK_END) : 0;
+
+	if (size <= 0)
+		return true;
+	char *data = xmalloc((size_t)size);
+
+	if (pread(fd, data, (size_t)size, 0) != size || !parse_given(given, data, (size_t)size, report))
+		manifest_fail(report, MANIFEST_FAILED, "cannot read the list of the files that it was given");
+	free(data);
+	return report->status == MANIFEST_OK;
+}
+
+static bool
+is_same_time(struct timespec one, struct timespec other)
+{
+	return one.tv_sec == other.tv_sec && one.tv_nsec == other.tv_nsec;
+}
+
+/* A task may replace or remove its own link to a shared file, which harms no other task. */
+static bool
+is_damaged(const struct manifest_entry *given, int directory_fd)
+{
+	struct manifest_entry present;
+	struct stat file;
+
+	if (!given->inode || fstatat(directory_fd, given->path, &file, AT_SYMLINK_NOFOLLOW) != 0)
+		return false;
+	if (file.st_ino != given->inode)
+		return false;
+	if ((uint64_t)file.st_size != given->size)
+		return true;
+	if (is_same_time(file.st_mtim, given->mtime))
+		return false;
+	if (!manifest_read_local(directory_fd, given->path, &present))
+		return true;
+	const bool differs = strcmp(present.checksum, given->checksum) != 0;
+
+	manifest_free_entry(&present);
+	return differs;
+}
+
+const char *
+changes_find_damaged(const struct manifest *given, int directory_fd)
+{
+	EACH_ENTRY (entry, given)
+		if (is_damaged(entry, directory_fd))
+			return entry->path;
+	return NULL;
+}
+
+/* ---- what it has left ---- */
+
+struct scan_paths {
+	struct scan_path *list;
+	int count, room;
+};
+
+static void
+add_path(struct scan_paths *paths, const char *path)
+{
+	struct scan_path *added = array_add(&paths->list, &paths->count, &paths->room, sizeof *added);
+
+	*added = (struct scan_path){ .path = xstrdup(path) };
+}
+
+static void
+add_matches(struct scan_paths *paths, const char *pattern)
+{
+	const int before = paths->count;
+	glob_t matches = { 0 };
+	struct stat file;
+
+	if (glob(pattern, 0, NULL, &matches) == GLOB_NOSPACE)
+		out_of_memory();
+	for (size_t i = 0; i < matches.gl_pathc; i++) {
+		const char *path = matches.gl_pathv[i];
+
+		/* ".*" also matches the entries "." and "..". */
+		if (path_is_below(path) && (strcmp(basename(path), ".") != 0 || strcmp(basename(pattern), ".") == 0))
+			add_path(paths, path);
+	}
+	globfree(&matches);
+	/* The plain name counts even beside other matches: "x[1]" would otherwise be lost because of a file "x1". */
+	if ((paths->count == before || strpbrk(pattern, "*?[\\")) && path_is_below(pattern) &&
+	    lstat(pattern, &file) == 0)
+		add_path(paths, pattern);
+}
+
+static void
+scan_matches(struct changes *changes, char *const *patterns, struct manifest_report *report)
+{
+	struct scan_paths paths = { 0 };
+
+	for (; *patterns; patterns++)
+		add_matches(&paths, *patterns);
+	changes->scan.lenient = true;
+	manifest_scan(&changes->tree, paths.list, (size_t)paths.count, &changes->scan, report);
+	for (int i = 0; i < paths.count; i++)
+		free((char *)paths.list[i].path);
+	free(paths.list);
+}
+
+static bool
+is_covered(char *const *patterns, const char *path)
+{
+	while (*patterns && !return_pattern_covers(*patterns, path))
+		patterns++;
+	return *patterns != NULL;
+}
+
+/* A file that the scan could not read is not in the tree either, but must not count as deleted. */
+static bool
+is_gone(const char *path)
+{
+	const char *base;
+	struct stat file;
+	const int parent = manifest_open_parent(AT_FDCWD, path, false, &base);
+	const bool gone = (parent < 0 || fstatat(parent, base, &file, AT_SYMLINK_NOFOLLOW) != 0) &&
+	    (errno == ENOENT || errno == ENOTDIR || errno == ELOOP);
+
+	if (parent >= 0)
+		close(parent);
+	return gone;
+}
+
+static void
+add_deletions(struct manifest *tree, const struct manifest *given, char *const *patterns,
+    struct manifest_report *report)
+{
+	const size_t scanned = tree->count;
+
+	EACH_ENTRY (old, given)
+		if (!manifest_find(&(struct manifest){ .entries = tree->entries, .count = scanned }, old->path) &&
+		    is_covered(patterns, old->path) && is_gone(old->path))
+			manifest_add(tree, &(struct manifest_entry){ .path = old->path, .type = ENTRY_DELETED });
+	manifest_sort(tree, report);
+}
+
+/* Sets the history and the flags of an entry. old is what the task was given there, or NULL. */
+static void
+compare_entry(struct manifest_entry *entry, const struct manifest_entry *old, const char *mark, contents_fn *on_data,
+    struct manifest_report *report)
+{
+	const bool has_old_time = old && is_same_time(entry->mtime, old->mtime);
+
+	if (old && old->type == ENTRY_FILE && entry->type == ENTRY_FILE && entry->size == old->size) {
+		struct stat file;
+
+		/* A shared file can be huge. As long as it is the kept one, it gets the same trust here. */
+		if (old->flags & ENTRY_SHARED && has_old_time && entry->mode == old->mode &&
+		    lstat(entry->path, &file) == 0 && file.st_nlink > 1)
+			memcpy(entry->checksum, old->checksum, sizeof entry->checksum);
+		else
+			manifest_read_contents(entry, NULL, on_data, NULL, report);
+	}
+	if (old)
+		entry->flags |= old->flags & ENTRY_EXTERNAL;
+	if (!old || !manifest_same(entry, old)) {
+		entry->history = history_extend(old, mark);
+		return;
+	}
+	entry->history = xstrdup(old->history);
+	/* The time of a directory changes with its entries, even with temporary ones. */
+	if (entry->type == ENTRY_DIRECTORY || entry->type == ENTRY_DELETED || has_old_time)
+		entry->flags |= ENTRY_UNCHANGED;
+}
+
+/*
+ * An untouched file that was sent from another directory is not part of the sender's ".". Such a script, which the user
+ * has not asked to send, does not match a wildcard either.
+ */
+static bool
+is_returned(const struct manifest_entry *entry, const struct manifest *given, char *const *patterns)
+{
+	if (!(entry->flags & ENTRY_UNCHANGED) || !(entry->flags & ENTRY_EXTERNAL))
+		return true;
+	const struct manifest_entry *old = manifest_find(given, entry->path);
+
+	assert(old);
+	if (old->flags & ENTRY_RECEIVED)
+		return true;
+	for (; *patterns; patterns++) {
+		if (return_pattern_names(*patterns, ""))
+			continue;
+		if (return_pattern_names(*patterns, entry->path))
+			return true;
+		if (!(old->flags & ENTRY_PROGRAM) && return_pattern_covers(*patterns, entry->path))
+			return true;
+	}
+	return false;
+}
+
+/* Removes the entries that are not returned, except for the directories of the others. */
+static void
+drop_external(struct manifest *tree, const struct manifest *given, char *const *patterns)
+{
+	struct manifest_entry *const end = tree->entries + tree->count, *kept = end;
+
+	for (size_t i = tree->count; i-- > 0;) {
+		struct manifest_entry *entry = &tree->entries[i];
+
+		if (is_returned(entry, given, patterns) || (kept < end && path_is_within(kept->path, entry->path)))
+			*--kept = *entry;
+		else
+			manifest_free_entry(entry);
+	}
+	tree->count = (size_t)(end - kept);
+	memmove(tree->entries, kept, tree->count * sizeof *kept);
+}
+
+/* "." also matches an empty directory. A deletion is no match, because the file may have got another name. */
+static void
+check_pattern(struct changes *changes, const char *pattern)
+{
+	bool has_file = false, has_change = false;
+
+	EACH_ENTRY (entry, &changes->tree) {
+		if (!return_pattern_covers(pattern, entry->path))
+			continue;
+		has_file |= entry->type != ENTRY_DELETED;
+		has_change |= !(entry->flags & ENTRY_UNCHANGED);
+		if (has_file && has_change)
+			break;
+	}
+	if (has_file || return_pattern_names(pattern, "")) {
+		changes->has_match = true;
+	} else if (!changes->unmatched) {
+		changes->unmatched = pattern;
+		changes->is_unmatched_deleted = has_change;
+	}
+	if (has_file && !has_change && !changes->untouched)
+		changes->untouched = pattern;
+}
+
+/* ---- deletions ---- */
+
+/* To replace a file by a link or a directory is to delete it, too. */
+static bool
+removes_file(const struct manifest_entry *entry, const struct manifest *given)
+{
+	const struct manifest_entry *old = manifest_find(given, entry->path);
+
+	return old && old->type != ENTRY_DELETED && old->type != entry->type;
+}
+
+/* Returns whether the tree has all files that the task has created or changed. May set changes->omitted. */
+static bool
+is_complete(struct changes *changes, const struct manifest *given, const char *mark)
+{
+	struct scan_options options = { 0 };
+	struct manifest_report report = { 0 };
+	struct manifest all = { 0 };
+
+	manifest_scan(&all, &(struct scan_path){ .path = "." }, 1, &options, &report);
+	EACH_ENTRY (entry, &all) {
+		if (entry->type == ENTRY_DIRECTORY || manifest_find(&changes->tree, entry->path))
+			continue;
+		const struct manifest_entry *old = manifest_find(given, entry->path);
+
+		compare_entry(entry, old, mark, changes->on_data, &report);
+		if (!manifest_same(entry, old)) {
+			snprintf(changes->omitted, sizeof changes->omitted, "%s", entry->path);
+			break;
+		}
+	}
+	manifest_free(&all);
+	return report.status == MANIFEST_OK && !changes->omitted[0];
+}
+
+/* The contents of a deleted file may live on in any other, so the client must know whether it gets all of those. */
+static void
+mark_deletions(struct changes *changes, const struct manifest *given, const char *mark)
+{
+	bool has_deletion = false;
+
+	EACH_ENTRY (entry, &changes->tree)
+		has_deletion |= removes_file(entry, given);
+	if (!has_deletion || !is_complete(changes, given, mark))
+		return;
+	EACH_ENTRY (entry, &changes->tree)
+		if (removes_file(entry, given))
+			entry->flags |= ENTRY_COMPLETE;
+}
+
+bool
+changes_find(struct changes *changes, const struct manifest *given, const char *id, char *const *patterns,
+    struct manifest_report *report)
+{
+	struct manifest *tree = &changes->tree;
+	char mark[HISTORY_MARK_LEN + 1];
+
+	history_mark_task(id, mark);
+	scan_matches(changes, patterns, report);
+	add_deletions(tree, given, patterns, report);
+	EACH_ENTRY (entry, tree)
+		compare_entry(entry, manifest_find(given, entry->path), mark, changes->on_data, report);
+	for (char *const *pattern = patterns; *pattern; pattern++)
+		check_pattern(changes, *pattern);
+	mark_deletions(changes, given, mark);
+	if (tree->count > 0)
+		drop_external(tree, given, patterns);
+	return report->status == MANIFEST_OK;
+}

@@ -1,0 +1,205 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * pack.c: passes the pieces of a result to the stager, or writes them to a file; see pack.h.
+ */
+#include "config.h"
+
+#include "workerd/unprivileged/transfer/pack.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "codec/store.h"
+#include "core/util/alloc.h"
+#include "io/clock.h"
+#include "io/directory.h"
+#include "workerd/common/piece_file.h"
+#include "workerd/unprivileged/transfer/changes.h"
+#include "workerd/unprivileged/transfer/kept.h"
+
+#define UNASKED_MAX (64 * 1024) /* asking whether the store has a smaller piece costs more than sending it */
+
+/* The state of an attempt to save the tree, either in the store or in the file. */
+struct packer {
+	const struct pack_conf *conf;
+	const struct manifest *given;
+	struct manifest_report *report;
+	bool to_store, store_failed;
+	json_t *saved;       /* for the SHA-256 of a piece, whether it is known to be saved or to be missing */
+	uint64_t text_bytes; /* of the manifest */
+};
+
+/* Sends a piece, or with size 0 only its name. Returns whether the store has it then. */
+static bool
+call_stager(struct packer *packer, const char *sha256, const char *data, size_t size)
+{
+	const int fd = packer->conf->stager_fd;
+	char answer = 0;
+
+	if (packer->store_failed || !piece_file_write(fd, sha256, data, size) || read(fd, &answer, 1) != 1)
+		packer->store_failed = true;
+	packer->conf->on_data(NULL, data, size);
+	put_bool(packer->saved, sha256, answer == PIECE_STORED);
+	return answer == PIECE_STORED;
+}
+
+static bool
+is_in_store(struct packer *packer, const char *sha256)
+{
+	const json_t *known = json_object_get(packer->saved, sha256);
+
+	return known ? json_is_true(known) : call_stager(packer, sha256, NULL, 0);
+}
+
+static bool
+fail_writing(struct manifest_report *report)
+{
+	return manifest_fail(report, MANIFEST_FAILED, "cannot write their copy: %s", strerror(errno));
+}
+
+static bool
+put_piece(void *context, const char *data, size_t len, const char *sha256)
+{
+	struct packer *packer = context;
+
+	packer->conf->on_data(NULL, data, len);
+	if (get_bool(packer->saved, sha256))
+		return true;
+	if (packer->to_store)
+		return (len > UNASKED_MAX && is_in_store(packer, sha256)) || call_stager(packer, sha256, data, len);
+	put_bool(packer->saved, sha256, true);
+	return piece_file_write(packer->conf->file_fd, sha256, data, len) || fail_writing(packer->report);
+}
+
+static bool
+put_text(void *context, const char *data, size_t len, const char *sha256)
+{
+	((struct packer *)context)->text_bytes += len;
+	return put_piece(context, data, len, sha256);
+}
+
+/* Lets a file refer to the pieces from which it came, if it has the same contents and the store has those pieces. */
+static void
+reuse_pieces(struct packer *packer, struct manifest_entry *entry)
+{
+	const struct manifest_entry *old = entry->checksum[0] ? manifest_find(packer->given, entry->path) : NULL;
+
+	if (!old || old->extent_count == 0 || strcmp(old->checksum, entry->checksum) != 0)
+		return;
+	for (size_t i = 0; i < old->extent_count; i++)
+		if (!is_in_store(packer, old->extents[i].piece))
+			return;
+	free(entry->source);
+	entry->source = NULL;
+	entry->extents = xmemdup(old->extents, old->extent_count * sizeof *old->extents);
+	entry->extent_count = old->extent_count;
+}
+
+/* Nothing refers to the pieces until the result is written, so a prune may have deleted the first ones. */
+static void
+confirm_pieces(struct packer *packer)
+{
+	json_auto_t *saved = json_copy(packer->saved);
+	const char *sha256;
+	json_t *is_saved;
+
+	json_object_foreach (saved, sha256, is_saved)
+		if (json_is_true(is_saved) && !call_stager(packer, sha256, NULL, 0)) {
+			packer->store_failed = true;
+			manifest_fail(packer->report, MANIFEST_FAILED, "the store has lost a piece");
+		}
+}
+
+/* A copy that cannot fit is not begun, because a full disk would harm the other tasks. */
+static void
+check_room(const struct packer *packer, uint64_t bytes)
+{
+	struct directory_space space = { 0 };
+
+	directory_space(packer->conf->file_fd, &space);
+	if (space.bytes && bytes > space.bytes)
+		manifest_fail(packer->report, MANIFEST_FAILED,
+		    "the disk has no room for a copy of %" PRIu64 " MiB, and no zkq-store has taken them",
+		    (bytes >> 20) + 1);
+}
+
+static void
+describe_omissions(const struct changes *changes, struct transfer_report *report)
+{
+	if (changes->unmatched && !report->files.left_out)
+		snprintf(report->files.message, sizeof report->files.message, "no file matches '%.300s'%s",
+		    changes->unmatched,
+		    changes->is_unmatched_deleted
+			? ", which the task has deleted or renamed; return its directory or its new name"
+			: "");
+	if (changes->omitted[0])
+		snprintf(report->warning, sizeof report->warning,
+		    "the task has deleted files, and has created or changed %.100s, which is not returned",
+		    changes->omitted);
+	if (changes->scan.special_count)
+		snprintf(report->warning, sizeof report->warning,
+		    "%.100s is a socket, a pipe or a device, and was not returned", changes->scan.special);
+	if (changes->untouched)
+		snprintf(report->warning, sizeof report->warning,
+		    "the pattern '%.100s' matches only files that the task was given and has not touched",
+		    changes->untouched);
+}
+
+/* Returns false if the store has failed. */
+static bool
+save_tree(const struct pack_conf *conf, const struct manifest *given, bool to_store, struct transfer_report *report)
+{
+	struct packer packer = {
+		.conf = conf, .given = given, .report = &report->files, .to_store = to_store, .saved = json_object()
+	};
+	struct changes changes = { .on_data = conf->on_data };
+	struct manifest *tree = &changes.tree;
+	const int64_t began_ms = clock_boot_ms();
+
+	report->files = (struct manifest_report){ 0 };
+	if (changes_find(&changes, given, conf->id, conf->patterns, &report->files) && changes.has_match) {
+		for (size_t i = 0; to_store && i < tree->count; i++)
+			reuse_pieces(&packer, &tree->entries[i]);
+		if (!to_store)
+			check_room(&packer, manifest_size(tree));
+		manifest_pack(tree, put_piece, &packer, &report->files);
+		manifest_store(tree, put_text, &packer, report->sha256, &report->files);
+		if (to_store && clock_boot_ms() > began_ms + STORE_RECHECK_MS)
+			confirm_pieces(&packer);
+		/* The task's result will refer to these files, so they must survive a crash of the machine. */
+		if (report->files.status == MANIFEST_OK && !to_store && fsync(conf->file_fd) != 0)
+			fail_writing(&report->files);
+	}
+	if (report->files.status == MANIFEST_OK) {
+		report->bytes = manifest_size(tree) + packer.text_bytes;
+		report->in_store = to_store;
+		describe_omissions(&changes, report);
+	}
+	manifest_free(tree);
+	json_decref(packer.saved);
+	return report->files.status == MANIFEST_OK || !packer.store_failed;
+}
+
+void
+pack_files(const struct pack_conf *conf, struct transfer_report *report)
+{
+	struct manifest given = { 0 };
+	struct stat stager;
+	const bool has_stager = fstat(conf->stager_fd, &stager) == 0 && S_ISSOCK(stager.st_mode);
+
+	/* An earlier try may have left a part of a copy. */
+	if (ftruncate(conf->file_fd, 0) != 0 || lseek(conf->file_fd, 0, SEEK_SET) != 0)
+		fail_writing(&report->files);
+	else if (changes_load_given(&given, conf->given_fd, &report->files))
+		kept_mark_shared(&given, conf->share);
+	if (report->files.status == MANIFEST_OK && !(has_stager && save_tree(conf, &given, true, report)))
+		save_tree(conf, &given, false, report);
+	if (report->files.status != MANIFEST_OK)
+		(void)!ftruncate(conf->file_fd, 0); /* if this fails, the space is freed with the task's output */
+	manifest_free(&given);
+}
