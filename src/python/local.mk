@@ -25,6 +25,7 @@ dist_zkqpython_DATA = \
 	%D%/zkq/_patterns.py \
 	%D%/zkq/_payload.py \
 	%D%/zkq/_proxy.py \
+	%D%/zkq/_registry.py \
 	%D%/zkq/_runner.py \
 	%D%/zkq/_schedule.py \
 	%D%/zkq/_script.py \

@@ -30,6 +30,7 @@ from ._errors import Error, Invalid, Json, NotFound, OutcomeUnknown, Timeout, ch
 from ._http import HttpTransport
 from ._library import LibraryTransport, has_library
 from ._outage import Backoff, is_temporary
+from ._registry import cancel_calls
 from ._schedule import Schedule
 from ._task import Job, Task, make_handle
 from ._transport import Call, Transport, get_ids
@@ -107,8 +108,6 @@ class Client:
         self._close(sys.exc_info()[1])
 
     def _close(self, cause: object) -> None:
-        from ._executor import cancel_calls  # that module imports this one
-
         try:
             if isinstance(cause, INTERRUPTIONS):
                 cancel_calls(lambda client: client is self)

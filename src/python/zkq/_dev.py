@@ -14,7 +14,7 @@ import urllib.parse
 from typing import Iterator, Mapping
 
 from ._errors import ConfigError, Error
-from ._executor import cancel_calls
+from ._registry import cancel_calls
 
 VARIABLES = ("ZKQ_AUTH", "ZKQ_CONFIG", "ZKQ_LAST", "ZKQ_QUEUE", "ZKQ_ROOT", "ZKQ_URL", "ZKQ_WEB_LINK", "ZKQ_WEB_URL",
              "ZKQ_ZK")

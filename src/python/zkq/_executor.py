@@ -19,6 +19,7 @@ import types
 import weakref
 from typing import TYPE_CHECKING, Any, Callable, Hashable, Iterable, Sequence, TypeVar
 
+from . import _registry
 from ._async import run_blocking
 from ._batch import TASKS_MIN, Call, Function, Owner, Settings
 from ._client import INTERRUPTIONS, Client
@@ -164,9 +165,9 @@ class Executor(concurrent.futures.Executor):
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
         """Accept no more calls. cancel_futures cancels those that have not started; Ctrl-C cancels all."""
-        with _lock:
+        with _registry.lock:
             self._shut_down = True
-            tracker = self._tracker if self._tracker in _trackers else None
+            tracker = self._tracker if self._tracker in _registry.trackers else None
         if tracker:
             tracker.close(cancel_waiting=cancel_futures)
             if wait:
@@ -177,7 +178,7 @@ class Executor(concurrent.futures.Executor):
 
     def __exit__(self, kind: type[BaseException] | None, *details: object) -> None:
         # In a process pool, Ctrl-C also reaches the workers.
-        if kind and issubclass(kind, INTERRUPTIONS) and self._tracker and self._tracker in _trackers:
+        if kind and issubclass(kind, INTERRUPTIONS) and self._tracker and self._tracker in _registry.trackers:
             self._tracker.close(cancel_all=True)
         self.shutdown()
 
@@ -189,11 +190,12 @@ class Executor(concurrent.futures.Executor):
 
     def _add(self, owner: Owner, calls: list[Call]) -> None:
         self._copy_arguments(calls)
-        with _lock:
+        with _registry.lock:
             self._check_open()
-            if self._tracker is None or self._tracker not in _trackers:  # at first, after fork() or cancel_calls()
+            # There is no tracker at first, after fork(), and after cancel_calls().
+            if self._tracker is None or self._tracker not in _registry.trackers:
                 self._tracker = Tracker(self._client, self._queue, self._settings)
-                _trackers.add(self._tracker)
+                _registry.trackers.add(self._tracker)
                 weakref.finalize(self, _close_abandoned, self._tracker)
             self._tracker.add(owner, calls)
 
@@ -285,22 +287,9 @@ def _get_default_client() -> Client:
     return _default_clients.get(key) or _default_clients.setdefault(key, Client())
 
 
-# ---- the end of the program, and fork ----
+# ---- the end of the program ----
 
-_trackers: weakref.WeakSet[Tracker] = weakref.WeakSet()  # those of this process
-_lock = threading.RLock()  # orders submissions and shutdowns
 _exiting = False
-
-
-def cancel_calls(uses: Callable[[Client], bool]) -> None:
-    """Cancel the calls of the executors whose client meets the condition, and wait until that is done."""
-    with _lock:
-        trackers = [tracker for tracker in _trackers if uses(tracker.client)]
-        _trackers.difference_update(trackers)  # a later call gets a new tracker
-    for tracker in trackers:
-        tracker.close(cancel_all=True)
-    for tracker in trackers:
-        tracker.join()
 
 
 def _join(tracker: Tracker) -> None:
@@ -313,16 +302,16 @@ def _join(tracker: Tracker) -> None:
 
 
 def _close_abandoned(tracker: Tracker) -> None:
-    if tracker in _trackers:
+    if tracker in _registry.trackers:
         tracker.close()
 
 
 def _finish_at_exit() -> None:
     """Wait for all calls, as the standard executors do, or cancel them if Ctrl-C has ended the program."""
     global _exiting
-    with _lock:
+    with _registry.lock:
         _exiting = True
-        trackers = list(_trackers)
+        trackers = list(_registry.trackers)
     interrupted = isinstance(getattr(sys, "last_value", None), KeyboardInterrupt)
     for tracker in trackers:
         tracker.close(cancel_all=interrupted)
@@ -330,13 +319,5 @@ def _finish_at_exit() -> None:
         _join(tracker)
 
 
-def _forget_parent() -> None:
-    global _lock
-    _lock = threading.RLock()
-    _trackers.clear()
-
-
 # The standard executors use this hook too. Unlike atexit, it runs while threads can still be started.
 getattr(threading, "_register_atexit", atexit.register)(_finish_at_exit)
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_forget_parent)
