@@ -22,6 +22,7 @@ EXTRA_DIST += \
 	%D%/findings \
 	%D%/format \
 	%D%/guides \
+	%D%/imports \
 	%D%/includes \
 	%D%/letters \
 	%D%/library \
