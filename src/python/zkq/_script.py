@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Finds the local script that a command runs, by the rules of FILES in zkq-submit(1).
 
-Only the zkq command applies "#ZKQ" lines, so a script that has them is refused. src/definition/text/directive.c has the same rules.
+Only the zkq command applies "#ZKQ" lines, so a script that has them is refused.
+src/definition/text/directive.c has the same rules.
 """
 from __future__ import annotations
 
@@ -19,7 +20,8 @@ PEEK_BYTES = 64 << 10
 INSTALLED = re.compile(r"/(bin|etc|lib|nix|opt|sbin|snap|usr)/")
 # A directive, or a comment that resembles one.
 DIRECTIVE = re.compile(r"\s*#(ZKQ(?![A-Za-z0-9_])|\s*[ZKQzkq]{3}[\s:]+-)")
-# These are followed by a program or script; see src/definition/text/directive.c. A launcher may have other arguments first.
+# These are followed by a program or script; see src/definition/text/directive.c.
+# A launcher may have other arguments first.
 INTERPRETER = re.compile(r"(.*/)?(\.|ash|bash|csh|dash|do|elif|else|exec|fish|if|julia|ksh|node|perl|php|pipefail|python"
                          r"|Rscript|ruby|sh|source|tcsh|then|zsh)(\d[\d.]*)?")
 LAUNCHER = re.compile(r"(.*/)?(chrt|doas|env|flock|ionice|mpiexec|mpirun|nice|nohup|numactl|runuser|setsid|srun|stdbuf"
