@@ -458,8 +458,8 @@ stages:
     def test_get_spares_the_input_of_a_failed_job(self):
         client = self.new_client("1", "2")
         client.zkq("submit", "-w", "--array=1-2", "--send={}", "--return={}", "--shell", "test {} = 1; echo more >>{}", code=1)
-        for options in [], ["--force"]:
-            self.assertNotIn("--force", client.zkq("get", *options, "last", code=1).stderr)
+        for options in ["last"], ["--force", "last"], ["--force", "last[1]"]:
+            self.assertNotIn("--force", client.zkq("get", *options, code=1).stderr)
         self.assertEqual(read_files(client.directory), {"1": "1", "2": "2"})
 
     def test_other_edits_are_newer_than_the_result(self):

@@ -204,7 +204,6 @@ merge_selected(const json_t *task)
 {
 	static int code;
 
-	download.spares_inputs |= !has_any(task, "state", "done skipped");
 	if (code == EXIT_OK && state.selected > 1 && has_wanted_files(task))
 		code = download_merge(task);
 	return code;
@@ -289,6 +288,28 @@ get_selected(json_t *request)
 	return code;
 }
 
+/* Returns the task or job of an operand without its stage and indexes, which is valid until the next call, or NULL. */
+static const json_t *
+find_named(const char *operand)
+{
+	json_t *request = json_pack("{s[s%]}", "ids", operand, strcspn(operand, "/["));
+	json_t *reply;
+
+	cli_try("task.get", request, NULL, NULL, &reply);
+	return get_element(reply, "items", 0);
+}
+
+/* Returns whether an operand names a job, or members of one, that a retry may still continue. */
+static bool
+is_of_unfinished_job(const char *operand)
+{
+	const json_t *task = find_named(operand);
+
+	if (get_string(task, "job_id"))
+		task = find_named(get_string(task, "job_id"));
+	return json_object_get(task, "job") && !has_string(task, "state", "done");
+}
+
 static int
 cmd_get(int argc, char **argv)
 {
@@ -310,6 +331,7 @@ cmd_get(int argc, char **argv)
 		state.many = !brackets || strpbrk(brackets, "*,-");
 		state.is_stage = strchr(id, '/') != NULL;
 		state.is_whole = !brackets && !state.is_stage;
+		download.spares_inputs = !result && is_of_unfinished_job(id);
 		code = get_selected(request);
 		download_finish();
 	}
