@@ -3,6 +3,7 @@
 #include "config.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/exit_codes.h"
 #include "base/output.h"
@@ -163,7 +164,8 @@ show_output(const json_t *task)
 	if (error == ZKQ_ETIMEOUT)
 		return cli_fail(EXIT_TEMPORARY, "NoAnswer", id, true, "%s: timed out; the task continues", id);
 	if (error == ZKQ_ENOENT)
-		return cli_fail(EXIT_NO, "NotFound", id, true, "%s: " CLI_NO_TASK, id);
+		return cli_fail(EXIT_NO, "NotFound", id, true, "%s: %s", id,
+		    get_string_or(json_object_get(task, "error"), "message", CLI_NO_TASK));
 	if (error != ZKQ_OK)
 		return cli_report(reply);
 	int code = EXIT_OK;
@@ -188,13 +190,22 @@ announce_output(const json_t *task)
 		early_call_announce("task.output", make_request(get_string(task, "id")));
 }
 
+/* For an item with an error. A single task that the selection has not found is left to task.output. */
+static bool
+may_have_output(const json_t *item)
+{
+	const bool names_members = get_string(item, "job_id") || strpbrk(get_string_or(item, "id", ""), "/[");
+
+	return has_string(json_object_get(item, "error"), "code", "NotFound") && !names_members;
+}
+
 static int
 show_selected(const json_t *task)
 {
 	const json_t *error = json_object_get(task, "error");
 	const bool is_one_of_members = state.selected > 1 && get_string(task, "job_id");
 
-	if (error && (get_string(task, "job_id") || !has_string(error, "message", CLI_NO_TASK)))
+	if (error && !may_have_output(task))
 		return selector_report_item(task);
 	/* Most members of a large job may never have started, and a message for each would hide the output. */
 	if (is_one_of_members && get_string(task, "state") && !get_int(task, "attempt", 0) &&
