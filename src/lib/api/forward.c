@@ -165,6 +165,19 @@ on_lines_repeat(struct remote_call *remote)
 	return !forward->emitted && shorten_timeout(forward);
 }
 
+/* A caller that resumes a download itself already has the beginning, which a repetition must leave out too. */
+static void
+adopt_resume(struct forward *forward, const json_t *resume)
+{
+	forward->attempt = (int)MIN(get_count(resume, "attempt"), INT32_MAX);
+	for (int i = 0; i < 2; i++) {
+		const json_t *known = json_object_get(resume, output_stream_names[i]);
+
+		forward->delivered[i].bytes = (uint64_t)get_count(known, "bytes");
+		forward->delivered[i].crc = (uint32_t)get_count(known, "crc32");
+	}
+}
+
 static int
 prepare_output(struct forward *forward)
 {
@@ -174,6 +187,7 @@ prepare_output(struct forward *forward)
 	if (get_bool(remote->request, "numbered")) {
 		remote->on_repeat = on_lines_repeat;
 	} else {
+		adopt_resume(forward, json_object_get(remote->request, "resume"));
 		remote->on_item = on_output_item;
 		remote->on_repeat = on_output_repeat;
 	}

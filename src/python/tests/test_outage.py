@@ -5,6 +5,7 @@ import os
 import socket
 import subprocess
 import urllib.parse
+import zlib
 
 import pytest
 from test_connection import Proxy, start_server
@@ -64,6 +65,18 @@ def test_downloads_do_not_start_again(cluster):
     with contextlib.closing(CuttingProxy(urllib.parse.urlsplit(cluster.url).netloc, None, False)) as proxy:
         task = zkq.Client("http://" + proxy.address).run("seq 500000 | tee out", shell=True, returns="out")
         assert task.files()["out"] == task.output("both") == b"".join(task.follow()) == expected
+
+
+def test_libzkq_resumes_a_resumed_download(cluster, monkeypatch):
+    expected = subprocess.check_output(["seq", "300000"])
+    task = zkq.Client().run(["seq", "300000"])
+    resume = {"stdout": {"bytes": 10, "crc32": zlib.crc32(expected[:10])}}
+    proxy = CuttingProxy(urllib.parse.urlsplit(cluster.url).netloc, None, False)
+    with contextlib.closing(proxy), monkeypatch.context() as patch:
+        patch.delenv("ZKQ_ZK")
+        patch.setenv("ZKQ_URL", "http://" + proxy.address)
+        items = zkq.Client().call("task.output", id=task.id, raw=True, resume=resume)["items"]
+    assert b"".join(zkq._definition.decode(item, "data") or b"" for item in items) == expected[10:]
 
 
 def test_changed_output_is_not_joined(client, break_downloads, monkeypatch):
