@@ -524,14 +524,15 @@ def test_functions_of_the_script_come_back_as_themselves(script):
     assert script(source).communicate() == ("", "")
 
 
-def test_output_of_children_in_a_batch(plain):
-    script = "seq {0}; echo note >/dev/stdout; echo {0} >/dev/stderr; echo end"
-    counts = [3, 50000, 1]
-    results = plain.map(os.system, map(script.format, counts), chunksize=3)
-    assert list(results) == [0] * 3
-    for count, task in zip(counts, results.tasks):
-        assert task.output().decode().split() == [*map(str, range(1, count + 1)), "note", "end"]
-        assert int(task.output("stderr")) == count
+def test_output_of_a_child_that_outlasts_its_batch(plain):
+    def start_child(_):
+        import atexit
+        import subprocess
+
+        child = subprocess.Popen("read line; seq 50000", shell=True, stdin=subprocess.PIPE)
+        atexit.register(child.communicate)
+
+    assert list(plain.map(start_child, range(2), chunksize=2, timeout=60)) == [None, None]
 
 
 def test_invalid_options(cluster):

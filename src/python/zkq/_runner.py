@@ -54,7 +54,6 @@ OVERRUN_BYTES_MAX = 24 << 20  # in Base64 and after the output that they repeat,
 TAIL_BYTES = 4096  # the end of the output is stored in ZooKeeper, and the worker would not find a secret in Base64
 MAPPED_MIN = 16 << 20  # smaller buffers are copied, because each mapping holds a file descriptor
 FORWARD_INTERVAL_S = 0.2  # how long the output of a batch may be delayed
-F_GETPIPE_SZ = 1032  # the module fcntl has it only from Python 3.10 on
 LEFT_FILES_MAX = 5  # the files that a warning names
 EXIT_CALL_FAILED = 65  # EX_DATAERR, which is never blamed on the worker; see HEALTH in zkq-worker(8)
 PROTOCOL = 5  # passes arrays without copying them
@@ -421,39 +420,18 @@ class Input:
 
 
 class Capture:
-    """Redirects a file descriptor to a file, from which the runner and the monitor read independently.
-
-    The output passes through a pipe, because a child that opens /dev/stdout would truncate the file.
-    """
+    """Redirects a file descriptor to a file, from which the runner and the monitor read independently."""
 
     def __init__(self, fd: int) -> None:
         path = f"zkq-output-{fd}"
         self.fd, self.target = fd, open(os.dup(fd), "wb")
-        reader, writer = os.pipe()
-        os.dup2(writer, fd)
-        os.close(writer)
-        os.set_blocking(reader, False)
-        self.pipe, self._file = open(reader, "rb", buffering=0), open(path, "ab")
-        self._for_runner, self._for_monitor = open(path, "rb", buffering=0), open(path, "rb", buffering=0)
+        with open(path, "ab") as file:
+            os.dup2(file.fileno(), fd)
+        self.for_runner, self._for_monitor = open(path, "rb", buffering=0), open(path, "rb", buffering=0)
         os.unlink(path)
-
-    def _empty_pipe(self) -> None:
-        """Both processes do this. Because of the lock, the file then has all earlier output, in its order."""
-        import fcntl
-
-        fcntl.lockf(self._file, fcntl.LOCK_EX)
-        self._file.write(self.pipe.read(fcntl.fcntl(self.pipe, F_GETPIPE_SZ)) or b"")
-        self._file.flush()
-        fcntl.lockf(self._file, fcntl.LOCK_UN)
-
-    def take(self) -> bytes:
-        """Return the output of the call that has just ended."""
-        self._empty_pipe()
-        return self._for_runner.read()
 
     def forward(self, extra: bytes = b"") -> None:
         """Pass the new output on to the task's output, and then extra."""
-        self._empty_pipe()
         self.target.writelines([self._for_monitor.read(), extra])
         self.target.flush()
 
@@ -486,9 +464,9 @@ class Monitor:
         other.close()
 
     def _serve(self, runner: Any, journal: Journal, report_to: Capture) -> None:
-        has_ended, pipes = False, [capture.pipe for capture in self.captures]
+        has_ended = False
         while not has_ended:
-            has_ended = runner in select.select([runner, *pipes], [], [], FORWARD_INTERVAL_S)[0]
+            has_ended = bool(select.select([runner], [], [], FORWARD_INTERVAL_S)[0])
             for capture in self.captures:
                 capture.forward()
             if not has_ended and not self.shared[self.STOPPED] and time.monotonic() > self.shared[self.DEADLINE]:
@@ -656,7 +634,7 @@ def run_calls(source: Input, journal: Journal, finder: LocalFinder, paths: set[s
             planned_end = min(now, started + plan["warm_up_s"]) + plan["budget_s"]
             deadline = min(began + plan["latest_start_s"], planned_end)
             shared[Monitor.DEADLINE] = planned_end + OVERRUN_S
-        output = [capture.take() for capture in monitor.captures] if monitor else []
+        output = [capture.for_runner.read() for capture in monitor.captures] if monitor else []
         journal.add({**report, "seconds": now - started, "output": output}, value)
         del value
         paths.clear()
