@@ -460,7 +460,7 @@ def test_files_beside_a_script_that_the_worker_cannot_see(script, tmp_path):
     assert "home/a.txt, which exists on the client but was not sent" in script(source).communicate()[0]
 
 
-@pytest.mark.parametrize("directory, data", [("home/src", "data"), ("home", "../data"), ("home/src", "../data"),
+@pytest.mark.parametrize("directory, data", [("home/src", "data"), ("home", "data"), ("home", "../data"),
                                              ("other", "data")])
 def test_sent_files_beside_a_script_are_found(script, tmp_path, directory, data):
     """The interpreter of the worker hides the project while it runs."""
@@ -482,11 +482,23 @@ def test_sent_files_beside_a_script_are_found(script, tmp_path, directory, data)
                      os.path.join(os.path.dirname(__file__), sys.argv[2], "a.txt")]
             return SEPARATOR.join(open(path).read() for path in paths)
         with zkq.Executor(send=DATA, python=python) as executor:
-            print(executor.submit(read).result())
+            future = executor.submit(read)
+            print(future.exception() or future.result())
             print(executor.submit(lambda path: list(os.walk(path)), DATA).exception())
         """
     output, errors = script(source, directory, data).communicate()
-    assert output.startswith("a/a/a/a/a\n") and "the worker has as 'data/a.txt'" in output, errors
+    advice = "data/a.txt' in $ZKQ_SCRATCH"
+    if data == "data":
+        assert output.startswith("a/a/a/a/a\n") and advice in output, errors
+    else:
+        assert output.count(advice) == 2, errors
+
+
+def test_other_paths_of_a_script_do_not_change(tmp_path):
+    for directory, script in (tmp_path, tmp_path / "main.py"), (tmp_path / "data", tmp_path / "home/main.py"):
+        variables = {"OUT": str(directory), "PARENT": directory.parent}
+        zkq._runner.SentPaths("/scratch", {f"{directory}/model": "model"}, str(script)).redirect(variables)
+        assert variables == {"OUT": str(directory), "PARENT": directory.parent}
 
 
 def test_outcomes_do_not_change_the_classes_of_the_script(script):

@@ -295,24 +295,29 @@ def prepare_child(definitions: bytes) -> None:
     vars(sys.modules["__main__"]).update(pickle.loads(definitions))
 
 
-class SentPaths:
-    """Points the global variables of the script to the copies of sent files that this machine does not have.
+def is_within(path: str, top: str) -> bool:
+    return (path + "/").startswith(top + "/")
 
-    A module computes such paths anew from its __file__, whereas the script has computed them on the client.
+
+class SentPaths:
+    """Points the global variables of the script to the copies of the sent files in the script's directory.
+
+    A module computes such paths anew from its __file__, whereas the script has computed them on the client. A path
+    that exists on this machine never changes, because a call may write its output there.
     """
 
     def __init__(self, scratch: str, sent: dict[str, str], script: str | None) -> None:
         """sent maps the client's absolute paths to their names in the scratch directory."""
         self.missing = {path: name for path, name in sent.items() if not os.path.exists(path)}
-        self._scratch = scratch
+        self._scratch, self._home = scratch, os.path.dirname(script or "")
         self._above: dict[str, str] = {}  # the same for the directories that lead to them, and for the script
+        if not script or not os.path.isabs(script) or os.path.exists(script):
+            return
         for path, name in self.missing.items():
-            self._add_with_parents(path, name)
-        roots = [path for path, name in self._above.items() if name == "." and str(script).startswith(path + "/")]
-        if script and roots:
-            name = os.path.relpath(script, max(roots))
-            self._add_with_parents(script, name)
-            os.makedirs(os.path.join(scratch, os.path.dirname(name)), exist_ok=True)  # for a path with ".."
+            if is_within(path, self._home) or is_within(self._home, path):
+                self._add_with_parents(path, name)
+        if self._home in self._above:
+            self._above[script] = os.path.join(self._above[self._home], os.path.basename(script))
 
     def _add_with_parents(self, path: str, name: str) -> None:
         self._above[path] = name
@@ -320,6 +325,8 @@ class SentPaths:
             self._add_with_parents(os.path.dirname(path), os.path.dirname(name) or ".")
 
     def _find_copy(self, path: str) -> str | None:
+        if not is_within(path, self._home) or os.path.exists(path):
+            return None
         if path in self._above:
             return os.path.normpath(os.path.join(self._scratch, self._above[path]))
         for top, name in self.missing.items():
@@ -328,7 +335,7 @@ class SentPaths:
         return None
 
     def redirect(self, variables: dict[str, Any]) -> None:
-        if not self.missing:
+        if not self._above:
             return
         from pathlib import PosixPath
 
