@@ -442,6 +442,27 @@ def test_process_pool_within_a_call(script, method):
     assert script(source, method).communicate() == ("[Box(value=6)] PicklingError\n", "")
 
 
+@pytest.mark.parametrize("method", ["fork", "spawn"])
+def test_process_pool_of_the_initializer(script, method):
+    source = """
+        import multiprocessing, sys, zkq
+        def late():
+            return 2
+        def start():
+            global POOL
+            POOL = multiprocessing.get_context(sys.argv[1]).Pool(1)
+        def work():
+            with POOL, multiprocessing.get_context(sys.argv[1]).Pool(1) as new:
+                try:
+                    POOL.apply_async(late).get(60)
+                except Exception as error:
+                    return POOL.apply(abs, [-1]), new.apply(late), error
+        print(*zkq.Executor(initializer=start).submit(work).result())
+        """
+    output, errors = script(source, method).communicate()
+    assert output.startswith("1 2 the pool was started before late was sent"), errors
+
+
 def test_files_beside_a_script_that_the_worker_cannot_see(script, tmp_path):
     """The directory is hidden while the call runs, as on a worker with a file system of its own."""
     (tmp_path / "home").mkdir()

@@ -295,6 +295,36 @@ def prepare_child(definitions: bytes) -> None:
     vars(sys.modules["__main__"]).update(pickle.loads(definitions))
 
 
+class PoolGuard:
+    """Refuses to pass a definition of the script to a multiprocessing.Pool that was started before it arrived.
+
+    The child would fail to load its work, and the pool would wait forever. Each pool pickles in a thread of its own.
+    """
+
+    def __init__(self) -> None:
+        self._older_pools: dict[str, list[threading.Thread]] = {}  # for each name in __main__
+
+    def note_definitions(self) -> None:
+        """Call this whenever __main__ may have got new members."""
+        for name in vars(sys.modules["__main__"]).keys() - self._older_pools.keys():
+            self._older_pools[name] = list(filter(self._feeds_pool, threading.enumerate()))
+            if self._older_pools[name]:
+                pickler = importlib.import_module("multiprocessing.reduction").ForkingPickler
+                pickler.reducer_override = self._check
+
+    @staticmethod
+    def _feeds_pool(thread: threading.Thread) -> bool:
+        return getattr(getattr(thread, "_target", None), "__qualname__", None) == "Pool._handle_tasks"
+
+    def _check(self, value: Any) -> Any:
+        if isinstance(value, (type, types.FunctionType, CACHED_FUNCTION)) and value.__module__ == "__main__":
+            name = value.__qualname__.split(".")[0]
+            if threading.current_thread() in self._older_pools.get(name, ()):
+                raise pickle.PicklingError(f"the pool was started before {name} was sent to the worker; "
+                                           f"start the pool in this call, or move {name} to a module")
+        return NotImplemented
+
+
 def is_within(path: str, top: str) -> bool:
     return (path + "/").startswith(top + "/")
 
@@ -402,6 +432,7 @@ class Input:
         end = len(self._data) - PLAN_SIZE.size
         self.plan: dict[str, Any] = pickle.loads(self._data[end - PLAN_SIZE.unpack(self._data[end:])[0] : end])
         self.sent = SentPaths(os.getcwd(), self.plan["sent"], self.plan["script"])
+        self._pools = PoolGuard()
 
     def _copy_buffer(self, start: int, end: int) -> Any:
         """Return a private copy, because a call may change its arguments."""
@@ -419,6 +450,7 @@ class Input:
             *objects, (namespaces, classes, attributes) = [unpickler.load() for _ in range(count)]
             for owner, values in attributes:
                 vars(owner).update(values)
+            self._pools.note_definitions()
             for namespace in namespaces.values():
                 self.sent.redirect(namespace)
             return objects, namespaces, classes
