@@ -152,8 +152,8 @@ def test_second_executor_under_gevent(script):
                 second.submit(int)
             except concurrent.futures.BrokenExecutor as error:
                 print(error)
-        with zkq.Executor() as third:
-            print(third.submit(int).result())
+            first.shutdown()
+            print(second.submit(int).result())
         """
     output, errors = script(source).communicate()
     assert output.endswith("shut the other one down first\n0\n"), errors

@@ -83,6 +83,8 @@ class Tracker:
         self._thread = threading.Thread(target=self._run, name="zkq-executor", daemon=True)
         self._thread.start()
         self._ready.wait()
+        if self._broken:  # the executor does not keep this tracker, so its next call tries again
+            raise self._broken
 
     def add(self, owner: Owner, calls: list[Call]) -> None:
         """Run calls of a future or of a map(). Raise BrokenExecutor if the thread has failed."""
