@@ -76,6 +76,7 @@ handle_free(struct zkq *handle)
 	cache_free(handle);
 	pool_expire(handle, NEVER);
 	free(handle->last_store);
+	json_decref(handle->busy_workers);
 	json_decref(handle->manifests);
 	json_decref(handle->uploads);
 	json_decref(handle->findings);

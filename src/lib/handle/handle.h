@@ -33,6 +33,8 @@ struct zkq {
 	int64_t avoid_store_ms;   /* until then, output is requested from its worker first */
 	int requested_timeout_ms; /* the session timeout to ask for */
 	void (*on_open_tree)(const char *root);
+	/* by "QUEUE WORKER": the time until which its status 503 is final; may be NULL */
+	struct json_t *busy_workers;
 
 	/* The connection: */
 	struct remote *remote; /* with a URL, else NULL. The link then never connects; see remote.h. */

@@ -19,8 +19,9 @@
 #define AVOID_STORE_MS 60000   /* a store that is down must not delay the output of each member of a job */
 #define UPLOAD_DELAY_MS 5000   /* the time after the end of an attempt within which its upload usually arrives */
 #define POLL_MS 200
-#define NEW_KEY_MS 2000 /* the time within which a restarted HTTP process usually announces its key */
-#define BUSY_MS 5000    /* outlasts the bursts of small downloads with which other clients occupy a worker */
+#define NEW_KEY_MS 2000     /* the time within which a restarted HTTP process usually announces its key */
+#define BUSY_MS 5000        /* outlasts the bursts of small downloads with which other clients occupy a worker */
+#define STILL_BUSY_MS 60000 /* a worker that stays busy must not delay each member of a job by BUSY_MS */
 
 void
 fetch_expect_more(struct fetch *fetch)
@@ -100,8 +101,10 @@ fetch_open(struct zkq_call *call, struct fetch *fetch)
 void
 fetch_close(struct fetch *fetch)
 {
+	const bool knows_token = fetch->http.status == 404 || fetch->http.status == 503;
+
 	/* The worker may have restarted with another port, key or token. */
-	if (fetch->http.state == HTTP_BROKEN || (fetch->http.state == HTTP_REFUSED && fetch->http.status != 404))
+	if (fetch->http.state == HTTP_BROKEN || (fetch->http.state == HTTP_REFUSED && !knows_token))
 		fetch->endpoint.address[0] = '\0';
 	http_close(&fetch->http);
 }
@@ -260,28 +263,48 @@ receive_all(struct zkq_call *call, struct fetch *fetch, int64_t silence_ms)
 
 /* Returns for how long a request with this response is repeated. */
 static int64_t
-find_patience_ms(const struct http *http)
+find_patience_ms(const struct http *http, bool was_busy)
 {
 	/* A worker's port stays open while its HTTP process restarts, and the new process has another key. */
 	if (http->wrong_key)
 		return NEW_KEY_MS;
-	return http->status == 503 ? BUSY_MS : 0;
+	return http->status == 503 && !was_busy ? BUSY_MS : 0;
+}
+
+/* Records the last response to a request. Patience with a busy worker returns as soon as it stops refusing. */
+static void
+note_worker(struct zkq *handle, const char *key, const struct http *http)
+{
+	if (!handle->busy_workers)
+		handle->busy_workers = json_object();
+	if (http->status == 503)
+		put_int(handle->busy_workers, key, link_now_ms() + STILL_BUSY_MS);
+	else
+		json_object_del(handle->busy_workers, key);
 }
 
 static int
 request_from_worker(struct zkq_call *call, struct fetch *fetch)
 {
 	const int64_t began_ms = link_now_ms();
+	char key[QUEUE_NAME_MAX + WORKER_NAME_MAX + sizeof " "];
 	int error;
+
+	/* A worker limits each queue separately, and the users of zkq-web share a handle. */
+	snprintf(key, sizeof key, "%s %s", fetch->options->store->queue, fetch->worker);
+	const bool was_busy = began_ms < get_int(call->handle->busy_workers, key, 0);
 
 	do {
 		error = fetch_open(call, fetch);
 		if (error == ZKQ_OK && http_open_now(&fetch->http))
 			error = receive_all(call, fetch, FINAL_SILENCE_MS);
-		if (error != ZKQ_OK || link_now_ms() >= began_ms + find_patience_ms(&fetch->http))
+		if (error != ZKQ_OK || link_now_ms() >= began_ms + find_patience_ms(&fetch->http, was_busy))
 			break;
 		error = call_sleep(call, POLL_MS);
 	} while (error == ZKQ_OK);
+
+	if (error == ZKQ_OK || error == ENOUGH_LINES)
+		note_worker(call->handle, key, &fetch->http);
 	return error;
 }
 
