@@ -12,6 +12,9 @@
 #include "core/util/alloc.h"
 #include "lib/handle/method.h"
 
+/* An entry does not tell the size of its piece. This is SHARED_MAX_BYTES of manifest_contents.c. */
+#define EARLY_PIECE_MAX (2 << 20)
+
 /* The context of a call. It has copies of what the call needs, because a cancelled call outlives the window. */
 struct early_download {
 	struct piece_window *window;
@@ -29,11 +32,11 @@ run_download(struct zkq_call *call, const json_t *request)
 		.id = download->source.id,
 		.worker = download->source.worker,
 		.attempt = download->source.attempt };
-	char *data = xmalloc(READ_AHEAD_DATA_MAX);
+	char *data = xmalloc(EARLY_PIECE_MAX);
 	size_t size;
 
 	download->store.call = call;
-	const bool is_found = returned_try_piece(&tree, download->sha256, data, READ_AHEAD_DATA_MAX, &size);
+	const bool is_found = returned_try_piece(&tree, download->sha256, data, EARLY_PIECE_MAX, &size);
 	if (is_found)
 		put_value(call->reply, "data", json_stringn_nocheck(data, size));
 	free(data);
