@@ -375,8 +375,9 @@ queue_next_member(void)
 	const long long number = get_count(member, "member");
 	struct known_member *known = known_members_find(number);
 	char key[NUMBER_SIZE];
+	const bool needs_download = !stage_output_is_followed(member) && needs_output_download(member);
 
-	if (!output_broken() && needs_output_download(member) && early_call_fits_output(member))
+	if (!output_broken() && needs_download && early_call_fits_output(member))
 		early_call_announce("task.output", make_output_request(member));
 	job_write_back_announce(member);
 
@@ -397,7 +398,10 @@ show_next_member(void)
 
 	if (!member)
 		return false;
-	early_call_reserve(state.waits + (state.running.call != NULL));
+	const int other_calls = state.waits + (state.running.call != NULL) + stage_output_count_calls();
+
+	/* However many stages are followed, this member needs one call. */
+	early_call_reserve(MIN(other_calls, READ_AHEAD_CALLS_MAX - 1));
 	stage_progress_note_start(member);
 	if (!output_broken())
 		show_output(member, get_tag(member));

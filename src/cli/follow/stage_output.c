@@ -207,6 +207,25 @@ stage_output_follow(const json_t *member, const char *label)
 	writer->call = cli_start("task.output", cli_limit_wait(request), on_output, on_reply, writer);
 }
 
+bool
+stage_output_is_followed(const json_t *member)
+{
+	const struct writer *writer = find_writer(member);
+
+	return writer && (writer->call || writer->reply);
+}
+
+int
+stage_output_count_calls(void)
+{
+	int count = 0;
+
+	for (const struct writer *writer = writers; writer; writer = writer->next)
+		if (writer->call)
+			count++;
+	return count;
+}
+
 static json_t *
 finish_writer(struct writer *writer)
 {

@@ -9,6 +9,10 @@
 
 /* Prints the output of a running member as it is written, unless that already happens for it or for many others. */
 void stage_output_follow(const json_t *member, const char *label);
+/* Returns whether stage_output_finish() will return a reply for the member. */
+bool stage_output_is_followed(const json_t *member);
+/* Returns the number of calls that are running to follow members. */
+int stage_output_count_calls(void);
 /* Prints data of a member that is not followed. stream is 0 for standard output and 1 for standard error. */
 void stage_output_write(const json_t *member, const char *label, int stream, const char *data, size_t len);
 /*
