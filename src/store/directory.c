@@ -30,8 +30,10 @@
 #define RESERVE_MAX (1 << 30)
 #define PUBLISH_TRIES 5  /* a removal may delete an empty directory that has just been created */
 #define DURABLE_MAX 8192 /* a queue has 256 directories of pieces */
+#define FUSE_MAGIC 0x65735546
 
 static int root = -1;
+static bool reuses_handles; /* a new directory may get the file handle of a removed one */
 /* A hash table of directories whose whole path is known to be on disk; see identify_directory(). */
 static _Atomic uint64_t durable[DURABLE_MAX];
 
@@ -117,6 +119,9 @@ sync_directory(const char *name)
 static uint64_t
 identify_directory(const char *name)
 {
+	if (reuses_handles)
+		return 0;
+
 	struct file_handle *handle = xcalloc(1, sizeof *handle + MAX_HANDLE_SZ);
 	char sha256[SHA256_TEXT_SIZE];
 	uint64_t identity = 0;
@@ -333,6 +338,15 @@ is_network_file_system(void)
 	return false;
 }
 
+/* The handles of FUSE are unique only if its server counts the generations of inodes, which is optional. */
+static bool
+may_reuse_handles(void)
+{
+	struct statfs system;
+
+	return fstatfs(root, &system) != 0 || system.f_type == FUSE_MAGIC;
+}
+
 bool
 backend_open_directory(const char *path)
 {
@@ -344,6 +358,7 @@ backend_open_directory(const char *path)
 		    path);
 		return false;
 	}
+	reuses_handles = may_reuse_handles();
 	backend = (struct backend){ .location = path,
 		.shared = is_network_file_system(),
 		.read_size = READ_SIZE,
