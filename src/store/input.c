@@ -162,6 +162,8 @@ write_piece(struct exchange *exchange)
 			return BACKEND_MISSING;
 	} else if (matches_name(exchange->data, exchange->len, name)) {
 		status = backend.put(name, exchange->data, exchange->len);
+		if (status == BACKEND_MISSING)
+			return backend_fail(BACKEND_FAILED, "the file was deleted during its upload; try again");
 	}
 	exchange->created = status == BACKEND_OK;
 	return status == BACKEND_EXISTS ? write_existing_piece(exchange) : status;
