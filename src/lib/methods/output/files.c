@@ -205,6 +205,10 @@ includes_contents(const struct reading *reading)
 {
 	uint64_t bytes = 0;
 
+	/* Contents are optional, and only list_entries() applies this limit. */
+	if (get_count(reading->call->request, "max_files"))
+		return false;
+
 	EACH_ENTRY (entry, &reading->manifest)
 		if (is_changed_file(entry))
 			bytes += MIN(entry->size, INCLUDED_BYTES_MAX + 1);
