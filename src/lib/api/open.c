@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * open.c: zkq_open() and zkq_close().
+ * open.c: zkq_open() and zkq_close(). A setting comes from the options, the environment or the configuration files,
+ * in this order. handle_free() accepts a handle at any stage of its construction.
  */
 #include "config.h"
 
@@ -32,6 +33,8 @@
 
 #define DEFAULT_TIMEOUT_MS 10000
 #define MESSAGE_SIZE 1024
+#define KNOWN_FLAGS \
+	(ZKQ_ANY_TREE | ZKQ_PROBE_SERVERS | ZKQ_FAIL_FAST | ZKQ_PACE_READS | ZKQ_READ_ONLY | ZKQ_NO_LOCAL_FILES)
 
 static void
 on_state(void *context, enum zk_state state, const char *detail)
@@ -56,14 +59,16 @@ on_state(void *context, enum zk_state state, const char *detail)
 static char *
 default_by(void)
 {
-	char host[256] = "", buffer[4096];
-	struct passwd entry, *found = NULL;
+	char host[256] = "";
+	char buffer[4096];
+	struct passwd entry;
+	struct passwd *found = NULL;
 
 	if (gethostname(host, sizeof host - 1))
 		host[0] = '\0';
-	if (getpwuid_r(geteuid(), &entry, buffer, sizeof buffer, &found))
-		found = NULL;
-	return found ? xasprintf("%s@%s", found->pw_name, host) : xasprintf("%lu@%s", (unsigned long)geteuid(), host);
+	if (getpwuid_r(geteuid(), &entry, buffer, sizeof buffer, &found) == 0 && found)
+		return xasprintf("%s@%s", found->pw_name, host);
+	return xasprintf("%lu@%s", (unsigned long)geteuid(), host);
 }
 
 static void
@@ -131,24 +136,29 @@ static int
 read_keys(struct zkq *handle, const struct zkq_options *options, const struct conf *conf)
 {
 	const struct conf_value *configured = conf_find(conf, "zookeeper", "auth-file");
-	const char *file = options->auth_file, *variable = getenv("ZKQ_AUTH");
+	const char *file = options->auth_file;
+	const char *variable = getenv("ZKQ_AUTH");
 	const char *const *directories = (const char *const *)handle->location.directories;
 	char text[MESSAGE_SIZE];
-	int status = EXIT_OK;
 
-	if (options->auth && !keys_ok(options->auth))
-		return error_remember(ZKQ_ECONFIG, "auth: each line must have the form digest:NAME:SECRET");
+	if (options->auth) {
+		if (!keys_ok(options->auth))
+			return error_remember(ZKQ_ECONFIG, "auth: each line must have the form digest:NAME:SECRET");
+		handle->auth = xstrdup(options->auth);
+		handle->key_advice = xstrdup("present the access key of this tree");
+		return ZKQ_OK;
+	}
+
 	if (!file && configured && !(variable && *variable))
 		file = configured->text;
-	if (!options->auth)
-		status = credential_read(&handle->credential, file, directories, text, sizeof text);
+	const int status = credential_read(&handle->credential, file, directories, text, sizeof text);
+
 	if (status == EXIT_CONFIG)
 		return error_remember(ZKQ_ECONFIG, "%s", text);
 	if (status != EXIT_OK)
 		return error_remember(status == EXIT_IO ? ZKQ_EIO : ZKQ_ENOFILE, "%s", text);
-	handle->auth = xstrdup(options->auth ? options->auth : handle->credential.keys);
-	handle->key_advice = xstrdup(options->auth ? "present the access key of this tree"
-						   : credential_advice(&handle->credential, text, sizeof text));
+	handle->auth = xstrdup(handle->credential.keys);
+	handle->key_advice = xstrdup(credential_advice(&handle->credential, text, sizeof text));
 	return ZKQ_OK;
 }
 
@@ -161,21 +171,40 @@ read_kerberos_settings(struct zkq *handle, const struct zkq_options *options, co
 	    choose_setting(options->kerberos_service, NULL, conf_find(conf, "zookeeper", "kerberos-service"), NULL);
 	handle->kerberos_keytab =
 	    choose_setting(options->kerberos_keytab, NULL, conf_find(conf, "zookeeper", "kerberos-keytab"), NULL);
-	const char *why = handle->kerberos_service ? kerberos_check_service(handle->kerberos_service) : NULL;
-	return why ? error_remember(ZKQ_ECONFIG, "kerberos-service: %s", why) : ZKQ_OK;
+	if (!handle->kerberos_service)
+		return ZKQ_OK;
+
+	const char *why = kerberos_check_service(handle->kerberos_service);
+
+	if (why)
+		return error_remember(ZKQ_ECONFIG, "kerberos-service: %s", why);
+	return ZKQ_OK;
 }
 
 /* A URL takes precedence over ZooKeeper servers, unless the servers come from a stronger source. */
+static char *
+choose_url(const struct zkq_options *options, const struct conf *conf)
+{
+	const char *hosts = getenv("ZKQ_ZK");
+
+	if (options->hosts)
+		return choose_setting(options->url, NULL, NULL, "");
+	if (hosts && *hosts)
+		return choose_setting(options->url, "ZKQ_URL", NULL, "");
+	return choose_setting(options->url, "ZKQ_URL", conf_find(conf, "client", "url"), "");
+}
+
 static int
 read_url(struct zkq *handle, const struct zkq_options *options, const struct conf *conf)
 {
-	const char *hosts = getenv("ZKQ_ZK"), *certificates = getenv("SSL_CERT_FILE");
-	char *url = choose_setting(options->url, options->hosts ? NULL : "ZKQ_URL",
-	    options->hosts || (hosts && *hosts) ? NULL : conf_find(conf, "client", "url"), "");
+	const char *certificates = getenv("SSL_CERT_FILE");
+	char *url = choose_url(options, conf);
 	char *ca_file = choose_setting(options->ca_file, NULL, conf_find(conf, "client", "ca-file"),
 	    certificates && *certificates ? certificates : NULL);
-	const int error = *url ? remote_open(handle, url, ca_file) : ZKQ_OK;
+	int error = ZKQ_OK;
 
+	if (*url)
+		error = remote_open(handle, url, ca_file);
 	free(ca_file);
 	free(url);
 	return error;
@@ -190,7 +219,6 @@ choose_queue(const char *keys, const struct conf *conf)
 	return choose_setting(NULL, "ZKQ_QUEUE", conf_find(conf, "client", "queue"), found ? of_keys : "default");
 }
 
-/* Takes each setting from the options, the environment or the configuration files, in this order. */
 static int
 configure(struct zkq *handle, const struct zkq_options *options)
 {
@@ -206,10 +234,12 @@ configure(struct zkq *handle, const struct zkq_options *options)
 	    choose_setting(options->hosts, "ZKQ_ZK", conf_find(&conf, "zookeeper", "zk"), "127.0.0.1:2181");
 	handle->relative_root =
 	    choose_setting(options->root, "ZKQ_ROOT", conf_find(&conf, "zookeeper", "root"), "/zkq");
+
 	const struct conf_value *timeout = conf_find(&conf, "client", "timeout");
 	handle->timeout_ms = options->timeout_ms ? options->timeout_ms : DEFAULT_TIMEOUT_MS;
 	if (!options->timeout_ms && timeout && duration_parse(timeout->text, &handle->timeout_ms) != NULL)
 		error = error_remember(ZKQ_ECONFIG, "%s:%d: invalid timeout", timeout->file, timeout->line);
+
 	if (error == ZKQ_OK)
 		error = read_keys(handle, options, &conf);
 	if (error == ZKQ_OK)
@@ -241,9 +271,11 @@ open_link(struct zkq *handle)
 		    handle->connect_string, handle->relative_root,
 		    strstr(handle->connect_string, TLS_PREFIX) ? "; with TLS, write every server as tls:host:port"
 							       : "");
+
 	handle->hosts = xstrdup(hosts);
 	handle->root = xstrdup(root);
 	handle->chroot = xasprintf("%.*s", (int)(strlen(root) - strlen(handle->relative_root)), root);
+
 	handle->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
 	if (handle->epoll_fd >= 0 && getrandom(seeds, sizeof seeds, 0) == sizeof seeds) {
 		const struct zk_conf conf = { .hosts = handle->remote ? NULL : hosts,
@@ -269,15 +301,13 @@ zkq_open(const struct zkq_options *given, struct zkq **opened)
 	const struct zkq_options options = given ? *given : (struct zkq_options){ 0 };
 
 	*opened = NULL;
-	if (options.session_timeout_ms < 0 ||
-	    options.flags &
-		~(ZKQ_ANY_TREE | ZKQ_PROBE_SERVERS | ZKQ_FAIL_FAST | ZKQ_PACE_READS | ZKQ_READ_ONLY |
-		    ZKQ_NO_LOCAL_FILES))
+	if (options.session_timeout_ms < 0 || (options.flags & ~KNOWN_FLAGS))
 		return error_remember(ZKQ_ECONFIG, "invalid session_timeout_ms or flags");
 	if (memcmp(options.reserved, (struct zkq_options){ 0 }.reserved, sizeof options.reserved) != 0)
 		return error_remember(ZKQ_ECONFIG, "reserved: must be zero");
 	if (options.by && !remark_ok(options.by))
 		return error_remember(ZKQ_ECONFIG, "by: expected at most %d bytes", REMARK_MAX);
+
 	struct zkq *handle = xcalloc(1, sizeof *handle);
 	handle->wake_ms = handle->resend_ms = handle->unpaced_until_ms = NEVER;
 	handle->epoll_fd = -1;
@@ -288,6 +318,7 @@ zkq_open(const struct zkq_options *given, struct zkq **opened)
 	if (!handle->call_memory)
 		handle->call_memory = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
 	handle->on_open_tree = options.on_open_tree;
+
 	int error = configure(handle, &options);
 	if (error == ZKQ_OK)
 		error = open_link(handle);

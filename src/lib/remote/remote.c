@@ -90,9 +90,10 @@ remote_open(struct zkq *handle, const char *url, const char *ca_file)
 	    (const char *[]){ token, user, "Content-Type: " MESSAGES_TYPE, NULL });
 	free(user);
 	free(token);
-	return remote->client
-	    ? ZKQ_OK
-	    : error_remember(ZKQ_ECONFIG, "a URL requires libcurl.so.4, which cannot be loaded; install libcurl");
+	if (!remote->client)
+		return error_remember(ZKQ_ECONFIG,
+		    "a URL requires libcurl.so.4, which cannot be loaded; install libcurl");
+	return ZKQ_OK;
 }
 
 void
@@ -140,7 +141,8 @@ fail_configuration(struct exchange *exchange, const char *problem, const char *h
 static void
 take_reply(struct exchange *exchange, json_t *object)
 {
-	json_t *reply = json_object_get(object, "reply"), *error = json_object_get(reply, "error");
+	json_t *reply = json_object_get(object, "reply");
+	json_t *error = json_object_get(reply, "error");
 	const int result = (int)get_int(object, "result", ZKQ_ESYSTEM);
 
 	if (has_string(error, "code", "Overloaded") && get_bool(error, "retry_safe")) {
@@ -182,17 +184,23 @@ read_messages(struct exchange *exchange)
 	struct message message;
 	bool has_reply = false;
 
-	for (size_t len;
-	     (len = message_find(https->data + exchange->scanned, https->len - exchange->scanned, &message));) {
+	for (;;) {
+		const size_t len =
+		    message_find(https->data + exchange->scanned, https->len - exchange->scanned, &message);
+
+		if (len == 0)
+			break;
 		exchange->scanned += len;
 		has_reply |= message.kind == MESSAGE_REPLY;
 	}
 	if (exchange->remote->repeat == REPEAT_WHOLE && !has_reply)
 		return;
+
 	for (size_t at = 0; at < exchange->scanned && exchange->state == EXCHANGE_RUNNING;) {
 		at += message_find(https->data + at, exchange->scanned - at, &message);
 		take_message(exchange, &message);
 	}
+
 	while (exchange->scanned < https->len && https->data[exchange->scanned] == '\n')
 		exchange->scanned++;
 	https_consume(https, exchange->scanned);
@@ -265,7 +273,8 @@ advance_exchange(struct exchange *exchange, int64_t silence_ms)
 	const bool is_silent = link_now_ms() >= https->active_ms + silence_ms;
 
 	if (error != ZKQ_OK) {
-		exchange->remote->lost += https->sent;
+		if (https->sent)
+			exchange->remote->lost++;
 		end_exchange(exchange, error);
 		return;
 	}
@@ -274,6 +283,7 @@ advance_exchange(struct exchange *exchange, int64_t silence_ms)
 		read_messages(exchange);
 	if (exchange->state != EXCHANGE_RUNNING)
 		return;
+
 	if (https->state == HTTPS_UNTRUSTED)
 		fail_configuration(exchange, https->why, "to trust a private CA, give its certificate with --ca-file");
 	else if (!has_messages && https->status >= 200 && (https->state != HTTPS_RUNNING || https->len > REFUSAL_MAX))
@@ -346,7 +356,8 @@ repeat_exchanges(struct zkq_call *call, struct remote_call *remote)
 		run_exchange(&exchange);
 		if (exchange.state == EXCHANGE_ENDED)
 			return exchange.error;
-		remote->lost += exchange.state == EXCHANGE_LOST || exchange.delivered;
+		if (exchange.state == EXCHANGE_LOST || exchange.delivered)
+			remote->lost++;
 		if (outage_ms == NEVER || exchange.delivered)
 			outage_ms = link_now_ms() - exchange.silent_ms;
 		const bool is_patient = link_now_ms() + delay_ms - outage_ms < remote->patience_ms ||

@@ -27,6 +27,7 @@
 #define VERIFY "?verify=1"
 #define PATH_SIZE (sizeof "/in//" VERIFY + QUEUE_NAME_MAX + STORE_DIGEST_SIZE)
 
+/* Sets client->why, and evaluates to error. */
 #define FAIL(client, error, ...) (snprintf((client)->why, sizeof(client)->why, __VA_ARGS__), (error))
 
 void
@@ -69,22 +70,29 @@ read_endpoints(struct store_client *client)
 		return ZKQ_ENOSTORE;
 	if (queue->rc == RC_NONODE)
 		return ZKQ_ENOQUEUE;
+
 	store_record_space(space, client->space);
 	const struct zk_reply **tokens = call_get_children(call, listing, kind, REC_BYTES);
-	if ((error = call_await(call)) != ZKQ_OK)
+	error = call_await(call);
+	if (error != ZKQ_OK)
 		return error;
+
 	const int count = reply_count_children(listing, kind);
 	const int64_t first = link_now_ms(); /* spreads the clients over the instances */
 	error = listing->rc == RC_NOAUTH ? ZKQ_ENOAUTH : ZKQ_ESTOREDOWN;
-	for (int i = 0; i < count && client->count < STORE_ENDPOINTS_MAX && client->space[0]; i++) {
+	if (!client->space[0])
+		return error;
+	for (int i = 0; i < count && client->count < STORE_ENDPOINTS_MAX; i++) {
 		json_auto_t *record = store_record_parse(tokens[(first + i) % count]);
 
-		client->count += http_read_endpoint(record, "address", &client->endpoints[client->count]);
+		if (http_read_endpoint(record, "address", &client->endpoints[client->count]))
+			client->count++;
 		if (tokens[i]->rc == RC_NOAUTH)
 			error = ZKQ_ENOAUTH;
 	}
 	if (client->count == 0)
 		return error;
+
 	client->discovered_ms = link_now_ms();
 	free(call->handle->last_store);
 	call->handle->last_store = xmemdup(client, sizeof *client);
@@ -96,8 +104,11 @@ reuse_endpoints(struct store_client *client)
 {
 	const struct store_client *last = client->call->handle->last_store;
 
-	if (client->count || !last || last->right != client->right || strcmp(last->queue, client->queue) != 0 ||
-	    link_now_ms() > last->discovered_ms + REUSE_MS)
+	if (client->count > 0 || !last)
+		return;
+	const bool has_same_access = last->right == client->right && strcmp(last->queue, client->queue) == 0;
+
+	if (!has_same_access || link_now_ms() > last->discovered_ms + REUSE_MS)
 		return;
 	memcpy(client->space, last->space, sizeof client->space);
 	memcpy(client->endpoints, last->endpoints, sizeof client->endpoints);
@@ -147,7 +158,8 @@ transfer(struct store_client *client, struct store_request *request, struct http
 
 	while (error == ZKQ_OK && http_open_now(http) && (give || http->state != HTTP_BODY)) {
 		const uint64_t transferred = http->transferred;
-		const size_t sent = http->body_sent, received = request->received;
+		const size_t sent = http->body_sent;
+		const size_t received = request->received;
 
 		http_work(http, give, request);
 		if (request->buffer && request->received > request->capacity)
@@ -209,6 +221,7 @@ try_instance(struct store_client *client, struct store_request *request, struct 
 	}
 	if (http->state == HTTP_BODY || http->state == HTTP_END)
 		return ZKQ_OK;
+
 	error = http->state == HTTP_REFUSED ? error_of_status(http->status) : ZKQ_ESTOREDOWN;
 	if (error == ZKQ_ENOENT)
 		return FAIL(client, error, MISSING_TEXT);
@@ -262,6 +275,7 @@ run_request(struct store_client *client, struct store_request *request, struct h
 	/* A failure of remembered instances does not count, because their pins and tokens may be outdated. */
 	int error = try_instances(client, request, http, give);
 	int delay_ms = error == ZKQ_EBUSY ? FIRST_DELAY_MS : 0;
+
 	while (error == ZKQ_EBUSY || (error == ZKQ_ESTOREDOWN && link_now_ms() < give_up_ms)) {
 		error = pause_until(client, MIN(link_now_ms() + delay_ms, give_up_ms));
 		if (error == ZKQ_OK)
@@ -321,7 +335,9 @@ put_remote_piece(struct store_client *client, const char *sha256, json_t *data)
 	json_auto_t *reply = NULL;
 	const int error = forward_piece(client, "input.put", sha256, data, &reply);
 
-	return error != ZKQ_OK || get_bool(reply, "stored") ? error : FAIL(client, ZKQ_ENOENT, MISSING_TEXT);
+	if (error == ZKQ_OK && !get_bool(reply, "stored"))
+		return FAIL(client, ZKQ_ENOENT, MISSING_TEXT);
+	return error;
 }
 
 static int
@@ -335,7 +351,9 @@ get_remote_piece(struct store_client *client, const char *sha256, void *buffer, 
 	if (data && *size <= capacity)
 		sha256_hex(memcpy(buffer, data, *size), *size, actual);
 	free(data);
-	return error != ZKQ_OK || strcmp(actual, sha256) == 0 ? error : fail_plainly(client, ZKQ_EDAMAGED);
+	if (error == ZKQ_OK && strcmp(actual, sha256) != 0)
+		return fail_plainly(client, ZKQ_EDAMAGED);
+	return error;
 }
 
 bool
@@ -367,7 +385,9 @@ store_has_piece(struct store_client *client, const char *sha256)
 	char path[PATH_SIZE];
 	struct store_request request = { .method = "HEAD", .path = format_piece_path(client, sha256, path) };
 
-	return client->call->handle->remote ? put_remote_piece(client, sha256, NULL) : store_send(client, &request);
+	if (client->call->handle->remote)
+		return put_remote_piece(client, sha256, NULL);
+	return store_send(client, &request);
 }
 
 int
@@ -399,7 +419,9 @@ store_read_piece(struct store_client *client, const char *sha256, void *buffer, 
 		return error;
 	*size = request.received;
 	hasher_finish(&hasher, actual);
-	return strcmp(actual, sha256) == 0 ? ZKQ_OK : fail_plainly(client, ZKQ_EDAMAGED);
+	if (strcmp(actual, sha256) != 0)
+		return fail_plainly(client, ZKQ_EDAMAGED);
+	return ZKQ_OK;
 }
 
 int
@@ -417,5 +439,7 @@ store_get_piece(struct store_client *client, const char *sha256, void *buffer, s
 	error = store_send(client, &(struct store_request){ .method = "HEAD", .path = strcat(path, VERIFY) });
 	if (error == ZKQ_OK)
 		return store_read_piece(client, sha256, buffer, capacity, size); /* only the first read was bad */
-	return error == ZKQ_ENOENT ? fail_plainly(client, ZKQ_EDAMAGED) : error;
+	if (error == ZKQ_ENOENT)
+		return fail_plainly(client, ZKQ_EDAMAGED);
+	return error;
 }

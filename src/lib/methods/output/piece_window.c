@@ -117,14 +117,18 @@ piece_window_add(struct piece_window *window, int number, const char *sha256)
 void
 piece_window_add_file(struct piece_window *window, int number, const struct manifest_entry *entry)
 {
-	const struct extent *extent = entry->extents;
-
-	if (entry->extent_count == 0 || strcmp(extent->piece, window->last_piece) == 0)
+	if (entry->extent_count == 0)
 		return;
-	memcpy(window->last_piece, extent[entry->extent_count - 1].piece, sizeof window->last_piece);
+	const struct extent *first = &entry->extents[0];
+	const struct extent *last = &entry->extents[entry->extent_count - 1];
+
+	if (strcmp(first->piece, window->last_piece) == 0)
+		return;
+	memcpy(window->last_piece, last->piece, sizeof window->last_piece);
+
 	/* An unchanged file stays in the piece in which it was sent, and that is usually large. */
-	if (extent->offset + entry->size <= READ_AHEAD_DATA_MAX && !(entry->flags & ENTRY_UNCHANGED))
-		piece_window_add(window, number, extent->piece);
+	if (first->offset + entry->size <= READ_AHEAD_DATA_MAX && !(entry->flags & ENTRY_UNCHANGED))
+		piece_window_add(window, number, first->piece);
 }
 
 int

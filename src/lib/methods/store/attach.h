@@ -2,8 +2,8 @@
 /*
  * attach.h: gives a task its files and standard input: inline if they fit, and otherwise through the store.
  *
- * The functions block and return as those of input.h. They replace members of the given object or array, but never
- * modify their values, so a shallow copy protects the original. With dry_run, nothing is uploaded.
+ * The function blocks and returns as those of input.h. It replaces members of the given object or array, but never
+ * modifies their values, so a shallow copy protects the original. With dry_run, nothing is uploaded.
  */
 #pragma once
 

@@ -23,10 +23,11 @@ struct upload {
 	/* The current input: */
 	char name[INPUT_NAME_SIZE];
 	int64_t size, expected_size, began_ms;
-	char *list;
+	char *list; /* the text of its piece list */
 	size_t list_len, list_room;
 };
 
+/* Prepares for uploads to the store of a queue. Does not block. */
 void upload_init(struct upload *upload, struct zkq_call *call, const char *queue, bool dry_run);
 /* Begins an input. name is for messages, and may be any bytes. expected_size is 0 if it is unknown. Does not block. */
 void upload_begin(struct upload *upload, const char *name, int64_t expected_size);
