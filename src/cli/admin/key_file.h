@@ -51,6 +51,7 @@ int key_file_check_contents(const struct key_file *file);
  * one that another process has created meanwhile. Returns 0, or the exit code after printing an error.
  */
 int key_file_write(struct key_file *file, bool new_key, int keep);
+/* Releases the lock, if it is held, and the memory that file owns. */
 void key_file_free(struct key_file *file);
 /* Saves the file under another name before its keys are replaced, and tells the user. Returns 0 or an exit status. */
 int key_file_back_up(const struct key_file *file);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The child processes of zkq dev. Each daemon gets its own session, /dev/null as standard input and a log file, and is
- * killed if zkq dev dies. zkq dev is a subreaper, so it adopts the processes that they leave behind and kills them at
- * the end.
+ * children.h: the child processes of zkq dev. Each daemon gets its own session, /dev/null as standard input and a log
+ * file, and is killed if zkq dev dies. zkq dev is a subreaper, so it adopts the processes that they leave behind and
+ * kills them at the end.
  */
 #pragma once
 
