@@ -442,11 +442,8 @@ follow_end(int error, json_t *reply)
 	if (error == ZKQ_EUNREACHABLE && settings.timeout_given)
 		return cli_fail_timeout(id, "%s: timed out, and the cluster is unreachable; the %s continues", id,
 		    state.noun);
-	/* The usual message says "nothing was sent", but the task has been accepted. settings.zk has no link key. */
-	if (error == ZKQ_EUNREACHABLE && settings.url)
-		put_format(json_object_get(reply, "error"), "message", "cannot reach the cluster through %s",
-		    settings.zk);
-	else if (error == ZKQ_EUNREACHABLE)
+	/* The standard message ends with "nothing was sent", but the task has been accepted. Others name a cause. */
+	if (has_string(json_object_get(reply, "error"), "message", zkq_strerror(ZKQ_EUNREACHABLE)))
 		put_string(json_object_get(reply, "error"), "message", "cannot reach ZooKeeper");
 	put_string(json_object_get(reply, "error"), "id", id);
 	cli_report(reply);
