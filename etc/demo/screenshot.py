@@ -15,8 +15,8 @@ import sys
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, HERE + "/../../tests/integration")
-from console import open_console
 from consolejobs import fail_last_night
+from consolepages import open_console
 from democlusters import start_day
 from stories import OPTIONS
 

@@ -9,8 +9,7 @@ import sys
 import unittest
 
 from arena import stories
-from console import open_console
-from consolelimits import large_views
+from consolepages import large_views, open_console
 from democlusters import Large, start_web
 
 RECORD_FIRST_TEXT = """window.firstText = new Promise(done => new MutationObserver(() => {

@@ -9,7 +9,8 @@ import tempfile
 import unittest
 
 import conditions
-import units
+import nspawn
+from nspawn import SOURCE
 from stories import OPTIONS
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -110,7 +111,7 @@ class Unpacked(ArchiveCase):
 class Systemd(unittest.TestCase):
     def check_life_cycle(self, install, remove):
         """A running task and the configuration survive an upgrade. Removal leaves the keys, and nothing in /usr."""
-        with units.Machine() as machine:
+        with nspawn.Machine() as machine:
             self.assertIn("zkq admin init", machine.run(install))
             servers = machine.zookeeper()
             machine.run(f"""set -e; zkq admin init --zk={servers}
@@ -155,7 +156,7 @@ class Arm64(ArchiveCase):
         """
 
     def test_runs_task(self):
-        download = f"sh {units.SOURCE}/etc/packaging/download . arm64"
+        download = f"sh {SOURCE}/etc/packaging/download . arm64"
         self.unpack("root/zkq", "aarch64")
         with open(self.directory + "/root/init", "w", encoding="ascii") as file:
             file.write(self.INIT)

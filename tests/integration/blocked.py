@@ -7,7 +7,7 @@ import unittest
 
 import diskimage
 import stories
-from lease import BEAT, assert_no_overlap
+from heartbeats import BEAT, assert_no_overlap
 from proxy import Forwarder
 from stories import Cluster, Ledger, running
 

@@ -6,8 +6,8 @@ import os
 import re
 import unittest
 
-import files
 import stories
+import userdir
 from stories import QUEUE, ROOT, Cluster
 
 MIB = 1 << 20
@@ -25,7 +25,7 @@ def start(cluster, mebibytes=1):
     cluster.ready(1)
     if mebibytes != 64:
         cluster.wait(lambda: cluster.client.get(ROOT + "/queues")[0], 20, "the leader publishes its budget")
-    return files.Client(cluster, "user")
+    return userdir.Client(cluster, "user")
 
 
 def measure_tree(cluster):
@@ -122,7 +122,7 @@ class Jobs(unittest.TestCase):
             for number in range(3):
                 job = client.submit("p.yaml")
                 self.assertEqual(cluster.result(job, 600)["state"], "done")
-                reader = files.Client(cluster, "reader%d" % number)
+                reader = userdir.Client(cluster, "reader%d" % number)
                 reader.zkq("get", job + "/map")
                 self.assertEqual(len(os.listdir(reader.directory)), size)
                 self.assertEqual(len(reader.zkq("logs", "--no-header", job + "/map").stdout.split()), size)

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Helpers that keep tests independent of the machine's load and of the privileges of the user who runs them."""
+"""Helpers that keep tests independent of the machine's load, the time of day, and the privileges of their user."""
 import ctypes
+import datetime
 import os
 import subprocess
 import tempfile
@@ -77,3 +78,9 @@ def require_other_users(uid):
     """Skips the test unless this process can run a program under the given user id."""
     if not succeeds("setpriv", "--reuid=%d" % uid, "--regid=%d" % uid, "--clear-groups", "true"):
         raise unittest.SkipTest("needs permission to run programs as other users (root)")
+
+
+def daily(hours_ago):
+    """Returns the options for a daily schedule that does not fall due during a test."""
+    now = datetime.datetime.now(datetime.timezone.utc)
+    return "--tz=UTC", "--at=" + (now - datetime.timedelta(hours=hours_ago)).strftime("%H:%M")

@@ -12,8 +12,8 @@ import tarfile
 import unittest
 
 import conditions
-from files import Client, archive
 from stories import Cluster
+from userdir import Client, archive
 
 GIT_FILES = ["a/.git/config", "b/.GIT/config", "c/.git", "d/GIT~1/config", "e/.git. /config", "f/.g\u200cit/config"]
 PROTECTED = [".profile", ".git/hooks/pre-commit", *GIT_FILES]

@@ -8,9 +8,9 @@ import unittest
 
 import browser
 import stories
-import teams
+import teamcase
 from browser import Browser, Keys
-from console import open_console
+from consolepages import open_console
 from democlusters import json_lines, start_web, zkq
 
 FIND_BUTTON = """return [...document.querySelectorAll(arguments[0] + ' .verb')]
@@ -304,7 +304,7 @@ class Actions(unittest.TestCase):
         self.assertEqual([queue["paused"] for queue in items(cluster, "queue", "list")], [False, False])
 
 
-class LimitedKeys(teams.TeamCase):
+class LimitedKeys(teamcase.TeamCase):
     def test_rights(self):
         browser.skip_unless_installed()
         with self.begin() as cluster, Browser() as page:
@@ -340,7 +340,7 @@ class LimitedKeys(teams.TeamCase):
             self.assertEqual(page.texts(".notice"), [])
 
 
-class EveryAction(teams.TeamCase):
+class EveryAction(teamcase.TeamCase):
     """Sends each action as its confirmation does, also where the page would not offer the button."""
 
     def prepare(self):

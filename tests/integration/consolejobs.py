@@ -6,8 +6,8 @@ import unittest
 
 import stories
 from browser import Keys
-from console import open_console
 from consoleactions import act, choose, confirm, press, start, submit_and_wait, take_outcome
+from consolepages import open_console
 from democlusters import zkq
 
 # Loading fails until the file $FIXED exists. $PACE is the unit of time in seconds.

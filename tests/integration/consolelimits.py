@@ -11,7 +11,7 @@ import unittest
 import urllib.parse
 
 import stories
-from console import open_console, window_widths
+from consolepages import large_views, open_console, window_widths
 from democlusters import Large
 from stories import OPTIONS
 
@@ -21,14 +21,6 @@ FOLLOWED_LINES = 2000
 READS_PER_S = 500
 SERVER_BYTES = 150 * 10 ** 6
 IDLE_S = 60     # zkq web closes its ZooKeeper session this long after the last viewer has left
-
-
-def large_views(large):
-    """Returns the address of each view, and texts that it shows once its data has arrived."""
-    return {"/": ["92,800 waiting"], "/workers": ["1,000 workers accept"], "/jobs": ["task-", "100 of"],
-            "/job/" + large.ids["job"]: ["of 10,000 members done"], "/task/" + large.ids["running"]: ["Running"],
-            "/task/" + large.ids["waiting"]: ["workers with the same reasons"],
-            "/schedules": ["schedule-00"], "/failures": ["cannot open"]}
 
 
 def peak_memory(daemon):

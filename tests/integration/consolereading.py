@@ -7,8 +7,8 @@ import unittest
 import democlusters
 import stories
 from browser import Keys
-from console import office_views, open_console
 from consoleactions import act
+from consolepages import office_views, open_console
 from democlusters import DAY, iso
 from workday import Workday
 

@@ -8,11 +8,11 @@ import unittest
 import urllib.parse
 
 import stories
-from console import open_console
+from conditions import daily
 from consoleactions import confirm, enter_days, press, start, submit_and_wait, take_outcome
+from consolepages import open_console
 from democlusters import json_lines, zkq
 from httpclient import serve
-from runs import daily
 
 # Returns the rows of the grid, each with the first letter of the mark in each column.
 READ_GRID = """return [...document.querySelectorAll('.grid :is(.whole, .stage)')].map(row => [row.firstChild.textContent,

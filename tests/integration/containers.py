@@ -12,9 +12,9 @@ import unittest
 
 import conditions
 import stories
-from lease import PAUSE_LOST_AFTER_S
+from heartbeats import PAUSE_LOST_AFTER_S
 from proxy import Forwarder
-from secret import write
+from secretfile import write
 from stories import Cluster, Worker
 
 COMMANDS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../etc/containers")

@@ -15,9 +15,10 @@ import unittest
 
 import conditions
 import containers
+import manpages
+import nspawn
 import samples
 import stories
-import units
 from recipes import KEY, read, recipe, split_session, tables_of, write
 
 # Runs until the test creates /srv/log/finish, and records the tasks that are running.
@@ -163,7 +164,7 @@ class Tasks(unittest.TestCase):
         require("sudo")
         label, wrapper, setup, script, session = (site.take() for _ in range(5))
         (restart, _), = split_session(session)
-        with units.Machine() as machine:
+        with nspawn.Machine() as machine:
             def save(path, text):
                 machine.run("printf %%s %s > %s; chmod 755 %s" % (shlex.quote(text), path, path))
 
@@ -299,7 +300,7 @@ class Tasks(unittest.TestCase):
 
 
 class Guide(unittest.TestCase):
-    @recipe(samples.GUIDE)
+    @recipe(manpages.GUIDE)
     def test_pipelines(self, site):
         """A reader who saves the files and types the commands of zkq-pipelines(7) needs nothing else."""
         site.workers("node07", "node08")
@@ -346,7 +347,7 @@ class Clients(unittest.TestCase):
         site.run_text(client.replace("all 40 tests passed", "2 of 40 tests failed"), failing=("zkq run", 2))
 
         # The recipe of zkq-http(7), which exits with the code of the script.
-        script, = [sample.text for sample in samples.samples_of(samples.TOP + "/man/zkq-http.7.md")[0]
+        script, = [sample.text for sample in manpages.samples_of(samples.TOP + "/man/zkq-http.7.md")[0]
                    if sample.text.startswith("curl ... |")]
         query, curl = step.partition("\nzkq: task")[0][2:].split("\n$ ")
         script = "set +o pipefail\n%s\n%s" % (query, script.replace("curl ...", curl.partition(" | tee")[0]))
@@ -357,7 +358,7 @@ class Clients(unittest.TestCase):
     def test_python(self, site):
         site.workers("node07")
         desk = site.desk
-        desk.environment.update(samples.python_environment())
+        desk.environment.update(manpages.python_environment())
         site.save()
         site.run()
         for change, error in (('s/"sort"/"false"/', "TaskFailed"), ("s/range(2, int/range(0, int/", "ZeroDivisionError")):

@@ -10,8 +10,8 @@ import subprocess
 import unittest
 
 import stories
-from files import Client
 from stories import Cluster
+from userdir import Client
 
 PIPELINE = """env: {TARGET: staging}
 stages:

@@ -11,20 +11,8 @@ import unittest
 from kazoo.exceptions import NoNodeError
 
 import stories
+from inbox import moved_id, put
 from stories import QUEUE, Cluster, Daemon
-
-
-def put(cluster, task, name="t-", sequence=True):
-    data = task if isinstance(task, bytes) else json.dumps(task).encode()
-    return cluster.client.create("%s/inbox/%s" % (QUEUE, name), data, sequence=sequence).rpartition("/")[2]
-
-
-def moved_id(cluster, name):
-    """The id that an inbox task got."""
-    digits = name[-10:]
-    shard = str(int(digits) // 1000) if len(digits) == 10 and digits.isdigit() else "x"
-    record = cluster.wait(lambda: cluster.record("%s/moved/%s/%s" % (QUEUE, shard, name)), 20, "%s is moved" % name)
-    return record["id"]
 
 
 class Inbox(unittest.TestCase):

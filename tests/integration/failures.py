@@ -4,7 +4,7 @@ import json
 import sys
 import unittest
 
-from api import Client
+from libclient import Client
 from stories import Cluster
 
 RAISE = "import sys; print('loading'); raise LookupError('table orders_%s is missing' % sys.argv[1])"

@@ -3,7 +3,6 @@
 import base64
 import contextlib
 import glob
-import io
 import json
 import os
 import random
@@ -13,12 +12,12 @@ import subprocess
 import tarfile
 import unittest
 
+import accounts
 import conditions
 import diskimage
-import schema
 import stories
-import users
 from stories import Cluster
+from userdir import Client, archive, check_round_trip
 
 ANALYSE = """#!/usr/bin/env python3
 #ZKQ --name 'count words' -e UNIT=words   # a comment
@@ -29,75 +28,6 @@ print(count, os.environ["UNIT"], file=open("counts.txt", "w"))
 print('{"count":%d}' % count, file=open(os.environ["ZKQ_RESULT_FILE"], "w"))
 print(os.environ["ZKQ_NAME"], os.environ["ZKQ_WORKER"], os.getuid(), os.path.exists(sys.argv[2]))
 """
-
-
-def archive(*entries):
-    """Returns the field files_base64 for (name, type, contents or target of a link) entries."""
-    data = io.BytesIO()
-    with tarfile.open(fileobj=data, mode="w:gz") as tar:
-        for name, kind, value in entries:
-            info = tarfile.TarInfo(name)
-            info.type, info.mode = kind, 0o6755
-            info.size, info.linkname = (len(value), "") if kind == tarfile.REGTYPE else (0, value)
-            tar.addfile(info, io.BytesIO(value) if kind == tarfile.REGTYPE else None)
-    return base64.b64encode(data.getvalue()).decode()
-
-
-class Client:
-    """A user's directory, in which zkq runs."""
-
-    def __init__(self, cluster, name):
-        self.cluster, self.directory = cluster, "%s/%s" % (cluster.folder, name)
-        os.makedirs(self.directory)
-
-    def path(self, name):
-        return os.path.join(self.directory, name)
-
-    def write(self, name, data):
-        os.makedirs(os.path.dirname(self.path(name)), exist_ok=True)
-        with open(self.path(name), "wb") as file:
-            file.write(data if isinstance(data, bytes) else data.encode())
-
-    def read(self, name):
-        with open(self.path(name), encoding="utf-8") as file:
-            return file.read()
-
-    def zkq(self, *arguments, code=0, text="", env=None):
-        done = subprocess.run(self.cluster.program("zkq") + list(arguments), input=text, capture_output=True, text=True,
-                              errors="replace", cwd=self.directory, env={**self.cluster.environment, **(env or {})},
-                              timeout=120, check=False)
-        assert done.returncode == code, "zkq %s: exit %d: %s" % (" ".join(arguments), done.returncode, done.stderr)
-        assert not schema.output_problems(done.stdout), schema.output_problems(done.stdout)
-        return done
-
-    def submit(self, *arguments):
-        return self.zkq("submit", *arguments).stdout.strip()
-
-
-def check_round_trip(test, client, data):
-    """Sends a tree with a file that has this data, and compares the copy that the task returns."""
-    def describe(top):
-        return sorted(subprocess.check_output(["find", client.path(top), "-printf", r"%P %y %m %Ts %l\n"], text=True).splitlines())
-
-    test.addCleanup(os.umask, os.umask(0))
-    for name, mode in ("shared", 0o666), ("read-only", 0o444), ("sub/tool", 0o4750):
-        client.write("in/" + name, data)
-        os.chmod(client.path("in/" + name), mode)
-    os.chmod(client.path("in/sub"), 0o775)
-    for name, text in ("latest", "sub"), ("sub/up", "../shared"), ("chain", "latest/up"), ("unbuilt", "build/x"), ("self", "."):
-        os.symlink(text, client.path("in/" + name))
-    subprocess.run("find in -exec touch -hd @1000000000 {} +", shell=True, cwd=client.directory, check=True)
-    os.symlink("in/shared", client.path("alias"))
-    for _ in range(2):
-        client.zkq("run", "--send=alias", "--send=in", "--return=best", "--return=out", "--shell",
-                   "test ! -L alias && test ! -u in/sub/tool && cp -a in out && ln -s out/shared best")
-    os.chmod(client.path("in/sub/tool"), 0o750)
-    os.utime(client.path("out"), (0, 1000000000))  # the second run has replaced their files
-    os.utime(client.path("out/sub"), (0, 1000000000))
-    client.zkq("get", "--directory=new", "last")
-    test.assertEqual((describe("out"), describe("new/out")), (describe("in"),) * 2)
-    test.assertEqual(os.readlink(client.path("best")), "out/shared")
-    test.assertEqual(client.zkq("run", "--send=in", "--send=in/latest/tool", "stat", "-c%s", "in/latest/tool").stdout, "%d\n" % len(data))
 
 
 class Files(unittest.TestCase):
@@ -470,9 +400,9 @@ class Confinement(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        conditions.require_other_users(users.ANNA)
+        conditions.require_other_users(accounts.ANNA)
         conditions.require_mounts()
-        cls.cluster = users.Machine().__enter__()
+        cls.cluster = accounts.Machine().__enter__()
         cls.addClassCleanup(cls.cluster.__exit__, None, None, None)
         cls.client = Client(cls.cluster, "client")
         cls.client.zkq("admin", "init")
@@ -497,9 +427,9 @@ class Confinement(unittest.TestCase):
         self.client.zkq("cancel", task)
         self.assertEqual(self.cluster.result(task)["state"], "cancelled")
         self.assertEqual(*[re.sub(r"(/zkq-\w+/)\d+", r"\1N", text) for text in (cgroup, self.cluster.zkq("get", "--result", task).stdout)])
-        self.assertIn("Uid:" + "\t%d" % users.BERT * 4, status)
+        self.assertIn("Uid:" + "\t%d" % accounts.BERT * 4, status)
         self.assertEqual(stat.split()[18], "7")
-        self.assertNotIn(users.SECRET, environment)
+        self.assertNotIn(accounts.SECRET, environment)
 
     def test_packing_has_the_memory_limit(self):
         self.assertRegex(self.client.zkq("run", "--mem=16M", *self.ENDLESS, code=125).stderr, "cannot return .* raise --mem")
@@ -526,7 +456,7 @@ class Confinement(unittest.TestCase):
         self.assertEqual(len(paths[0] | paths[1]), 4)
 
 
-class Isolated(users.Machine):
+class Isolated(accounts.Machine):
     """Each worker has private mounts for its state directory and in place of the client's directory."""
 
     def program(self, name):
@@ -537,7 +467,7 @@ class Isolated(users.Machine):
 
 class Workers(unittest.TestCase):
     def test_no_shared_directory(self):
-        conditions.require_other_users(users.ANNA)
+        conditions.require_other_users(accounts.ANNA)
         conditions.require_mounts()
         with Isolated() as cluster:
             client = Client(cluster, "client")
@@ -552,7 +482,7 @@ class Workers(unittest.TestCase):
                 client.write("data/in.txt", "word " * words)
                 done = client.zkq("run", "--where=worker==" + name, "--res=gpu=2", "--send", "data/in.txt", "./analyse.py",
                                   "data/in.txt", client.path("analyse.py"))
-                self.assertEqual(done.stdout, "count words %s %d False\n" % (name, users.BERT))
+                self.assertEqual(done.stdout, "count words %s %d False\n" % (name, accounts.BERT))
                 self.assertEqual(client.read("counts.txt"), "%d words\n" % words)
                 self.assertEqual(client.zkq("get", "--result", "last").stdout, '{"count":%d}\n' % words)
             # Files are read and written with the rights of the task's user.

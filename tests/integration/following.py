@@ -6,8 +6,8 @@ import signal
 import subprocess
 import unittest
 
-from files import Client
 from stories import Cluster
+from userdir import Client
 
 # A task fails while the file "broken" exists, which gives zkq retry something to repeat.
 GUARD = "[ ! -e %s ] || exit 3; "

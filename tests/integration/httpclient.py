@@ -10,6 +10,7 @@ import subprocess
 import unittest
 import urllib.parse
 
+import manpages
 import samples
 import stories
 from stories import Cluster, schema
@@ -115,7 +116,7 @@ class Web(stories.Daemon):
     def curl(self, path, *options, text=None):
         done = subprocess.run(["curl", "-sSN", "--fail-with-body", "--noproxy", "*", "-H", "Authorization: Bearer " + self.token,
                                *options, self.url + path], input=text, capture_output=True, text=True, timeout=120, check=False)
-        done.stdout = samples.drop_heartbeats(done.stdout)
+        done.stdout = manpages.drop_heartbeats(done.stdout)
         return done
 
     def is_sanitized(self):
@@ -130,7 +131,7 @@ class Web(stories.Daemon):
 def ci_recipes():
     """Returns the documented commands that run a script with curl, beginning with that of the README."""
     texts = (sample.text for page in ("README.md", "man/zkq-http.7.md", "man/zkq-cookbook.7.md")
-             for sample in samples.samples_of(samples.TOP + "/" + page)[0])
+             for sample in manpages.samples_of(samples.TOP + "/" + page)[0])
     commands = (match[1] for text in texts for match in re.finditer(r"(?ms)^\$ (curl .*?[^\\])$", text))
     return [command for command in commands if "/default/run" in command]
 

@@ -11,7 +11,7 @@ import socket
 import subprocess
 import unittest
 
-import samples
+import manpages
 import stories
 from browser import Browser
 from httpaccess import make_certificate
@@ -79,7 +79,7 @@ class BehindProxy:
         with socket.create_server(("127.0.0.1", 0)) as unused:
             port = unused.getsockname()[1]
         write(folder + "/" + self.COMMAND[-1], self.CONFIG.format(port=port, upstream=self.web.port, idle=IDLE_S))
-        self.environment = dict(self.cluster.environment, **samples.python_environment(), HOME=folder, no_proxy="*",
+        self.environment = dict(self.cluster.environment, **manpages.python_environment(), HOME=folder, no_proxy="*",
                                 URL="https://localhost:%d" % port, KEY=self.web.token,
                                 CURL_CA_BUNDLE=folder + "/cert.pem", SSL_CERT_FILE=folder + "/cert.pem")
         proxy = stories.Daemon("proxy", self.COMMAND, self.environment, folder)

@@ -15,8 +15,8 @@ import unittest
 import conditions
 import stories
 import zkserver
+from nspawn import SOURCE
 from stories import OPTIONS
-from units import SOURCE
 from zkserver import wait_until
 
 

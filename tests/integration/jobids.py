@@ -7,8 +7,8 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 import stories
-from files import Client
 from stories import Cluster, Ledger
+from userdir import Client
 
 # Arguments: the ledger and the index. Runs until the file LEDGER.go exists.
 GATED = 'trap \'echo usr1 $1 >> "$0"\' USR1; echo start $1 >> "$0"; until [ -e "$0.go" ]; do sleep 0.05; done'

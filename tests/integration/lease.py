@@ -9,7 +9,6 @@ With short timeouts a task has only 0.3 s to freeze, so on a busy machine it may
 pause use PAUSE_LOST_AFTER_S.
 """
 import contextlib
-import itertools
 import json
 import os
 import re
@@ -19,21 +18,11 @@ import unittest
 
 import conditions
 import stories
+from heartbeats import BEAT, PAUSE_LOST_AFTER_S, assert_no_overlap
 from proxy import Forwarder
 from stories import Cluster, Ledger
 
-BEAT = ('while :; do read up rest < /proc/uptime; echo "$ZKQ_FENCE" "$ZKQ_WORKER" "$up" >> "$1"; '
-        '[ -e "$1.go" ] && exit 0; sleep 0.02; done')
 SLOW_BEAT = BEAT.replace("0.02", "0.25")
-PAUSE_LOST_AFTER_S = 20
-
-
-def assert_no_overlap(ledger):
-    """Fails if an attempt has written a beat after a later one had begun. Returns the number of attempts."""
-    fences = [fence for fence, _ in itertools.groupby(line[0] for line in ledger.lines())]
-    if fences != sorted(set(fences)):
-        raise AssertionError("two copies ran at once: %s" % fences[:6])
-    return len(fences)
 
 
 class Lease(unittest.TestCase):

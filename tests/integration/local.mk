@@ -6,6 +6,7 @@ EXTRA_DIST += \
 	%D%/GUARANTEES \
 	%D%/README \
 	%D%/RESULTS.md \
+	%D%/accounts.py \
 	%D%/acls.py \
 	%D%/admin.py \
 	%D%/alerts.yml \
@@ -35,6 +36,7 @@ EXTRA_DIST += \
 	%D%/consoleactions.py \
 	%D%/consolejobs.py \
 	%D%/consolelimits.py \
+	%D%/consolepages.py \
 	%D%/consolereading.py \
 	%D%/consoleruns.py \
 	%D%/containers.py \
@@ -43,6 +45,7 @@ EXTRA_DIST += \
 	%D%/cron.py \
 	%D%/croncli.py \
 	%D%/cronfiles.py \
+	%D%/daemonhttp.py \
 	%D%/debiancron.py \
 	%D%/deferred.py \
 	%D%/definitions.py \
@@ -64,13 +67,14 @@ EXTRA_DIST += \
 	%D%/faultstest.py \
 	%D%/faulttraffic.py \
 	%D%/files.py \
-	%D%/forgery.py \
 	%D%/following.py \
+	%D%/forgery.py \
 	%D%/formats.py \
 	%D%/freshruns.py \
 	%D%/gpus.py \
 	%D%/guarantees.py \
 	%D%/guest.py \
+	%D%/heartbeats.py \
 	%D%/hide_files.c \
 	%D%/history.py \
 	%D%/holds.py \
@@ -82,6 +86,7 @@ EXTRA_DIST += \
 	%D%/httpproxies.py \
 	%D%/httpspec.py \
 	%D%/images.py \
+	%D%/inbox.py \
 	%D%/jobids.py \
 	%D%/kernel.py \
 	%D%/keys.py \
@@ -90,15 +95,18 @@ EXTRA_DIST += \
 	%D%/kubernetes.py \
 	%D%/leakcheck.py \
 	%D%/lease.py \
+	%D%/libclient.py \
 	%D%/localinputs.py \
 	%D%/localretry.py \
 	%D%/localrun.py \
 	%D%/logins.py \
 	%D%/logs.py \
 	%D%/logtest.py \
+	%D%/manpages.py \
 	%D%/matrix.py \
 	%D%/monitoring.py \
 	%D%/notify.py \
+	%D%/nspawn.py \
 	%D%/oldkernel.py \
 	%D%/orphans.py \
 	%D%/outage.py \
@@ -125,20 +133,22 @@ EXTRA_DIST += \
 	%D%/samples.py \
 	%D%/scaling.py \
 	%D%/secret.py \
+	%D%/secretfile.py \
 	%D%/secured.py \
 	%D%/securedservers.py \
 	%D%/sending.py \
 	%D%/services.py \
 	%D%/sharedserver.py \
 	%D%/sharing.py \
-	%D%/shutdown.py \
 	%D%/shelltext.py \
+	%D%/shutdown.py \
 	%D%/signin.py \
 	%D%/stagenames.py \
 	%D%/status.py \
 	%D%/storeaccess.py \
 	%D%/storebucket.py \
 	%D%/storecleanup.py \
+	%D%/storeclient.py \
 	%D%/storeinput.py \
 	%D%/storeoutput.py \
 	%D%/storeprune.py \
@@ -150,18 +160,20 @@ EXTRA_DIST += \
 	%D%/taskfields.py \
 	%D%/tasklog.py \
 	%D%/tasktexts.py \
-	%D%/timingcheck.py \
+	%D%/teamcase.py \
 	%D%/teams.py \
 	%D%/terminal.py \
+	%D%/timingcheck.py \
 	%D%/transport.py \
 	%D%/trust.py \
 	%D%/txnlog.py \
 	%D%/units.py \
+	%D%/userdir.py \
 	%D%/users.py \
 	%D%/versions.py \
 	%D%/views.py \
-	%D%/workday.py \
 	%D%/web.py \
+	%D%/workday.py \
 	%D%/workflows.py \
 	%D%/workflowspy.py \
 	%D%/writeback.py \

@@ -10,8 +10,8 @@ import subprocess
 import unittest
 
 import conditions
+import nspawn
 import stories
-import units
 from stories import Cluster
 from zkserver import wait_until
 
@@ -68,7 +68,7 @@ class Logind(unittest.TestCase):
         conditions.require_pausing()
         if not shutil.which("sudo"):
             self.skipTest("sudo is missing")
-        with units.Machine() as machine:
+        with nspawn.Machine() as machine:
             self.machine = machine
             machine.start_logind()
             machine.run("""set -e

@@ -27,11 +27,11 @@ import unittest
 import unittest.mock
 
 import stories
-from externalclients import moved_id, put
-from files import archive
 from httpclient import Web
-from secret import write
+from inbox import moved_id, put
+from secretfile import write
 from stories import Cluster, Ledger
+from userdir import archive
 
 TABLE = """
                 script  send  returns  secret  image  output_file  hook     limit  time_limit

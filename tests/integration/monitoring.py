@@ -13,10 +13,10 @@ import unittest.mock
 import urllib.parse
 
 import backends
+import daemonhttp
 import diskimage
-import storeserver
+import storeclient
 import stories
-import web
 from proxy import Forwarder
 from stories import Cluster, Daemon
 from zkserver import free_port
@@ -65,7 +65,7 @@ class Prometheus:
 
     def query(self, expression):
         """Returns the series that have a numeric value, as pairs of labels and value."""
-        code, text = web.ask(self.address, "/api/v1/query?" + urllib.parse.urlencode({"query": expression}))
+        code, text = daemonhttp.ask(self.address, "/api/v1/query?" + urllib.parse.urlencode({"query": expression}))
         if code in (0, 503):    # still starting
             return []
         if code != 200:
@@ -168,7 +168,7 @@ class Monitoring(unittest.TestCase):
         with diskimage.mounted() as disk, Cluster(own_server=True, session_s=8) as cluster:
             prometheus, cluster.objects = Prometheus(cluster, ["d1", "s1", "w1"]), backends.Directory(disk)
             cluster.dispatcher("d1", extra=[prometheus.option("d1")])
-            client = storeserver.Client(cluster, cluster.ready(0).store(extra=[prometheus.option("s1")]))
+            client = storeclient.Client(cluster, cluster.ready(0).store(extra=[prometheus.option("s1")]))
             cluster.wait(lambda: prometheus.firing() & STORE_ALERTS == {"ZkqStoreDiskLow"}, 60, "only one alert fires")
             client.put(b"data")
             cluster.objects.write(cluster.objects.names()[0], b"damaged")

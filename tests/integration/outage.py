@@ -11,7 +11,7 @@ import unittest
 import conditions
 import stories
 import txnlog
-from lease import BEAT, assert_no_overlap
+from heartbeats import BEAT, assert_no_overlap
 from stories import Cluster, Ledger
 
 # Longer than every time-out and pause of ours with its default: session 10 s, lost_after 30 s, aside 60 s; and "minutes".

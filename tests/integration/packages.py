@@ -10,8 +10,8 @@ import subprocess
 import tempfile
 import unittest
 
+import nspawn
 import stories
-import units
 from stories import OPTIONS
 from zkserver import wait_until
 
@@ -27,7 +27,7 @@ class Packages(unittest.TestCase):
         """Runs the README's first command in the directory with the packages, and returns the other commands."""
         # Triggers of man-db take longer than all the rest; and there may be a policy that forbids all services.
         machine.run("rm -f /usr/sbin/policy-rc.d /var/lib/man-db/auto-update")
-        install, _, others = units.readme("## Beside your ensemble")[0].partition("\n")
+        install, _, others = nspawn.readme("## Beside your ensemble")[0].partition("\n")
         said = machine.run("apt() { apt-get -qy \"$@\"; }; cd %s && %s" % (packages, install))
         self.assertIn("sudo zkq admin init --zk=", said)
         for unit in "zkq-dispatcher", "zkq-worker":
@@ -41,7 +41,7 @@ class Packages(unittest.TestCase):
     def start(self, machine, packages, servers=None):
         """Does what the README says, and returns the ZooKeeper servers. By default, starts one."""
         servers = servers or machine.zookeeper()
-        self.assertIn("Linux", machine.run("set -e\n" + self.install(machine, packages).replace(units.SERVERS, servers)))
+        self.assertIn("Linux", machine.run("set -e\n" + self.install(machine, packages).replace(nspawn.SERVERS, servers)))
         return servers
 
     def check_console(self, machine, task):
@@ -69,7 +69,7 @@ class Packages(unittest.TestCase):
     def test_install_upgrade_remove_purge(self):
         """Nothing starts until servers are configured. Running tasks survive an upgrade, and removal waits for them. A
         purge keeps the data in ZooKeeper, its access keys and the files of the store."""
-        with units.Machine() as machine:
+        with nspawn.Machine() as machine:
             servers = self.start(machine, "/opt/build")
             self.assertIn("/var/lib/zkq-task\n", machine.run("zkq run -q --shell 'touch file && rm file && pwd'"))
             self.assertIn("zkq-task\n", machine.run("cd /run; printf '#!/bin/sh\\nid -un >name' >job; zkq run --return name ./job; cat name"))
@@ -121,7 +121,7 @@ class Packages(unittest.TestCase):
 
     @stories.slow
     def test_large_files_between_machines(self):
-        with units.Machine() as head, units.Machine() as node:
+        with nspawn.Machine() as head, nspawn.Machine() as node:
             self.start_two_machines(head, node)
             self.assertIn("/var/lib/zkq-store at 192.0.2.1:9796", head.run("systemctl show -P StatusText zkq-store"))
             head.run("systemd-analyze security --threshold=15 zkq-store")
@@ -143,8 +143,8 @@ class Packages(unittest.TestCase):
             head.run("zkq run --receive %s --send project --send orders.csv -- sha256sum -c report" % task)
 
     def test_pipeline_that_loses_a_machine(self):
-        with units.Machine() as head:
-            with units.Machine() as node:
+        with nspawn.Machine() as head:
+            with nspawn.Machine() as node:
                 self.start_two_machines(head, node)
                 head.run("cat > etl.yaml <<'END'\n%sEND" % PIPELINE)
                 job = head.run("zkq submit --file etl.yaml").strip()
@@ -158,7 +158,7 @@ class Packages(unittest.TestCase):
         is valid. tests/run builds these packages from the last release, or from the previous commit if there is none."""
         if not glob.glob(OPTIONS.build + "/older/*.deb"):
             self.skipTest("there are no packages of an earlier commit")
-        with units.Machine() as machine:
+        with nspawn.Machine() as machine:
             self.start(machine, "/opt/build/older")
             machine.run("for one in /opt/build/older/*.deb; do dpkg -x $one /opt/older; done")
             for one in "dispatcher --name=old", "worker --name=old --state-dir=/var/lib/old":

@@ -10,10 +10,11 @@ import tempfile
 import unittest
 
 import images
+import manpages
+import nspawn
 import recipes
 import samples
 import stories
-import units
 
 INSTALL_SECONDS = 1200
 
@@ -22,7 +23,7 @@ def is_apt(command):
     return command.startswith("sudo apt")
 
 
-class Machine(units.Machine):
+class Machine(nspawn.Machine):
     """A copy of the root file system in base, on the private network of the machine peer. Its files survive a reboot."""
 
     def __init__(self, base, name, peer):
@@ -60,7 +61,7 @@ def displays(title):
 
 
 def installation_step(beginning):
-    found, _ = samples.samples_of(samples.TOP + "/man/zkq-install.7.md")
+    found, _ = manpages.samples_of(samples.TOP + "/man/zkq-install.7.md")
     text, = (one.text for one in found if one.text.startswith(beginning))
     return text
 
@@ -73,15 +74,15 @@ class Pristine(unittest.TestCase):
                            '--aptopt=APT::Get::Assume-Yes "true"', "--skip=cleanup/apt/lists")
         images.run("sh", "-c", 'cp "$0"/*.deb "$1/root"', stories.OPTIONS.build, base)
         first_machine = installation_step("sudo apt install ./")
-        self.assertEqual(first_machine + "\n", units.readme("## Beside your ensemble")[0])
+        self.assertEqual(first_machine + "\n", nspawn.readme("## Beside your ensemble")[0])
         install, _, setup = first_machine.partition("\n")
 
-        with units.Machine() as ensemble:
+        with nspawn.Machine() as ensemble:
             servers = ensemble.zookeeper()
             head, node = (Machine(base, name, ensemble) for name in ("head", "node07"))
             with head, node:
                 head.type(install)
-                self.assertIn("Linux head", head.type(setup.replace(units.SERVERS, servers)))
+                self.assertIn("Linux head", head.type(setup.replace(nspawn.SERVERS, servers)))
                 node.type(install)
                 pack, _, ssh = installation_step("sudo tar c").partition("|")
                 node.type("echo %s | base64 -d | %s" % (head.type(pack + "| base64 -w0"), shlex.split(ssh)[-1]))
@@ -95,7 +96,7 @@ class Pristine(unittest.TestCase):
                 for check in self.check_script, self.check_python, self.check_https, self.check_containers:
                     with self.subTest(check.__name__):
                         check(head, node)
-                ensemble.run("%s -server %s create /new" % (samples.CLI, servers))
+                ensemble.run("%s -server %s create /new" % (manpages.CLI, servers))
                 self.check_move(head, node, servers)
 
     def check_script(self, head, _):
@@ -128,7 +129,7 @@ class Pristine(unittest.TestCase):
 
     def check_move(self, head, node, servers):
         """A chroot on the same server stands for the new ensemble."""
-        workers, others, change, copy, start = (text.replace(units.SERVERS, servers).replace(samples.OTHER, servers + "/new")
+        workers, others, change, copy, start = (text.replace(nspawn.SERVERS, servers).replace(manpages.OTHER, servers + "/new")
                                                 for text in displays("Moving to another ensemble"))
         task = head.type("zkq submit -qw seq 100000").strip()
         node.follow(workers + change)

@@ -7,9 +7,9 @@ import time
 import unittest
 
 import browser
+import daemonhttp
 import democlusters
 import stories
-import web
 from democlusters import DAY, iso, zkq
 from stories import QUEUE, Cluster
 
@@ -107,7 +107,7 @@ class Problems(unittest.TestCase):
         address = cluster.record("%s/candidates/%s" % (cluster.root, cluster.candidates()[0]))["http"]
 
         def counts():
-            return {name.split('"')[1]: value for name, value in web.metrics_of(address).items()
+            return {name.split('"')[1]: value for name, value in daemonhttp.metrics_of(address).items()
                     if name.startswith("zkq_problems{") and value}
         cluster.wait(lambda: counts() == collections.Counter(code for code, _ in SEEN_BY_LEADER), 60, "the metrics agree")
         return problems

@@ -18,12 +18,12 @@ import textwrap
 import threading
 
 import conditions
-import samples
+import manpages
 import stories
 from samples import TOP
 from stories import Cluster
 
-PAGE = TOP + "/man/" + samples.COOKBOOK
+PAGE = TOP + "/man/" + manpages.COOKBOOK
 KEY = "digest:admin:SECRET"
 SERVERS = r"\bzk1:2181(,zk\d:2181)*"
 # These commands only read, so they are repeated until the cluster has reached the state that the page shows.
@@ -41,12 +41,12 @@ SENDMAIL = "cat >{folder}/srv/mail/.$$ && mv {folder}/srv/mail/.$$ {folder}/srv/
 
 
 def text_of(title):
-    """Returns the subsection of the cookbook with this title, or the whole page if the title is samples.GUIDE."""
-    if title == samples.GUIDE:
+    """Returns the subsection of the cookbook with this title, or the whole page if the title is manpages.GUIDE."""
+    if title == manpages.GUIDE:
         return read(TOP + "/man/" + title)
     section = re.search(r"(?ms)^### %s\n(.*?)^###? " % re.escape(title), read(PAGE))
     if not section:
-        raise AssertionError("%s has no recipe '%s'" % (samples.COOKBOOK, title))
+        raise AssertionError("%s has no recipe '%s'" % (manpages.COOKBOOK, title))
     return section[1]
 
 
@@ -198,7 +198,7 @@ class Supervisor(http.server.BaseHTTPRequestHandler):
         pass
 
 
-class Site(Cluster, samples.Transcript):
+class Site(Cluster, manpages.Transcript):
     """The installation for one recipe. Each of configure(), save(), run() and take() uses its next display.
 
     replacements maps further text of the page to what the test uses instead, such as a free port."""

@@ -20,7 +20,7 @@ import conditions
 import proxy
 import stories
 import zkserver
-from lease import BEAT, assert_no_overlap
+from heartbeats import BEAT, assert_no_overlap
 from stories import ROOT, Cluster, Ledger
 
 HOUR_S = 3600

@@ -28,9 +28,9 @@ import stories
 from httpaccess import make_certificate
 from httpapi import gated, open_gate
 from httpclient import Web, serve
+from manpages import python_environment
 from proxy import DOWN, UP, Forwarder
 from recipes import read, write
-from samples import python_environment
 from stories import schema
 
 NOWHERE = "127.0.0.1:1"

@@ -10,20 +10,15 @@ import unittest
 import zoneinfo
 
 import stories
-from files import Client
+from conditions import daily
 from stories import Cluster
+from userdir import Client
 
 # Fails while a file bad-DATE exists, and runs until the file hold is gone. Logs the runs that overlap it.
 LOAD = """cd "$0"; mkdir running/$ZKQ_INSTANT; echo $ZKQ_DATE $(ls running) >>log
 while [ -e hold ]; do sleep 0.05; done; rmdir running/$ZKQ_INSTANT
 [ ! -e bad-$ZKQ_DATE ] || { echo "error: no input" >&2; exit 3; }"""
 NOVEMBER = "--date=2025-11-01..2025-11-30"
-
-
-def daily(hours_ago):
-    """Returns the options for a daily schedule that does not fall due during a test."""
-    now = datetime.datetime.now(datetime.timezone.utc)
-    return "--tz=UTC", "--at=" + (now - datetime.timedelta(hours=hours_ago)).strftime("%H:%M")
 
 
 def zone_at_noon():

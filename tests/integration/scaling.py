@@ -4,8 +4,8 @@ import json
 import os
 import unittest
 
+import daemonhttp
 import stories
-import web
 from stories import Cluster, Daemon, Ledger
 
 SCALER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "etc", "examples", "zkq-scaler")
@@ -28,7 +28,7 @@ class Scaling(unittest.TestCase):
             self.assertEqual(slots_wanted(cluster), 7)
             candidate = cluster.root + "/candidates/" + cluster.candidates()[0]
             address = cluster.wait(lambda: cluster.record(candidate).get("http"), 20, "the leader has an address")
-            cluster.wait(lambda: web.metrics_of(address).get('zkq_queue_slots_wanted{queue="default"}') == 7, 20,
+            cluster.wait(lambda: daemonhttp.metrics_of(address).get('zkq_queue_slots_wanted{queue="default"}') == 7, 20,
                          "the metric has the same value")
             self.assertEqual(leader.terminate(), 0)
             worker = cluster.worker("w1", 5)

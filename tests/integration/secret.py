@@ -5,14 +5,10 @@ import os
 import signal
 import unittest
 
+from secretfile import write
 from stories import Cluster
 
 VALUE = "Zq7x'Kp2$Wm9v"
-
-
-def write(path, text):
-    with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w", encoding="ascii") as file:
-        file.write(text)
 
 
 class Secrets(unittest.TestCase):

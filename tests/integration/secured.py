@@ -14,15 +14,16 @@ import subprocess
 import time
 import unittest
 
+import nspawn
 import securedservers as servers
 import stories
-import units
 import zkserver
+from nspawn import SOURCE
 from securedservers import host_name, read, write
 from stories import OPTIONS
 from zkserver import wait_until
 
-TUNNEL = units.SOURCE + "/etc/zkq-tunnel"
+TUNNEL = SOURCE + "/etc/zkq-tunnel"
 TUNNEL_TIMEOUT = "no reply through the TLS tunnel in time"
 TICKET_S = 10       # lifetime of the daemons' tickets
 
@@ -302,9 +303,9 @@ class Kerberos(unittest.TestCase):
 
     def test_with_tls_under_systemd(self):
         """The steps of zkq-install(7) work with the units, whose sandboxed users read the keytab through their group."""
-        with SecuredCluster(1, tls=True, kerberos=True) as cluster, units.Machine(share=cluster.folder) as machine:
+        with SecuredCluster(1, tls=True, kerberos=True) as cluster, nspawn.Machine(share=cluster.folder) as machine:
             cluster.tunnel.kill()
-            machine.run(units.INSTALL)
+            machine.run(nspawn.INSTALL)
             machine.run("""set -e; cd /opt/share
                 mkdir -p /etc/zkq /usr/local/etc && ln -sfT /etc/zkq /usr/local/etc/zkq
                 cat hosts > /etc/hosts; cp krb5.conf /etc; cp -r tls /etc/zkq

@@ -11,8 +11,8 @@ import unittest
 
 import conditions
 import diskimage
-import files
 import stories
+import userdir
 
 LIST = r"find . -mindepth 1 -printf '%P %y %m %T@ %l\n' | LC_ALL=C sort"
 NAMES = r"echo $(find . ! -type d | LC_ALL=C sort)"
@@ -33,7 +33,7 @@ class Cases:
         cls.store = cls.cluster.store() if cls.has_store else None
 
     def setUp(self):
-        self.client = files.Client(self.cluster, self.id())
+        self.client = userdir.Client(self.cluster, self.id())
         self.random = random.Random(self.id())
 
     def shell(self, command):
@@ -162,7 +162,7 @@ class Expired(unittest.TestCase):
             cramped = cluster.dispatcher("d1")
             cluster.worker("w1", 4)
             cluster.ready(1).store()
-            first, other = files.Client(cluster, "first"), files.Client(cluster, "other")
+            first, other = userdir.Client(cluster, "first"), userdir.Client(cluster, "other")
             command = "test {} != 2000 -o -e %s/ok; mkdir out; echo {} >out/{}" % cluster.folder
             first.zkq("run", "--array=1-2000", "--return=out/{}", "--shell", command, code=1)
             job = json.loads(first.zkq("show", "--json", "last").stdout)["items"][0]["id"]
@@ -193,7 +193,7 @@ class Kept(unittest.TestCase):
         self.worker = cluster.worker("w1", 4, queues="default,other", extra=["--user=nobody"] * has_nobody + list(options))
         cluster.ready(1)
         cluster.store()
-        self.client = files.Client(cluster, "client")
+        self.client = userdir.Client(cluster, "client")
 
     def write_reference(self, seed, size=2 << 20):
         self.client.write("ref", random.Random(seed).randbytes(size))

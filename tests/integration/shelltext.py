@@ -6,7 +6,7 @@ import subprocess
 import unittest
 
 import conditions
-from secret import write
+from secretfile import write
 from stories import Cluster
 
 HOSTILE = ["plain", "", "a  b", "-n", "*", "it's \"x\" \\n", "$(echo run) `echo run`; $HOME", "${zkq:HOME}", "a$", "{}", "1\n2"]

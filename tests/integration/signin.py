@@ -8,10 +8,10 @@ import tarfile
 import threading
 import time
 
-import browser
 import cases
+import browser
 import stories
-import teams
+import teamcase
 from httpclient import Events, Web
 
 MARKUP = "<html><script>window.pwned = true</script>"
@@ -37,7 +37,7 @@ def other_port():
         server.shutdown()
 
 
-class SignInCase(teams.TeamCase):
+class SignInCase(teamcase.TeamCase):
     def key(self, name):
         return "digest:" + self.secret(name)
 

@@ -8,8 +8,8 @@ import subprocess
 import sys
 import unittest
 
-from files import Client
 from stories import Cluster
+from userdir import Client
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cli"))
 import shells

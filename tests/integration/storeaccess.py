@@ -12,9 +12,9 @@ import backends
 import pinned
 import stories
 from proxy import Forwarder
-from storeserver import Client
+from storeclient import Client
 from stories import Cluster
-from teams import GROUP, TeamCase
+from teamcase import GROUP, TeamCase
 
 from kazoo.exceptions import NoAuthError
 

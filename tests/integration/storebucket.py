@@ -9,8 +9,8 @@ import threading
 import time
 import unittest
 
+from storeclient import Client
 from stories import Cluster
-from storeserver import Client
 
 
 class Handler(http.server.BaseHTTPRequestHandler):

@@ -12,7 +12,7 @@ from kazoo.security import make_acl
 
 import backends
 import stories
-from storeserver import Client
+from storeclient import Client
 from stories import Cluster
 
 DAY_S = 86400 + 60

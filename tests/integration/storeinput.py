@@ -13,8 +13,8 @@ import socket
 import subprocess
 import unittest
 
-import files
 import stories
+import userdir
 from httpclient import Web
 
 MIB = 1 << 20
@@ -45,7 +45,7 @@ class Input(unittest.TestCase):
         cls.store = cls.cluster.store()
 
     def setUp(self):
-        self.client = files.Client(self.cluster, self.id())
+        self.client = userdir.Client(self.cluster, self.id())
         self.random = random.Random(self.id())
         self.known = set(self.cluster.objects.names())
 
@@ -88,7 +88,7 @@ class Input(unittest.TestCase):
         self.assertLess(self.take_uploaded(), 5 * MIB)
 
     def test_modes_times_and_links_are_kept(self):
-        files.check_round_trip(self, self.client, self.random.randbytes(MIB + 1))
+        userdir.check_round_trip(self, self.client, self.random.randbytes(MIB + 1))
 
     def test_many_paths(self):
         names = ["in/%d\n\udcff" % number for number in range(300)]
@@ -120,7 +120,7 @@ class Input(unittest.TestCase):
     def test_members_override_files_and_input_separately(self):
         self.create("data", 100000)
         self.create("input", 200000)
-        own = files.archive(("own", b"0", b""))
+        own = userdir.archive(("own", b"0", b""))
         lines = [{"argv": ["sh", "-c", "echo $(ls) $(wc -c)"], **fields}
                  for fields in ({}, {"stdin": "x"}, {"stdin": "x" * 70000}, {"files_base64": own})]
         self.client.write("lines", "\n".join(map(json.dumps, lines)))

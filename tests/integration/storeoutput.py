@@ -13,10 +13,10 @@ import sys
 import time
 import unittest
 
-import files
-import storeserver
+import daemonhttp
+import storeclient
 import stories
-import web
+import userdir
 from stories import Cluster
 
 
@@ -31,7 +31,7 @@ class StoredOutput(unittest.TestCase):
         self.cluster = stack.enter_context(Cluster())
         self.cluster.dispatcher("d1")
         self.store = self.cluster.ready(0).store()
-        self.client = files.Client(self.cluster, "client")
+        self.client = userdir.Client(self.cluster, "client")
         self.zkq = self.client.zkq
         self.worker = None
 
@@ -150,10 +150,10 @@ class StoredOutput(unittest.TestCase):
         task = self.run_task("seq 900000")
         address = self.cluster.record(self.cluster.root + "/workers/w1")["log"]
         self.cluster.wait(lambda: "--max-stored" in self.worker.log(), 60, "the upload fails")
-        self.cluster.wait(lambda: web.metrics_of(address)["zkq_worker_oldest_upload_seconds"], 60, "the backlog ages")
-        self.assertEqual(web.metrics_of(address)["zkq_worker_uploads_pending"], 1)
+        self.cluster.wait(lambda: daemonhttp.metrics_of(address)["zkq_worker_oldest_upload_seconds"], 60, "the backlog ages")
+        self.assertEqual(daemonhttp.metrics_of(address)["zkq_worker_uploads_pending"], 1)
         self.zkq("queue", "set", "default", "--max-stored=7M")
-        self.cluster.wait(lambda: not web.metrics_of(address)["zkq_worker_uploads_pending"], 60, "the upload")
+        self.cluster.wait(lambda: not daemonhttp.metrics_of(address)["zkq_worker_uploads_pending"], 60, "the upload")
         self.erase_worker()
         self.assertTrue(self.zkq("logs", task).stdout == numbers(900000))
 
@@ -205,8 +205,8 @@ class StoredOutput(unittest.TestCase):
     def test_rights_and_reused_attempt_numbers(self):
         self.zkq("queue", "create", "other")
         task = self.client.submit("--return=data", "--shell", "seq 3000 | tee data; echo private >&2")
-        writer, reader = (storeserver.Client(self.cluster, self.store, right) for right in ("output", "input"))
-        other_writer, other_reader = (storeserver.Client(self.cluster, self.store, right, "other") for right in ("output", "input"))
+        writer, reader = (storeclient.Client(self.cluster, self.store, right) for right in ("output", "input"))
+        other_writer, other_reader = (storeclient.Client(self.cluster, self.store, right, "other") for right in ("output", "input"))
         out, log = "/out/%s/1/" % task, "/log/%s/1/" % task
         earlier = json.dumps({"started": 1, "complete": True, "stdout": {"size": 0}}).encode()
         for client, method, path, body, status in [

@@ -11,11 +11,11 @@ import subprocess
 import unittest
 
 import backends
+import storeclient
 import stories
-import storeserver
-from files import Client
 from httpclient import Web
 from stories import Cluster
+from userdir import Client
 
 MIB = 1 << 20
 
@@ -161,7 +161,7 @@ class Prune(unittest.TestCase):
     def test_other_tokens_cannot_prune(self):
         self.client.zkq("queue", "create", "other")
         for right, queue in ("read", "default"), ("output", "default"), ("input", "other"):
-            client = storeserver.Client(self.cluster, self.store, right, queue)
+            client = storeclient.Client(self.cluster, self.store, right, queue)
             self.assertEqual(client.request("PUT", "/prune/default", b'{"unused":0}')[0], 403)
 
     def test_missing_input(self):

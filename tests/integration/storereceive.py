@@ -7,10 +7,10 @@ import unittest
 
 import pinned
 import stories
-import teams
-from files import Client
+import teamcase
 from httpclient import serve
 from stories import Cluster
+from userdir import Client
 
 
 def stage(label, script, returns=None, **fields):
@@ -269,7 +269,7 @@ class Retention(unittest.TestCase):
 
 
 @stories.direct
-class WorkerKeys(teams.TeamCase):
+class WorkerKeys(teamcase.TeamCase):
     def test_between_workers_without_a_store(self):
         with self.begin("render.worker") as cluster:
             cluster.dispatcher("d1")

@@ -6,8 +6,8 @@ import unittest
 
 import conditions
 import stories
-from files import Client
 from stories import Cluster
+from userdir import Client
 
 
 class SmallDisk(unittest.TestCase):

@@ -13,7 +13,7 @@ import subprocess
 import conditions
 import stories
 from stories import QUEUE, Cluster
-from teams import TeamCase
+from teamcase import TeamCase
 
 MIB = 1 << 20
 

@@ -14,7 +14,7 @@ import re
 import shlex
 import sys
 
-import secret
+import secretfile
 import stories
 from httpclient import Response, Web
 from randomized import DEADLINE_S, Wrong
@@ -355,8 +355,8 @@ def start_cluster(cluster, with_worker=True):
         cluster.store()
         cluster.log_level = "warning"
         folder = pathlib.Path(cluster.folder)
-        secret.write(folder / "secret", "Zq7x-Kp2")
-        secret.write(folder / "image-command", '#!/bin/sh\nexport IMAGE="$1"\nshift\nexec "$@"\n')
+        secretfile.write(folder / "secret", "Zq7x-Kp2")
+        secretfile.write(folder / "image-command", '#!/bin/sh\nexport IMAGE="$1"\nshift\nexec "$@"\n')
         (folder / "image-command").chmod(0o700)
         cluster.worker("w1", 8, extra=[
             "--secrets=TOKEN=%s/secret,PASSWORD=%s/secret" % (folder, folder), "--image-command=%s/image-command" % folder,

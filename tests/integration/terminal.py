@@ -8,8 +8,8 @@ import sys
 import unittest
 
 import stories
-from files import Client
 from stories import Cluster
+from userdir import Client
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cli"))
 import cases

@@ -10,11 +10,11 @@ import socketserver
 import threading
 import unittest
 
+import daemonhttp
 import pinned
 import stories
-import web
 from proxy import Forwarder
-from storeserver import Client
+from storeclient import Client
 from stories import Cluster
 from zkserver import free_port
 
@@ -122,7 +122,7 @@ class Transport(unittest.TestCase):
             await_upload(cluster, task)
             for address, token in (record["log"], record["token"]), (client.record["address"], client.record["token"]):
                 for path in "/livez", "/readyz", "/metrics":        # readiness is reported periodically
-                    cluster.wait(lambda: web.ask(address, path)[0] == 200, 60, path + " without TLS")
+                    cluster.wait(lambda: daemonhttp.ask(address, path)[0] == 200, 60, path + " without TLS")
                 for path in "/", "/log/%s/1/stdout" % task, client.path(b""):
                     with socket.create_connection(tuple(address.split(":")), 60) as peer:
                         peer.sendall(("GET %s HTTP/1.0\r\nAuthorization: Bearer %s\r\n\r\n" % (path, token)).encode())

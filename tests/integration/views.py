@@ -8,8 +8,8 @@ import threading
 import time
 import unittest
 
-import api
 import democlusters
+import libclient
 import stories
 from stories import Cluster
 
@@ -28,7 +28,7 @@ class Views(unittest.TestCase):
     maxDiff = None
 
     def setUp(self):
-        api.require_library(self)
+        libclient.require_library(self)
         self.called, self.problems = set(), []
 
     def tearDown(self):
@@ -44,7 +44,7 @@ class Views(unittest.TestCase):
         cluster.wait(lambda: not find(), 60, code + " is gone")
 
     def test_five_problems(self):
-        with Cluster() as cluster, api.Client(self, cluster, cluster.root) as call:
+        with Cluster() as cluster, libclient.Client(self, cluster, cluster.root) as call:
             office = democlusters.Office(cluster)
             replies = []
             call("cluster.watch", method="cluster.overview",
@@ -70,7 +70,7 @@ class Views(unittest.TestCase):
                 self.fix(cluster, call, code)
 
     def test_problems_of_failing_tasks_end_with_their_cause(self):
-        with Cluster() as cluster, api.Client(self, cluster, cluster.root) as call:
+        with Cluster() as cluster, libclient.Client(self, cluster, cluster.root) as call:
             cluster.dispatcher("d1")
             cluster.worker("w1")
             cluster.ready(1)
@@ -92,7 +92,7 @@ class Views(unittest.TestCase):
             self.fix(cluster, call, "TaskFailed")
 
     def test_a_worker_that_is_down(self):
-        with Cluster() as cluster, api.Client(self, cluster, cluster.root) as call:
+        with Cluster() as cluster, libclient.Client(self, cluster, cluster.root) as call:
             def titles():
                 return [problem["title"] for problem in call("cluster.overview")["problems"]]
             cluster.dispatcher("d1")
@@ -107,8 +107,8 @@ class Views(unittest.TestCase):
 
     def test_a_watch_follows_a_busy_cluster(self):
         """Segments fill, close and are deleted, and tasks fail on one worker. No cached reply may stay behind."""
-        with Cluster() as cluster, api.Client(self, cluster, cluster.root) as call, \
-                api.Client(self, cluster, cluster.root) as other:
+        with Cluster() as cluster, libclient.Client(self, cluster, cluster.root) as call, \
+                libclient.Client(self, cluster, cluster.root) as other:
             cluster.dispatcher("d1")
             cluster.worker("good")
             cluster.worker("bad")
@@ -140,7 +140,7 @@ class Views(unittest.TestCase):
     @stories.slow
     def test_request_budget(self):
         """500 reports change every second, and viewers open one watch after another."""
-        with Cluster(own_server=True) as cluster, api.Client(self, cluster, cluster.root) as call:
+        with Cluster(own_server=True) as cluster, libclient.Client(self, cluster, cluster.root) as call:
             large = democlusters.Large(cluster)
             views = [("cluster.overview", {}), ("worker.list", {"brief": True}), ("schedule.list", {"brief": True}),
                      ("job.get", {"id": large.ids["job"]})]

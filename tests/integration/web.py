@@ -6,7 +6,6 @@ A flood of requests must affect neither task latency nor lease renewal.
 """
 import contextlib
 import os
-import re
 import resource
 import shutil
 import signal
@@ -16,12 +15,11 @@ import sys
 import threading
 import time
 import unittest
-import urllib.error
-import urllib.request
 
 import pinned
 import stories
 import txnlog
+from daemonhttp import ask, metrics_of
 from stories import ROOT, Cluster
 from zkserver import wait_until
 
@@ -29,24 +27,6 @@ SILENT_S = 5            # src/daemon/web.h
 WAIT_S = 30             # src/io/connections.h
 STUCK_S = 30            # src/daemon/http_process.h
 FDS_OF_CROWD = 2000     # connections that one process of the crowd holds
-
-
-def ask(address, path, seconds=60):
-    """(code, text)"""
-    try:
-        with urllib.request.urlopen("http://%s%s" % (address, path), timeout=seconds) as answer:
-            return answer.status, answer.read().decode()
-    except urllib.error.HTTPError as error:
-        with error:
-            return error.code, error.read().decode()
-    except OSError:
-        return 0, ""
-
-
-def metrics_of(address, seconds=60):
-    """{'name{labels}': value}; empty when there is no answer."""
-    code, text = ask(address, "/metrics", seconds=seconds)
-    return {name: float(value) for name, value in re.findall(r"(?m)^([a-z][^ ]*) (\S+)$", text)} if code == 200 else {}
 
 
 def http_of(daemon):

@@ -7,6 +7,7 @@ import signal
 import subprocess
 import unittest
 
+import manpages
 import samples
 import stories
 from proxy import Forwarder
@@ -19,7 +20,7 @@ SECONDS = 180
 
 def example(first_words, page="zkq-workflows.7.md"):
     """Returns the example of a manual page that starts with these words."""
-    found, _ = samples.samples_of(samples.TOP + "/man/" + page)
+    found, _ = manpages.samples_of(samples.TOP + "/man/" + page)
     text, = (sample.text for sample in found if sample.text.startswith(first_words))
     return text + "\n"
 

@@ -12,8 +12,8 @@ import textwrap
 import unittest
 import urllib.request
 
+import daemonhttp
 import stories
-import web
 import workflows
 from stories import Ledger
 from workflows import example
@@ -364,8 +364,8 @@ define("timeout", WAIT, execution_timeout=timedelta(seconds=20))
         self.scheduler = self.start("airflow", "scheduler", "--skip-serve-logs")
         for server in self.start("airflow", "api-server"), self.scheduler:
             self.addCleanup(os.killpg, server.pid, signal.SIGKILL)
-        self.wait(lambda: web.ask(self.address, "/api/v2/version")[0] == 200, "the API server is up")
-        self.token = json.loads(web.ask(self.address, "/auth/token", seconds=60)[1])["access_token"]
+        self.wait(lambda: daemonhttp.ask(self.address, "/api/v2/version")[0] == 200, "the API server is up")
+        self.token = json.loads(daemonhttp.ask(self.address, "/auth/token", seconds=60)[1])["access_token"]
 
     def api(self, path, body=None, method=None):
         request = urllib.request.Request(
@@ -426,7 +426,7 @@ define("timeout", WAIT, execution_timeout=timedelta(seconds=20))
         self.wait(lambda: self.scheduler_heartbeat() != heartbeat, "the scheduler has sent a heartbeat")
 
     def scheduler_heartbeat(self):
-        health = json.loads(web.ask(self.address, "/api/v2/monitor/health", seconds=60)[1])
+        health = json.loads(daemonhttp.ask(self.address, "/api/v2/monitor/health", seconds=60)[1])
         return health["scheduler"]["latest_scheduler_heartbeat"]
 
     def check_retry_and_clear(self):

@@ -13,10 +13,10 @@ import subprocess
 import unittest
 
 import conditions
+import storeclient
 import stories
-import storeserver
-from files import Client
 from stories import Cluster
+from userdir import Client
 from zkserver import suspend
 
 ACL = "system.posix_acl_access"
@@ -50,7 +50,7 @@ class WriteBack(unittest.TestCase):
         cls.cluster.dispatcher("d1")
         cls.worker = cls.cluster.worker("w1", 4)
         cls.cluster.ready(1)
-        cls.store = storeserver.Client(cls.cluster, cls.cluster.store())
+        cls.store = storeclient.Client(cls.cluster, cls.cluster.store())
 
     def setUp(self):
         self.count = 0
