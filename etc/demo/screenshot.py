@@ -15,10 +15,10 @@ import sys
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, HERE + "/../../tests/integration")
-from consolejobs import fail_last_night
-from consolepages import open_console
-from democlusters import start_day
-from stories import OPTIONS
+from console.pages import open_console
+from console.test_jobs import fail_last_night
+from harness.democlusters import start_day
+from harness.stories import OPTIONS
 
 WIDTH, SCALE = 1440, 1.25
 SEED = 1

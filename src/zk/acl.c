@@ -29,7 +29,7 @@ enum scope {
 
 /*
  * The rights of limited keys. A kind without a row is accessible only to admin keys. PROTOCOL.md prints this table,
- * and tests/integration/teams.py checks both against a server.
+ * and tests/integration/security/test_teams.py checks both against a server.
  *
  * A worker key must never get C or W on a znode from which the leader takes commands (tasks, inbox, jobs, schedules),
  * or it could run them on every machine.

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """The longer actions of the rows in table.py: changes to the tree by other clients, and unusual daemon environments.
 
-Each function takes the Place of tests/integration/badinput.py, and returns a condition that must become true, or None.
+Each function takes the Place of tests/integration/cli/test_bad_input.py, and returns a condition that must become true,
+or None.
 """
 import glob
 import json
@@ -322,7 +323,7 @@ def result_without_task(place):
 
 def dispatcher_at(place, root, words, environment=None, ends=0):
     """A dispatcher there says why and stays, and ends as asked; or it ends by itself, with that exit code."""
-    from stories import Daemon
+    from harness.stories import Daemon
     daemon = Daemon("odd", place.cluster.program("zkq-dispatcher") + [
         "--zk=" + place.cluster.ensemble.connect_string, "--root=" + root, "--session-timeout=2s", "--open"],
         dict(place.cluster.environment, **(environment or {})), place.cluster.folder)

@@ -47,9 +47,9 @@ class Command(Row):
     """A command line. words: the program and its arguments, or a script for sh in which $ZKQ is our program,
     $WORKER and $DISPATCHER the daemons, and $DIR a directory of its own with files in
     it. err: a regular expression that the one line on stderr matches; None: nothing may be there. real: it needs a
-    ZooKeeper. tasks: it needs a tree with these tasks, and tests/integration/cli.py runs it (format: see clitree.py).
-    More is passed to execute(): out (the same of stdout; "" means nothing, None anything), stdin, env, files,
-    lines (of stderr), seconds, setup(folder)."""
+    ZooKeeper. tasks: it needs a tree with these tasks, and tests/integration/cli/test_output.py runs it (format: see
+    clitree.py). More is passed to execute(): out (the same of stdout; "" means nothing, None anything), stdin, env,
+    files, lines (of stderr), seconds, setup(folder)."""
 
     def __init__(self, name, words, code=0, err=None, real=False, tasks=None, **how):
         super().__init__(name)

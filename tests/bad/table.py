@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """A table of invalid input of every kind, with the expected behaviour. rows.py describes the row types.
 
-make check runs the rows that need no ZooKeeper (tests/bad/offline), and tests/integration/badinput.py runs the others
-with a real server and daemons. No input may crash or hang a program, affect another task, or be dropped silently.
+make check runs the rows that need no ZooKeeper (tests/bad/offline), and tests/integration/cli/test_bad_input.py runs
+the others with a real server and daemons. No input may crash or hang a program, affect another task, or be dropped
+silently.
 """
 import os
 import socket
@@ -242,7 +243,7 @@ Task("a queue in the text", '{"argv":["true"],"queue":"other"}', "queue: all lin
 
 # ======== the command line ========
 
-# A call of each command that prints or does something. tests/integration/cli.py covers the output of run.
+# A call of each command that prints or does something. tests/integration/cli/test_output.py covers the output of run.
 CALLS = {
     "submit": "submit true", "run": "run --help", "status": "status", "show": "show " + ID, "logs": "logs " + ID, "wait": "wait --json " + ID,
     "cancel": "cancel " + ID, "results": "results " + ID, "worker list": "worker list", "queue list": "queue list",
@@ -771,9 +772,12 @@ for title, when in (("before 1970", "@1960-01-01 00:00:00"), ("after 2038", "@20
 Situation("a state directory on a full disk", acts.full_disk)
 Situation("what is left of earlier lives is torn", acts.torn_lives)
 Situation("a job that kills its supervisor", acts.kills_its_supervisor, quick=False)
-NotApplicable("reload while the file is invalid", "tests/integration/config.py: the daemon keeps what it had and says what is wrong")
+NotApplicable("reload while the file is invalid",
+              "tests/integration/admin/test_config.py: the daemon keeps what it had and says what is wrong")
 NotApplicable("pid files", "there are none: a lock that ends with the process, and a pid with its start time")
-NotApplicable("PID reuse", "a process is known by pid, start time and boot id; tests/unit and tests/integration/shutdown.py")
+NotApplicable("PID reuse",
+              "a process is known by pid, start time and boot id; "
+              "tests/unit and tests/integration/recovery/test_shutdown.py")
 NotApplicable("log file is a link, a FIFO, a directory", "daemons log to standard error; output files are made below a directory held open")
 NotApplicable("a spool with 1,000,000 files", "there is none: output files are removed with their life, tests/unit/test_log_cleanup")
 NotApplicable("fork bombs, out of memory", "the operator's limits (cgroup, ulimit) apply to the worker; see zkq-worker(8)")

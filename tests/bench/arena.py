@@ -16,9 +16,8 @@ import time
 import urllib.request
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "integration"))
-import stories  # noqa: E402
-import zkserver  # noqa: E402
-from zkserver import wait_until  # noqa: E402
+from harness import stories, zkserver  # noqa: E402
+from harness.zkserver import wait_until  # noqa: E402
 
 NOOP = '{"noop":true}'
 STEP = 25   # so many workers start or end at once

@@ -34,8 +34,8 @@ import time
 import types
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "integration"))
-from storebucket import Bucket
-from zkserver import wait_until
+from harness.zkserver import wait_until
+from store.test_bucket import Bucket
 
 DELAYS_MS = {"laptop": 50, "store": 20, "bucket": 20, "zookeeper": 5}
 READ_BYTES = 1 << 20

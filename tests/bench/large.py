@@ -10,8 +10,8 @@ import subprocess
 import time
 
 from arena import Arena, stories
-from democlusters import plant_results
-from proxy import Forwarder
+from harness.democlusters import plant_results
+from harness.proxy import Forwarder
 
 NOWHERE = {"noop": True, "where": "nowhere"}    # no worker has this label: it waits for good
 STREAM_RATE, STREAM_TASK = 70, json.dumps({"argv": ["sleep", "0.05"]}) + "\n"

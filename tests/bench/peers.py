@@ -33,8 +33,8 @@ import traceback
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(os.path.dirname(HERE), "integration"))
-import zkserver  # noqa: E402
-from zkserver import wait_until  # noqa: E402
+from harness import zkserver  # noqa: E402
+from harness.zkserver import wait_until  # noqa: E402
 
 PAYLOAD = b"x" * 300
 CONSUMERS = 2

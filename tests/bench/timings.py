@@ -1,16 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 """The parts of tests/bench/run that use the fixtures of tests/integration: the console's size and speed, and timed tests."""
 import contextlib
-import glob
 import importlib
-import os
+import pathlib
 import statistics
 import sys
 import unittest
 
 from arena import stories
-from consolepages import large_views, open_console
-from democlusters import Large, start_web
+from console.pages import large_views, open_console
+from harness import SOURCE
+from harness.democlusters import Large, start_web
 
 RECORD_FIRST_TEXT = """window.firstText = new Promise(done => new MutationObserver(() => {
     if (document.querySelector('h1')) done(Math.round(performance.now()));
@@ -65,11 +65,10 @@ def console(table, quick):
 
 def find_timed_tests():
     """Yields the integration tests that are marked @stories.timed."""
-    for path in sorted(glob.glob(glob.escape(os.path.dirname(stories.__file__)) + "/*.py")):
-        with open(path, encoding="utf-8") as file:
-            if "@stories.timed" not in file.read():
-                continue
-        module = importlib.import_module(os.path.basename(path)[:-3])
+    for path in sorted(pathlib.Path(SOURCE, "tests/integration").glob("*/test_*.py")):
+        if "@stories.timed" not in path.read_text(encoding="utf-8"):
+            continue
+        module = importlib.import_module(path.parent.name + "." + path.stem)
         for suite in unittest.defaultTestLoader.loadTestsFromModule(module):
             for case in suite:
                 method = getattr(case, case.id().rpartition(".")[2])

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Helpers for table-like tests of the zkq command, shared by tests/cli/commands and tests/integration/cli.py.
+"""Helpers for table-like tests of the zkq command, shared by tests/cli/commands and tests/integration/cli.
 
 A mismatch does not raise an exception. It is appended to "failures", so that one run reports all mismatches.
 """

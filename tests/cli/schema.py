@@ -6,7 +6,7 @@ import os
 
 try:
     import jsonschema
-except ImportError:     # "make check" must work without it. tests/integration/api.py is then skipped.
+except ImportError:     # "make check" must work without it. tests/integration/library/test_methods.py is then skipped.
     jsonschema = None
 
 SOURCE = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Helpers for the tests of shell completion, shared by tests/cli/completion and tests/integration/completion.py."""
+"""Helpers for the tests of shell completion, shared by tests/cli/completion and tests/integration/cli."""
 import os
 import pty
 import re

@@ -20,7 +20,7 @@ import threading
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "integration"))
-import leakcheck  # noqa: E402
+from harness import leakcheck  # noqa: E402
 
 CONNECTIONS_MAX = 256           # src/io/connections.h
 REQUESTS_MAX = 1000             # src/io/http.h

@@ -56,7 +56,7 @@ loopback(int port)
 
 /*
  * Reserves the port until this process exits, by binding an abstract socket of its name. Returns false if another test
- * has reserved it. free_port() in tests/integration/zkserver.py uses the same names.
+ * has reserved it. free_port() in tests/integration/harness/zkserver.py uses the same names.
  */
 static bool
 reserve_port(int port)

@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
 """Builds the example programs with pkg-config, and checks zkq.pc and the name of the shared library ("make check").
-With --run, also runs the programs on a "zkq dev" cluster (tests/integration/client.py). Exit status 77 = skipped."""
+With --run, also runs the programs on a "zkq dev" cluster (tests/integration/library/test_c_programs.py).
+Exit status 77 = skipped."""
 import os
 import re
 import shlex

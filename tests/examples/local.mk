@@ -1,4 +1,5 @@
-# Example programs for libzkq, compiled the way a user would compile them. tests/integration/client.py runs them.
+# Example programs for libzkq, compiled the way a user would compile them. tests/integration/library/test_c_programs.py
+# runs them.
 if !SANITIZERS
 TESTS += %D%/examples.py
 endif

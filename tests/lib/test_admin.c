@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The admin methods. This fixture has no ACLs; tests/integration/keys.py and trust.py cover those. */
+/* The admin methods. This fixture has no ACLs; tests/integration/security covers those. */
 #include "config.h"
 
 #include "tests/lib/fixture.h"

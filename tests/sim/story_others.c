@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Known failures of similar systems, as scenarios that zkq must pass. Each name gives the system, and each comment
- * describes its failure. tests/integration/knownfailures.py has the cases that need real processes.
+ * describes its failure. tests/integration/recovery/test_known_failures.py has the cases that need real processes.
  */
 #include "story.h"
 

@@ -83,7 +83,7 @@ EXTRA_DIST += %D%/support.h
 # Tests that have more than one source file.
 %C%_test_audit_SOURCES = %D%/test_audit.c tests/audit/mutants.c tests/audit/mutants.h tests/audit/script.c \
 	tests/audit/script.h
-%C%_test_cgroup_SOURCES = %D%/test_cgroup.c tests/integration/hide_files.c
+%C%_test_cgroup_SOURCES = %D%/test_cgroup.c tests/integration/harness/hide_files.c
 %C%_test_conf_SOURCES = %D%/test_conf.c src/base/conf.c
 %C%_test_dispatcher_SOURCES = %D%/test_dispatcher.c %D%/end_task.c %D%/end_task.h
 %C%_test_health_SOURCES = %D%/test_health.c src/workerd/root/runner/health.c

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Crontab lines and the short forms of times. tests/integration/debiancron.py asks cron itself. */
+/* Crontab lines and the short forms of times. tests/integration/schedules/test_debian_cron.py asks cron itself. */
 #include "config.h"
 
 #include <check.h>

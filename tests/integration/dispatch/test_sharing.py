@@ -1,0 +1,162 @@
+# SPDX-License-Identifier: Apache-2.0
+"""One queue cannot starve another. See SHARING A CLUSTER in zkq-queue(1)."""
+import json
+import os
+import unittest
+
+from harness import stories
+from harness.stories import QUEUE, ROOT, Cluster
+
+from kazoo.security import OPEN_ACL_UNSAFE, make_acl, make_digest_acl
+
+SUBMITTED = "tasks", "inbox", "keys", "classes", "jobs", "requests", "schedules"
+READ_ONLY = [make_acl("world", "anyone", read=True, admin=True)]
+
+
+class Sharing(unittest.TestCase):
+    def zkq(self, cluster, *arguments):
+        done = cluster.zkq(*arguments, seconds=60)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        return done.stdout
+
+    def start(self, cluster, *options):
+        cluster.dispatcher("d1", extra=options)
+        worker = cluster.worker("w1", 3, queues="default,other")
+        cluster.ready(1)
+        self.zkq(cluster, "queue", "create", "other")
+        return worker
+
+    def test_foreign_limit_name(self):
+        with Cluster() as cluster:
+            self.start(cluster)
+            holder, = cluster.submit("--limit=db:1", "--idempotency-key=k", "sleep", "600")
+            cluster.wait(cluster.claims, 20, "the first task is assigned")
+            self.zkq(cluster, "submit", "--wait", "-Q", "other", "--limit=db:1", "--idempotency-key=k", "true")
+            self.assertRegex(self.zkq(cluster, "limit", "list"), r"db +default +1 +1 +\(tasks\)")
+
+            self.zkq(cluster, "limit", "set", "db", "1")
+            waiting, = cluster.submit("-Q", "other", "--limit=db:1", "true")
+            explained = json.loads(self.zkq(cluster, "explain", "--json", waiting))["items"][0]
+            self.assertEqual(explained["limits"], [{"name": "db", "running": 1, "max": 1}])
+            self.zkq(cluster, "submit", "--wait", "-Q", "other", "true")
+            self.assertEqual(cluster.state(waiting), "waiting")
+            self.zkq(cluster, "cancel", holder)
+            self.zkq(cluster, "wait", waiting)
+
+    def test_full_queue_leaves_room_for_others(self):
+        with Cluster() as cluster:
+            self.start(cluster, "--tree-memory=1M")
+            self.zkq(cluster, "queue", "pause", "default")
+            # Clients check the limit once per MiB, so this overshoots the budget of all queues together.
+            cluster.submit_many([{"argv": ["true"], "stdin": "x" * 50000}] * 19)
+            cluster.wait(lambda: cluster.record(QUEUE + "/tasks").get("full"), 20, "the queue is full")
+            self.assertEqual(cluster.zkq("submit", "true").returncode, 75)
+            self.zkq(cluster, "submit", "--wait", "-Q", "other", "true")
+
+    @stories.slow
+    def test_keys_and_schedules_leave_room_for_others(self):
+        """One queue has all the schedules and idempotency keys that it may have."""
+        with Cluster() as cluster:
+            self.start(cluster)
+            text = "schedules:\n" + "".join("  s%d: {at: '@yearly', tz: UTC, shell: echo}\n" % number for number in range(1000))
+            self.assertEqual(cluster.zkq("cron", "apply", "-", text=text, seconds=120).returncode, 0)
+            self.assertIn("maximum of 1000 schedules", cluster.zkq("cron", "set", "extra", "--at=@yearly", "true").stderr)
+            lines = "".join('{"noop":true,"idempotency_key":"%01000d"}\n' % number for number in range(20000))
+            self.assertIn("no room for more idempotency keys", cluster.zkq("submit", "--stream=-", text=lines, seconds=600).stderr)
+            self.zkq(cluster, "cron", "set", "-Q", "other", "extra", "--at=@yearly", "true")
+            self.zkq(cluster, "submit", "--wait", "-Q", "other", "--idempotency-key=%01000d" % 0, "true")
+
+    def test_nailed_down_znode(self):
+        """A team creates znodes that zkq can neither read nor delete."""
+        with Cluster() as cluster:
+            self.start(cluster)
+            own = [make_digest_acl("team", "secret", all=True)]
+            task, = cluster.submit("--hold", "true")
+            name, = [name for name in cluster.children(QUEUE + "/tasks/0") if not name.startswith("c.")]
+            nails = cluster.client.transaction()
+            nails.create(QUEUE + "/inbox/nailed", b'{"argv":["true"]}', acl=own + [make_acl("world", "anyone", create=True)])
+            nails.create(QUEUE + "/inbox/nailed/child", acl=own)
+            nails.create("%s/tasks/0/%s" % (QUEUE, name.replace(task.split(".")[2], "n" * 12)), b'{"argv":["true"]}', acl=own)
+            self.assertTrue(all(isinstance(path, str) for path in nails.commit()))
+            cluster.client.create(QUEUE + "/inbox/next", b'{"argv":["true"]}')
+            cluster.wait(lambda: cluster.record(QUEUE + "/moved/x/next"), 20, "the next task leaves the inbox")
+            self.zkq(cluster, "release", task)
+            self.zkq(cluster, "wait", task, cluster.record(QUEUE + "/moved/x/next")["id"])
+            self.zkq(cluster, "submit", "--wait", "-Q", "other", "true")
+            cluster.wait(lambda: "default.0." + "n" * 12 in cluster.zkq("doctor").stdout, 20, "doctor names the task")
+            self.assertIn("'nailed' in the inbox is quarantined", cluster.daemons[0].log())
+
+    def test_same_inbox_name_in_two_queues(self):
+        with Cluster() as cluster:
+            self.start(cluster)
+            for queue in QUEUE, ROOT + "/queues/other":
+                cluster.client.create(queue + "/inbox/same", b'{"argv":["true"],"start_in":600}')
+                cluster.wait(lambda: cluster.record(queue + "/moved/x/same"), 20, "the task leaves the inbox")
+            for command in "show", "status", "explain", "logs":
+                done = cluster.zkq(command, "same")
+                self.assertEqual((done.returncode, "both have an inbox task" in done.stderr), (1, True), command)
+
+    def start_in_each_queue(self, cluster):
+        """Starts a long task in each queue, whose second attempt ends at once. Returns their ids."""
+        tasks = []
+        for queue in "default", "other":
+            marker = "%s/started-%s" % (cluster.folder, queue)
+            tasks += cluster.submit("-Q", queue, "sh", "-c", "test -e %s || { touch %s; sleep 600; }" % (marker, marker))
+            cluster.wait(lambda: os.path.exists(marker), 20, "the task starts")
+        return tasks
+
+    def test_unwritable_retry_records_on_a_lost_worker(self):
+        with Cluster(session_s=4, lost_after_s=4) as cluster:
+            worker = self.start(cluster)
+            blocked, other = self.start_in_each_queue(cluster)
+            cluster.client.set_acls(QUEUE + "/retry/0", READ_ONLY)
+            worker.crash()
+            cluster.worker("w2", queues="default,other")
+            self.zkq(cluster, "wait", other)
+            cluster.client.set_acls(QUEUE + "/retry/0", OPEN_ACL_UNSAFE)
+            self.zkq(cluster, "wait", blocked)
+            self.assertEqual(cluster.daemons[0].log().count(blocked + ": cannot revoke its claim"), 1)
+
+    def test_unwritable_retry_records_on_a_restarted_worker(self):
+        with Cluster(lost_after_s=600) as cluster:
+            worker = self.start(cluster)
+            _, other = self.start_in_each_queue(cluster)
+            cluster.client.set_acls(QUEUE + "/retry/0", READ_ONLY)
+            worker.kill()
+            cluster.worker("w1", queues="default,other")
+            self.zkq(cluster, "wait", other)
+
+    def test_unwritable_job_record(self):
+        with Cluster() as cluster:
+            self.start(cluster)
+            blocked, = cluster.submit("--hold", "--array=1-2", "sleep", "600")
+            cluster.client.set_acls(QUEUE + "/jobs/" + blocked.split(".")[2], READ_ONLY)
+            self.zkq(cluster, "release", blocked)
+            cluster.wait(cluster.claims, 20, "the first job starts")
+            job, = cluster.submit("-Q", "other", "--array=1-2", "sleep", "600")
+            path = ROOT + "/queues/other/jobs/" + job.split(".")[2]
+            cluster.wait(lambda: cluster.record(path).get("counts", {}).get("running"), 20, "its progress is written")
+
+    def test_quotas(self):
+        def findings():
+            items = json.loads(cluster.zkq("doctor", "--json").stdout)["items"]
+            return [item["code"] for item in items if item["check"] == "quotas"]
+
+        with Cluster(own_server=True) as cluster:
+            cluster.environment["ZKQ_AUTH"] = "digest:admin:secret"
+            self.zkq(cluster, "admin", "init")
+            self.assertEqual(findings(), [])
+            self.zkq(cluster, "queue", "create", "other")
+            self.assertEqual(findings(), ["QuotaMissing"])
+            cluster.client.add_auth("digest", "admin:secret")
+            limits = b"count=-1,bytes=-1=;byteHardLimit=1000000;countHardLimit=-1"
+            paths = ["/zookeeper/quota%s/queues/%s/%s/zookeeper_limits" % (ROOT, queue, child)
+                     for queue in ("default", "other") for child in SUBMITTED]
+            for path in paths:
+                cluster.client.create(path, limits, makepath=True)
+            self.assertEqual(findings(), ["QuotasOk", "QuotaUnprotected"])
+            for path in paths:
+                cluster.client.set_acls(path, [make_digest_acl("admin", "secret", all=True), make_acl("world", "anyone", read=True)])
+            self.assertEqual(findings(), ["QuotasOk"])
+            cluster.client.create("/zookeeper/quota%s/zookeeper_limits" % QUEUE, limits)
+            self.assertEqual(findings(), ["QuotaTooWide", "QuotaUnprotected"])

@@ -1,0 +1,485 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What a result may do to the user's directory, even if it is forged. test_local_run.py has the ordinary work."""
+import contextlib
+import glob
+import hashlib
+import json
+import os
+import pathlib
+import shutil
+import signal
+import struct
+import subprocess
+import unittest
+
+from harness import conditions, storeclient, stories
+from harness.stories import Cluster
+from harness.userdir import Client
+from harness.zkserver import suspend
+
+ACL = "system.posix_acl_access"
+
+
+def sha256(data):
+    return hashlib.sha256(data).hexdigest()
+
+
+def deleted(path):
+    return "x c 0 0.000000000 0 - %s %s" % ("1" * 16, path)
+
+
+def regular(path, data, mode=0o644):
+    return "f - %o 1.000000000 %d %s %s %s %s:0:%d" % (mode, len(data), sha256(data), "1" * 16, path, sha256(data), len(data))
+
+
+def link(path, target):
+    return "l - 777 1.000000000 0 - %s %s %s" % ("1" * 16, path, target)
+
+
+def read_files(top):
+    return {str(path.relative_to(top)): os.readlink(path) if path.is_symlink() else path.read_text()
+            for path in pathlib.Path(top).rglob("*") if path.is_symlink() or not path.is_dir()}
+
+
+class WriteBack(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = cls.enterClassContext(Cluster())
+        cls.cluster.dispatcher("d1")
+        cls.worker = cls.cluster.worker("w1", 4)
+        cls.cluster.ready(1)
+        cls.store = storeclient.Client(cls.cluster, cls.cluster.store())
+
+    def setUp(self):
+        self.count = 0
+
+    def new_client(self, *names):
+        """Each file has its name as its contents."""
+        self.count += 1
+        client = Client(self.cluster, "%s/%d" % (self.id(), self.count))
+        for name in names:
+            client.write(name, name)
+        return client
+
+    def forge(self, task, lines, **fields):
+        """Replaces the tree of a result, as its worker could."""
+        text = "".join(line + "\n" for line in ["zkq-tree 1", *lines]).encode()
+        self.assertEqual(self.store.put(text), 200)
+        forged = {**self.cluster.result(task), "files_bytes": 1 << 60, "files_sha256": sha256(text), **fields}
+        self.cluster.client.set(self.cluster.result_path(task), json.dumps(forged).encode())
+
+    @contextlib.contextmanager
+    def running(self, client, options, lines, member="", **fields):
+        """Yields the process of a zkq run that gets a forged result."""
+        gate = client.directory + ".gate"
+        command = self.cluster.program("zkq") + ["run", *options, "--shell", "until [ -e %s ]; do sleep 0.02; done" % gate]
+        with subprocess.Popen(command, cwd=client.directory, env=self.cluster.environment, text=True,
+                              stdin=subprocess.DEVNULL, stderr=subprocess.PIPE) as process:
+            try:
+                task = process.stderr.readline().split()[-1]
+                # With --over-http, zkq web would read the result for the suspended client before it is forged.
+                readers = [process.pid, *(gateway.pid for gateway in self.cluster.gateways.values())]
+                for pid in readers:
+                    suspend(pid)
+                pathlib.Path(gate).touch()
+                self.cluster.result(task)
+                if member:
+                    task = json.loads(client.zkq("show", "--url=", "--json", task + member).stdout)["items"][0]["id"]
+                self.forge(task, lines, **fields)
+                for pid in readers:
+                    os.kill(pid, signal.SIGCONT)
+                yield process
+            finally:
+                process.kill()
+
+    def run_forged(self, client, options, lines, code, **fields):
+        with self.running(client, options, lines, **fields) as process:
+            messages = process.stderr.read()
+            self.assertEqual(process.wait(), code, messages)
+        return messages
+
+    # ---- deletions ----
+
+    @stories.sanitized
+    def test_deletion_needs_a_pattern(self):
+        client = self.new_client("out/a", "source")
+        options = ["--send=.", "--return=out"]
+        messages = self.run_forged(client, options, [deleted("out/a"), deleted("source")], 125, return_spec={"return": ["."]})
+        self.assertIn("source, which was not requested", messages)
+        self.assertEqual(sorted(read_files(client.directory)), ["out/a", "source"])
+        self.assertIn("deleted 1 file\n", self.run_forged(client, options, [deleted("out/a")], 0))
+        self.assertEqual(sorted(read_files(client.directory)), ["source"])
+
+    def test_unsent_file_is_not_deleted(self):
+        client = self.new_client("d/sent", "d/excluded", "unsent")
+        messages = self.run_forged(client, ["--send=d", "--exclude=excluded", "--return=."],
+                                   map(deleted, ["d", "d/excluded", "d/sent", "unsent"]), 0)
+        self.assertEqual(sorted(read_files(client.directory)), ["d/excluded", "unsent"])
+        self.assertIn("unsent", messages)
+
+    def test_file_of_another_member_is_not_deleted(self):
+        client = self.new_client("in/1", "in/2")
+        self.run_forged(client, ["--array=1-2", "--send=in/{}", "--return=in", "-eITEM={}"], map(deleted, ["in/1", "in/2"]), 0, member="[1]")
+        self.assertEqual(sorted(read_files(client.directory)), ["in/2"])
+
+    def test_edited_file_is_not_deleted(self):
+        for edit in "printf b >a; touch -r other a", "chmod 600 a", "ln -sf other a":
+            client = self.new_client("a", "other")
+            subprocess.run(["touch", "-r", "other", "a"], cwd=client.directory, check=True)
+            done = client.zkq("run", "--send=.", "--return=.", "--shell", "rm a other; cd %s; %s" % (client.directory, edit), code=125)
+            self.assertIn("a, which the task has deleted, was changed both", done.stderr)
+            self.assertEqual(sorted(read_files(client.directory)), ["a", "other"])
+
+    def test_only_empty_directory_is_deleted(self):
+        client = self.new_client("d/sent", "e/sent")
+        client.zkq("run", "--send=.", "--return=.", "--shell", "rm -r d e; echo mine >%s" % client.path("d/new"))
+        self.assertEqual((read_files(client.directory), os.listdir(client.directory)), ({"d/new": "mine\n"}, ["d"]))
+        client.zkq("run", "--send=.", "--return=.", "--shell", "rm -r d; touch d %s" % client.path("d/newer"), code=125)
+        self.assertEqual(sorted(read_files(client.directory)), ["d/new", "d/newer"])
+
+    def test_nothing_is_deleted_through_a_link(self):
+        for pattern in "data", ".":
+            client, elsewhere = self.new_client(), self.new_client("a", "b")
+            os.symlink(elsewhere.directory, client.path("data"))
+            done = client.zkq("run", "--send=data", "--return=" + pattern, "rm", "data/a", code=125)
+            self.assertIn("data/a, which the task has deleted, is below a symbolic link", done.stderr)
+            self.assertEqual(sorted(read_files(elsewhere.directory)), ["a", "b"])
+
+    def test_failed_task_deletes_nothing(self):
+        for options in [], ["--array=1"]:
+            client = self.new_client("a")
+            client.zkq("run", *options, "--send=.", "--return=.", "--shell", "mv a b; exit 3", code=3)
+            self.assertEqual(read_files(client.directory), {"a": "a"})
+
+    def test_deletion_needs_a_complete_result(self):
+        """The task may have moved the file to one that no pattern covers, or that is excluded."""
+        for lines in [deleted("a").replace("x c", "x -")], [deleted("a"), link("moved", "other")]:
+            client = self.new_client("a", "other")
+            messages = self.run_forged(client, ["--send=.", "--exclude=moved", "--return=."], lines, 125)
+            self.assertIn("not all that the task has written has arrived", messages)
+            self.assertEqual(sorted(read_files(client.directory)), ["a", "other"])
+
+    def test_input_of_a_failed_job_stays(self):
+        client = self.new_client("1", "2")
+        command = "test {} = 1 && echo more >>{}"
+        done = client.zkq("run", "--array=1-2", "--send={}", "--return={}", "--shell", command, code=1)
+        self.assertEqual(read_files(client.directory), {"1": "1", "2": "2"})
+        self.assertIn("the files of 1 successful member were not written", done.stderr)
+
+    def test_get_deletes_nothing(self):
+        client = self.new_client("a")
+        client.submit("-w", "--send=.", "--return=.", "mv", "a", "b")
+        self.assertIn("has deleted 1 file that you still have", client.zkq("get", "--force", "--trust-file", "last").stderr)
+        self.assertEqual(read_files(client.directory), {"a": "a", "b": "a"})
+
+    def test_definition_of_another_submitter_deletes_nothing(self):
+        """The submitter knows the victim's files. Only a definition from the same directory deletes, or writes hidden files."""
+        victim, other = (self.new_client("a", ".git/config") for _ in range(2))
+        fixed = other.directory + ".fixed"
+        task = ["--send=.", "--return=.", "--shell", "rm a; echo planted >.git/config; test -e " + fixed]
+        victim.zkq("cron", "set", "foreign", "--at=@yearly", "--send=.", "--return=.", "true")
+        other.zkq("cron", "set", "foreign", "--at=@yearly", *task)
+        failed = other.zkq("submit", "-w", *task, code=1).stdout.strip()
+        pathlib.Path(fixed).touch()
+        for command in ["cron", "run", "-f", "foreign"], ["retry", "-f", "--again", failed]:
+            self.assertIn("--trust-file", victim.zkq(*command, code=125).stderr)
+            self.assertEqual(read_files(victim.directory), {"a": "a", ".git/config": ".git/config"})
+            trusting = self.new_client("a", ".git/config")
+            for client, options in (other, []), (trusting, ["--trust-file"]):
+                client.write("a", "a")
+                client.write(".git/config", ".git/config")
+                client.zkq(*command, *options)
+                self.assertEqual(read_files(client.directory), {".git/config": "planted\n"})
+
+    # ---- during the download ----
+
+    @contextlib.contextmanager
+    def downloading(self, client, data):
+        """Yields the process of a zkq run that waits for the contents of "changed", and is to delete "deleted"."""
+        lines = [regular("changed", data), deleted("deleted")]
+        with self.running(client, ["--array=1", "--send=.", "--return=."], lines, member="[1]", worker="stuck") as process:
+            self.cluster.wait(lambda: glob.glob(client.path(".zkq-partial-*")) or process.poll() is not None, 60, "the download")
+            yield process
+
+    def test_changes_during_the_download(self):
+        stuck = self.cluster.worker("stuck")
+        self.cluster.ready(2)
+        self.cluster.zkq("worker", "drain", "stuck")
+        # One of the helpers serves downloads.
+        helpers = [int(pid) for path in glob.glob("/proc/%d/task/*/children" % stuck.pid) for pid in pathlib.Path(path).read_text().split()]
+        for action in "changed", "deleted", "interrupt", "missing":
+            client, data = self.new_client("changed", "deleted"), action.encode() * 2
+            before = read_files(client.directory)
+            for pid in helpers:
+                suspend(pid)
+            with self.downloading(client, data) as process:
+                if action in before:
+                    before[action] = action.upper()
+                    client.write(action, before[action])
+                    self.store.put(data)
+                if action == "interrupt":
+                    process.terminate()
+                    process.wait(60)
+                for pid in helpers:
+                    os.kill(pid, signal.SIGCONT)
+                messages = process.stderr.read()
+                self.assertEqual(process.wait(), 125, messages)
+            self.assertEqual((read_files(client.directory), "changed both" in messages), (before, action in before), messages)
+
+    # ---- other files ----
+
+    def test_unsent_file_that_has_changed_is_not_replaced(self):
+        """A file that is moved into place with its directory keeps all of its times."""
+        for edit in "printf OUT/A >out/a; touch -r old/a out/a", "mv out was; mv old out", "mv old/a out/a":
+            client = self.new_client("out/a", "old/a")
+            client.zkq("run", "--return=out", "--shell", "mkdir out; touch out/a out/b; cd %s; %s" % (client.directory, edit), code=125)
+            self.assertEqual((len(client.read("out/a")), os.listdir(client.path("out"))), (5, ["a"]))
+
+    def test_plain_name_is_returned_beside_other_matches(self):
+        client = self.new_client("x1.txt")
+        client.zkq("run", "--send=.", "--return=x[1].txt", "--shell", "printf new >'x[1].txt'")
+        self.assertEqual(read_files(client.directory), {"x1.txt": "x1.txt", "x[1].txt": "new"})
+
+    def test_excluded_files_are_no_leftovers(self):
+        client = self.new_client(".venv/python", "src/cache/a", "out/old")
+        done = client.zkq("run", "--send=.", "--return=.", "--exclude=.venv", "--exclude=cache", "--exclude=out",
+                          "--return=out", "--shell", "mkdir out; touch out/new")
+        self.assertIn("not part of the result: out/old;", done.stderr)
+
+    def test_changed_target_of_a_sent_link(self):
+        for command in "echo more >>data", "rm data":
+            client = self.new_client("real")
+            os.symlink("real", client.path("data"))
+            done = client.zkq("run", "--send=data", "--return=.", "--shell", command, code=125)
+            self.assertIn("is a symbolic link whose target was sent", done.stderr)
+            self.assertEqual(read_files(client.directory), {"data": "real", "real": "real"})
+
+    def test_change_to_one_name_of_a_file(self):
+        client = self.new_client("a", "c")
+        os.link(client.path("a"), client.path("b"))
+        os.link(client.path("c"), client.path("backup"))
+        done = client.zkq("run", "--send=a", "--send=b", "--return=a", "--shell", "echo more >>a", code=125)
+        self.assertIn("a is a hard link to another sent file", done.stderr)
+        self.assertEqual(read_files(client.directory), {"a": "a", "b": "a", "c": "c", "backup": "c"})
+        client.zkq("run", "--send=.", "--exclude=backup", "--return=.", "--shell", "for f in a b c; do printf new >$f; done")
+        self.assertEqual(read_files(client.directory), {"a": "new", "b": "new", "c": "new", "backup": "c"})
+
+    def test_links_stay_inside(self):
+        client = self.new_client("secret")
+        os.symlink("/etc", client.path("etc"))
+        links = {"out/absolute": "/etc", "out/chain": "absolute/passwd", "out/detour": "inner/../..", "out/inner": "x",
+                 "out/secret": "../secret", "out/through": "../etc/passwd", "out/up": "../.."}
+        client.write("out/x", "")
+        messages = self.run_forged(client, ["--send=out", "--return=out", "--return=[eo]*"], [link(*pair) for pair in links.items()], 125)
+        self.assertEqual(sorted(os.listdir(client.path("out"))), ["inner", "x"], messages)
+        self.assertEqual([name for name in links if "the link " + name not in messages], ["out/inner"])
+
+    def test_link_does_not_lead_through_one_that_stays(self):
+        client = self.new_client()
+        os.symlink("/etc", client.path("etc"))
+        self.run_forged(client, ["--send=.", "--return=."], [deleted("etc").replace(" c ", " - "), link("x", "etc/passwd")], 125)
+        self.assertEqual(os.listdir(client.directory), ["etc"])
+
+    def test_replaced_file_is_not_more_readable(self):
+        conditions.require_other_users(54001)
+        client = self.new_client("private", "group", "listed")
+        os.chmod(client.path("private"), 0o600)
+        os.chmod(client.path("group"), 0o640)
+        os.chown(client.path("group"), -1, 54001)
+        acl = struct.pack("<I" + "HHi" * 5, 2, 1, 6, -1, 2, 4, 54001, 4, 0, -1, 16, 4, -1, 32, 0, -1)
+        with contextlib.suppress(OSError):
+            os.setxattr(client.path("listed"), ACL, acl)
+
+        def describe():
+            return [(os.stat(path).st_mode, os.stat(path).st_gid, [os.getxattr(path, name) for name in os.listxattr(path)])
+                    for path in sorted(glob.glob(client.path("*")))]
+        before = describe()
+        client.zkq("run", "--return=*", "--shell", "umask 022; touch private group listed")
+        self.assertEqual((describe(), set(read_files(client.directory).values())), (before, {""}))
+        self.assertIn("private has the mode 600", client.zkq("run", "--send=.", "--return=.", "chmod", "644", "private").stderr)
+
+    def test_protected_changes_are_reported(self):
+        for command in "mkdir .empty", "chmod +x .rc", "rm .rc":
+            client = self.new_client(".rc")
+            self.assertIn("--trust-file", client.zkq("run", "--file=-", text="---\n{send: ., return: ., shell: %s}" % command, code=125).stderr)
+            self.assertEqual((os.listdir(client.directory), os.access(client.path(".rc"), os.X_OK)), ([".rc"], False))
+
+    def test_floods(self):
+        client = self.new_client()
+        task = client.submit("--return=.", "touch", "a")
+        piece = b"x" * 1000
+        self.store.put(piece)
+        disk = os.statvfs(client.directory)
+        huge = "f - 644 1.000000000 %d %s %s huge" % (2 * disk.f_blocks * disk.f_frsize, "0" * 64, "1" * 16)
+        for lines, message in ([regular("%03d/%sf" % (i, "d/" * 1500), piece) for i in range(100)], "--trust-file"), ([huge], "No space left"):
+            self.forge(task, lines)
+            self.assertIn(message, client.zkq("get", task, code=74).stderr)
+            self.assertEqual(os.listdir(client.directory), [])
+
+    @unittest.skipUnless(shutil.which("git"), "git is missing")
+    def test_checkout_has_the_commit_of_the_task(self):
+        client = self.new_client(".venv/lib/site.py")
+        client.write("lib.rs", "#![no_std]\n")
+        client.write(".gitignore", ".venv\n")
+        os.symlink("/usr/bin/python3", client.path(".venv/python3"))
+        os.symlink("python3", client.path(".venv/python"))
+
+        def shell(text):
+            return subprocess.check_output(text, shell=True, cwd=client.directory, text=True)
+        shell("git init -q; git config user.name a; git config user.email a@example.org; git add .; git commit -qm first")
+        done = client.zkq("run", "--send=.", "--return=.", "--shell",
+                          "git status --porcelain; git mv lib.rs main.rs; git commit -qm second; git gc -q")
+        self.assertEqual((done.stdout, shell("git status --porcelain; git log --format=%s; git fsck; ls")), ("", "second\nfirst\nmain.rs\n"))
+
+    # ---- jobs ----
+
+    @stories.sanitized
+    def test_one_layout(self):
+        """After a retry, whose last stage changes a sent file."""
+        client, other = self.new_client("total"), self.new_client()
+        fixed = client.directory + ".fixed"
+        client.write("p.yaml", """stages:
+  part: {array: 1-2, shell: 'test {} = 1 -o -e %s; echo {} >part{}', return: 'part{}'}
+  side: {shell: 'mkdir out; echo side >out/side', return: out}
+  sum: {send: total, receive: part, after-any: part, shell: cat part? >total, return: total}
+""" % fixed)
+        client.zkq("run", "--file=p.yaml", code=1)
+        self.assertEqual(client.read("total"), "total")
+        pathlib.Path(fixed).touch()
+        os.remove(client.path("p.yaml"))
+        shutil.rmtree(client.path("out"))
+        client.zkq("retry", "-f", "last")
+        other.zkq("get", "last")
+        wanted = {"total": "1\n2\n", "out/side": "side\n"}
+        self.assertEqual((read_files(client.directory), read_files(other.directory)), (wanted, wanted))
+        self.assertEqual(other.zkq("get", "last/part").stdout, "part1\npart2\n")
+
+    def test_time_passes_through_stages(self):
+        client = self.new_client("stamp")
+        text = "send: .\nreturn: .\nstages: {a: {shell: touch -d @1 stamp}, b: {receive: a, shell: touch b}}"
+        client.zkq("run", "--file=-", text=text)
+        self.assertEqual(os.stat(client.path("stamp")).st_mtime, 1)
+
+    def test_retry_notices_collision_with_earlier_member(self):
+        client = self.new_client()
+        fixed = client.directory + ".fixed"
+        client.zkq("run", "--array=1-2", "--return=same", "--shell", "test {} = 1 -o -e %s; echo {} >same" % fixed, code=1)
+        pathlib.Path(fixed).touch()
+        self.assertIn("same was also changed by", client.zkq("retry", "-f", "last", code=125).stderr)
+        self.assertIn("DIR/{}", client.zkq("get", "--force", "last", code=1).stderr)
+        client.zkq("get", "--directory=all/{}", "last")
+        self.assertEqual(read_files(client.directory), {"same": "1\n", "all/1/same": "1\n", "all/2/same": "2\n"})
+
+    def test_kept_stage_does_not_replace_a_correction(self):
+        """The stage that runs again passes on what the kept one has made of the old file."""
+        client = self.new_client("data", "settings")
+        client.write("p.yaml", """send: .
+stages:
+  first: {shell: echo more >>data, return: .}
+  second: {receive: first, shell: grep fixed settings >report, return: .}
+""")
+        client.zkq("run", "p.yaml", code=1)
+        client.write("settings", "fixed")
+        client.write("data", "corrected")
+        done = client.zkq("retry", "--reread", "--keep-results", "-f", "last", code=125)
+        self.assertIn("data was changed both", done.stderr)
+        self.assertIn("the files of first were passed on", done.stderr)
+        self.assertEqual(client.read("data"), "corrected")
+
+    def test_empty_list_sends_nothing(self):
+        self.assertIn("the input is empty", self.new_client().zkq("run", "--each=-", "--send={}", "cat", "{}", text="").stderr)
+
+    # ---- where files come from ----
+
+    def test_edit_during_the_run_is_newer_than_the_result(self):
+        for stages in "a: {send: source, shell: '%s', return: out}", \
+                      "a: {send: source, shell: '%s', return: out}, b: {receive: a, shell: touch out, return: out}":
+            client = self.new_client("source")
+            command = "printf SOURCE >%s; cp source out" % client.path("source")
+            done = client.zkq("run", "-q", "--file=-", text="stages: {%s}" % (stages % command))
+            self.assertIn("1 input file: source;", done.stderr)
+            self.assertLess(*(os.stat(client.path(name)).st_mtime_ns for name in ("out", "source")))
+
+    def test_unchanged_input_replaces_only_its_exact_name(self):
+        client, other = self.new_client("list"), self.new_client()
+        other.write("list", "new")
+        for pattern, code, contents in (".", 0, "list"), ("l*", 125, "list"), ("list", 0, "new"):
+            client.zkq("run", "--send=" + other.path("list"), "--return=" + pattern, "true", code=code)
+            self.assertEqual(client.read("list"), contents)
+        client.submit("-w", "--send=.", "--return=*", "touch", "made")
+        client.write("list", "edited")
+        client.zkq("get", "--force", "last")
+        self.assertEqual(read_files(client.directory), {"list": "edited", "made": ""})
+
+    def test_file_elsewhere_changes_nothing_here(self):
+        client = self.new_client("d/f")
+        client.write("sub/d/f", "d/f")
+        fixed = client.directory + ".fixed"
+        client.write("sub/p.yaml", "send: d\nreturn: d\nshell: mv d/f d/g; test -e %s\n" % fixed)
+        client.write("sub/q.yaml", "send: d\nstages: {a: {shell: touch d/f, return: d}, b: {receive: a, shell: ls d >out, return: out}}")
+        before = read_files(client.directory)
+        self.assertIn("cd " + client.path("sub"), client.zkq("run", "sub/p.yaml", code=125).stderr)
+        client.zkq("submit", "-w", "sub/p.yaml", code=1)
+        pathlib.Path(fixed).touch()
+        self.assertIn("was sent from the directory of the YAML file", client.zkq("retry", "-f", "last", code=125).stderr)
+        self.assertNotIn("warning", client.zkq("run", "sub/q.yaml").stderr)
+        self.assertEqual(read_files(client.directory), {**before, "out": "f\n"})
+
+    def test_task_continues_the_work_of_another(self):
+        client = self.new_client("data", "source")
+        client.zkq("run", "--send=.", "--return=.", "--shell", "printf 1 >>data")
+        client.write("source", "edited")
+        client.zkq("run", "--receive=last", "--return=.", "--shell", "printf 2 >>data")
+        self.assertEqual(read_files(client.directory), {"data": "data12", "source": "edited"})
+
+    def test_later_version_of_an_input_wins(self):
+        """Each member returns all of the input, and the kept ones have it without the correction."""
+        for broken in "in/1", "in/3":
+            client = self.new_client("in/1", "in/2", "in/3")
+            client.write(broken, "")
+            client.zkq("run", "--array=1-3", "--send=in", "--return=in", "test", "-s", "in/{}", code=1)
+            client.write(broken, "corrected")
+            job = client.zkq("retry", "--reread", "--keep-results", "--wait", "last").stdout.strip()
+            client.zkq("get", "--directory=got", job)
+            self.assertEqual([client.read("got/" + broken), client.zkq("run", "--receive", job, "cat", broken).stdout], ["corrected"] * 2)
+
+    def test_cleanup_stage_deletes_nothing(self):
+        """The archive is only passed on."""
+        client = self.new_client("d/a")
+        client.zkq("run", "--file=-", code=125, text="""stages:
+  pack: {send: d, shell: tar cf d.tar d, return: d.tar}
+  check: {receive: pack, shell: tar tf d.tar}
+  clean: {after: check, send: d, shell: rm d/a, return: d}
+""")
+        self.assertEqual(read_files(client.directory), {"d/a": "d/a"})
+
+    def test_get_spares_the_input_of_a_failed_job(self):
+        client = self.new_client("1", "2")
+        client.zkq("submit", "-w", "--array=1-2", "--send={}", "--return={}", "--shell", "test {} = 1; echo more >>{}", code=1)
+        for options in ["last"], ["--force", "last"], ["--force", "last[1]"]:
+            self.assertNotIn("--force", client.zkq("get", *options, code=1).stderr)
+        self.assertEqual(read_files(client.directory), {"1": "1", "2": "2"})
+
+    def test_other_edits_are_newer_than_the_result(self):
+        for command in "run", "submit":
+            for is_new in True, False:
+                client, other = self.new_client("src/a"), self.new_client("header")
+                path = client.path("src/new") if is_new else other.path("header")
+                client.zkq(command, *["-w"] * (command == "submit"), "--send=src", "--send=" + other.path("header"), "--return=out",
+                           "--shell", "echo edit >%s; touch out" % path)
+                client.zkq("get", "last")
+                self.assertLess(os.stat(client.path("out")).st_mtime_ns, os.stat(path).st_mtime_ns)
+
+    def test_path_outside_the_directory_of_a_file(self):
+        client, other = self.new_client("d/a"), self.new_client("d/a")
+        client.zkq("run", "--send=" + other.path("d"), "--return=.", "--shell", "echo more >>d/a", code=125)
+        client.write("ci/p.yaml", "send: ../d\nreturn: d\nshell: mv d/a d/b\n")
+        client.zkq("run", "ci/p.yaml")
+        self.assertEqual(read_files(client.path("d")), {"b": "d/a"})
+
+    def test_exclusion_hides_no_result(self):
+        client = self.new_client("out/a", ".git/HEAD")
+        client.zkq("run", "--send=.", "--exclude=out/*", "--return=out", "touch", "out/a", code=125)
+        client.zkq("run", "--send=.", "--exclude=out/*", "--return=out/*", "touch", "out/a")
+        client.zkq("run", "--send=.", "--exclude=build", "--return=.", "touch", "build", ".git/build")
+        self.assertEqual(read_files(client.directory), {"out/a": "", ".git/HEAD": ".git/HEAD", ".git/build": ""})

@@ -1,0 +1,208 @@
+# SPDX-License-Identifier: Apache-2.0
+"""zkq-workflows(7) with the real Snakemake. test_dask_airflow.py covers Dask and Airflow."""
+import json
+import os
+import shutil
+import signal
+import subprocess
+import unittest
+
+from harness import SOURCE, manpages, stories
+from harness.proxy import Forwarder
+from harness.stories import Cluster, Daemon, Ledger
+
+TOOLS = SOURCE + "/etc/workflows"
+# A loaded machine needs several seconds to start Snakemake, Dask or Airflow.
+SECONDS = 180
+
+
+def example(first_words, page="zkq-workflows.7.md"):
+    """Returns the example of a manual page that starts with these words."""
+    found, _ = manpages.samples_of(SOURCE + "/man/" + page)
+    text, = (sample.text for sample in found if sample.text.startswith(first_words))
+    return text + "\n"
+
+
+class Workflow(unittest.TestCase):
+    """A cluster with one worker of four slots, and a project directory from which a tool is run."""
+    own_server = False
+
+    def setUp(self):
+        self.cluster = self.enterContext(Cluster(own_server=self.own_server))
+        self.dispatcher = self.cluster.dispatcher("d1")
+        self.worker = self.cluster.worker("w1", 4, extra=["--resource=mem(16G)"])
+        self.cluster.ready(1)
+        self.directory = self.cluster.folder + "/my project"
+        os.mkdir(self.directory)
+        self.environment = dict(self.cluster.environment)
+
+    def write(self, name, text):
+        with open(os.path.join(self.directory, name), "w", encoding="utf-8") as file:
+            file.write(text)
+
+    def read(self, name):
+        with open(os.path.join(self.directory, name), encoding="utf-8") as file:
+            return file.read()
+
+    def exists(self, name):
+        return os.path.exists(os.path.join(self.directory, name))
+
+    def start(self, *command):
+        """Starts a command in its own process group, as an interactive shell does."""
+        tool = Daemon("tool", ["setsid", "env", "--default-signal=INT", *command], self.environment, self.directory)
+        tool.expected = True
+        self.addCleanup(lambda: print(tool.log()[-6000:]))
+        return tool
+
+    def finish(self, tool, status):
+        """Waits for the tool, checks its exit status, and returns its output."""
+        self.assertEqual(tool.process.wait(SECONDS), status, tool.log()[-3000:])
+        return tool.log()
+
+    def wait(self, condition, what):
+        return self.cluster.wait(condition, SECONDS, what)
+
+    def wait_started(self, count):
+        """Waits until this many tasks have written their ids to the file "started", and returns the ids."""
+        ledger = Ledger(self.directory, "started")
+        self.wait(lambda: len(ledger.lines()) >= count, "%d tasks have started" % count)
+        return [line[0] for line in ledger.lines()]
+
+    def tasks(self):
+        return json.loads(self.cluster.zkq("status", "--all", "--json").stdout)["items"]
+
+    def states(self):
+        return sorted(task["state"] for task in self.tasks())
+
+    def definition(self, task_id):
+        return json.loads(self.cluster.zkq("show", "--json", task_id).stdout)["items"][0]["task"]
+
+    def cancel(self, task_id):
+        self.assertEqual(self.cluster.zkq("cancel", task_id).returncode, 0)
+
+
+@stories.slow
+@unittest.skipUnless(shutil.which("snakemake"), "Snakemake is missing (apt-get install snakemake)")
+class Snakemake(Workflow):
+    SLOW = ('rule slow:\n    output: "{n}.out"\n    threads: 2\n    resources: mem_mb=500, runtime=90, zkq_options="--nice 7"\n'
+            '    shell: "touch {output}; echo $ZKQ_ID >> started; until [ -e go ]; do sleep 0.1; done"\n')
+
+    def setUp(self):
+        super().setUp()
+        os.makedirs(self.cluster.folder + "/xdg/snakemake")
+        os.symlink(TOOLS + "/snakemake", self.cluster.folder + "/xdg/snakemake/zkq")
+        # With CI=true, Snakemake polls every second instead of every ten.
+        self.environment.update(XDG_CONFIG_DIRS=self.cluster.folder + "/xdg", CI="true")
+
+    def snakemake(self, *arguments):
+        return self.start("snakemake", "--profile", "zkq", *arguments)
+
+    def test_success(self):
+        self.write("Snakefile", example("rule all:"))
+        self.write("a.txt", "b\na\n")
+        self.write("b.txt", "c\n")
+        self.finish(self.start("sh", "-c", example("snakemake --profile zkq")), 0)
+        self.assertEqual(self.read("a.sorted") + self.read("b.sorted"), "a\nb\nc\n")
+        self.assertEqual([(task["name"], task["state"]) for task in self.tasks()], [("sort", "done")] * 2)
+
+    def check_interrupted_job(self, interrupt):
+        """The first task leaves half of its output. Snakemake must remove that before the job runs again."""
+        self.write("Snakefile", 'rule table:\n    output: "out"\n    shell: "trap \'\' TERM; echo first >> out; echo $ZKQ_ID >> started; '
+                   '[ $ZKQ_WORKER = w2 ] || sleep 1000; echo second >> out"\n')
+        self.cluster.zkq("queue", "create", "other")
+        worker = self.cluster.worker("doomed", queues="other")
+        snakemake = self.snakemake("--retries=1", "--default-resources", "zkq_queue=other", "zkq_options='--kill-grace 0'")
+        self.wait_started(1)
+        interrupt(worker)
+        self.cluster.worker("w2", queues="other")
+        self.finish(snakemake, 0)
+        self.assertEqual((self.read("out"), self.states()), ("first\nsecond\n", ["done", "lost"]))
+
+    def test_lost_worker(self):
+        self.check_interrupted_job(lambda worker: worker.kill())
+
+    def test_drain_with_deadline(self):
+        self.check_interrupted_job(lambda _: self.cluster.zkq("worker", "drain", "--deadline=1s", "doomed"))
+
+    def requested_memory(self, *arguments):
+        """Returns the MiB that the task of each rule requests, and Snakemake's output."""
+        rules = {"plain": "", "grouped": 'group: "grouped"', "own": "resources: mem_mb=1500", "same": "resources: mem_mb=1000"}
+        self.write("Snakefile", "".join('rule %s:\n    output: "%s.out"\n    %s\n    shell: "echo ${{ZKQ_MEM-0}} > {output}"\n'
+                                        % (name, name, line) for name, line in rules.items()))
+        output = self.finish(self.snakemake(*rules, *arguments), 0)
+        return {name: int(self.read(name + ".out")) >> 20 for name in rules}, output
+
+    def test_default_memory_is_no_limit(self):
+        self.assertEqual(self.requested_memory()[0], {"plain": 0, "grouped": 0, "own": 1500, "same": 1000})
+
+    def test_default_memory_with_other_default_resources(self):
+        """The option replaces the setting of the profile, which brings Snakemake's default back."""
+        memory, output = self.requested_memory("--default-resources", "zkq_queue=default")
+        self.assertEqual(memory, {"plain": 0, "grouped": 0, "own": 1500, "same": 0})
+        self.assertEqual(output.count("add mem_mb=None to --default-resources"), 1)
+
+    def test_failure(self):
+        self.write("Snakefile", 'rule broken:\n    output: "out"\n    shell: "echo $((6 * 7)) errors >&2; exit 3"\n')
+        output = self.finish(self.snakemake("--retries=1"), 1)
+        self.assertIn("42 errors", output)
+        self.assertEqual(self.states(), ["failed"] * 2)
+        self.assertIn("42 errors", self.read(".snakemake/zkq/broken/%s.log" % self.tasks()[0]["id"]))
+
+    def test_rule_that_fits_on_no_worker(self):
+        self.write("Snakefile", 'rule wide:\n    output: "out"\n    threads: 8\n    shell: "touch {output}"\n')
+        snakemake = self.snakemake()
+        self.wait(lambda: "needs 8" in snakemake.log(), "the explanation")
+        self.cluster.worker("w2", 8, extra=["--resource=mem(16G)"])
+        self.assertEqual(self.finish(snakemake, 0).count("no worker can run"), 1)
+
+    def test_interrupt(self):
+        self.write("Snakefile", self.SLOW)
+        snakemake = self.snakemake("1.out", "2.out", "3.out")
+        self.wait_started(2)
+        self.wait(lambda: snakemake.log().count("Submitted job") == 3, "three jobs are submitted")
+        os.killpg(snakemake.pid, signal.SIGINT)
+        self.finish(snakemake, 1)
+        self.wait(lambda: self.states() == ["cancelled"] * 3, "the tasks are cancelled")
+
+    def test_interrupt_during_submission(self):
+        with Forwarder(self.cluster.ensemble.address) as proxy:
+            proxy.delay(0.5)
+            self.write("Snakefile", self.SLOW)
+            self.environment["ZKQ_ZK"] = proxy.endpoint + self.cluster.ensemble.chroot
+            snakemake = self.snakemake("1.out")
+            self.wait(self.cluster.live, "the task is stored")
+            os.killpg(snakemake.pid, signal.SIGINT)
+            self.finish(snakemake, 1)
+            self.wait(lambda: self.states() == ["cancelled"], "the task is cancelled")
+
+    def test_resources_and_cancel_from_outside(self):
+        self.write("Snakefile", self.SLOW)
+        snakemake = self.snakemake("1.out")
+        task_id, = self.wait_started(1)
+        task = self.definition(task_id)
+        self.assertEqual([task["cpus"], task["resources"], task["time_limit"], task["nice"]],
+                         [2, {"mem": 500 << 20}, 5400, 7])
+        self.cancel(task_id)
+        self.assertIn("CANCELLED", self.finish(snakemake, 1))
+        self.assertFalse(self.exists("1.out"))
+
+    def test_outage_and_removed_result(self):
+        """Snakemake outlasts an outage, and recognizes success although the result has been removed meanwhile."""
+        with Forwarder(self.cluster.ensemble.address) as proxy:
+            self.write("Snakefile", self.SLOW)
+            self.environment["ZKQ_ZK"] = proxy.endpoint + self.cluster.ensemble.chroot
+            snakemake = self.snakemake("1.out")
+            task_id, = self.wait_started(1)
+            proxy.cut()
+            self.wait(lambda: "cannot reach ZooKeeper" in snakemake.log(), "a status query fails")
+            self.write("go", "")
+            self.cluster.result(task_id, SECONDS)
+            self.cluster.client.delete(self.cluster.result_path(task_id))
+            proxy.forward()
+            self.assertIn("no such task", self.finish(snakemake, 0))
+        self.assertTrue(self.exists("1.out"))
+        # The output of a job is no proof of success.
+        self.write(".snakemake/zkq/slow/default.0.zzzzzzzzzzzz.log", "zkq: job succeeded\n")
+        unknown = subprocess.run([TOOLS + "/snakemake/zkq-snakemake-status", "default.0.zzzzzzzzzzzz"], cwd=self.directory,
+                                 env=self.cluster.environment, stdout=subprocess.PIPE, text=True, check=True)
+        self.assertEqual(unknown.stdout, "failed\n")
