@@ -60,7 +60,6 @@ include src/workerd/local.mk
 include src/zk/local.mk
 # This one adds to the archives of base and lib.
 include src/definition/local.mk
-include src/status/local.mk
 
 include etc/local.mk
 include man/local.mk

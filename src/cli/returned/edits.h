@@ -17,7 +17,7 @@ bool edits_has_written(void);
 /* After those, records whether the local file differs from an entry that was sent. */
 void edits_compare(const struct manifest_entry *sent);
 /*
- * Searches the other inputs (files/local_inputs.h) for files that are newer than the submission. If anything was
+ * Searches the other inputs (cli/files/local_inputs.h) for files that are newer than the submission. If anything was
  * edited, names it, and makes the written files older than the edits and the submission. Forgets all paths.
  */
 void edits_finish(struct timespec submitted);

@@ -8,7 +8,7 @@
  * A stored definition reads, replaces and deletes local files only if the user has submitted it from the current
  * directory. Notes beside the file of "last" record that. Other users and a server can change what is stored, so a note
  * also has the permit: the named patterns, and the declaration (declared.h) of the files that may be replaced. It
- * keeps the inputs (files/local_inputs.h) too.
+ * keeps the inputs (cli/files/local_inputs.h) too.
  *
  * The process has one current permit. Errors in writing a note are ignored: a later command then refuses more.
  */

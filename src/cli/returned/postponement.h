@@ -8,7 +8,7 @@
 
 #include "cli/returned/delivery.h"
 
-/* Counts the files that only this member is sent among the inputs (files/local_inputs.h). */
+/* Counts the files that only this member is sent among the inputs (cli/files/local_inputs.h). */
 void postponement_add_task(const json_t *task);
 /* Returns whether a delivery would change an input. Its excluded paths must have DECISION_SKIP already. */
 bool postponement_is_needed(const struct delivery *delivery);
