@@ -147,7 +147,8 @@ const char *path_check_confined(const char *directory, const char *local_path);
 char *path_resolve_link(const char *path, const char *target);
 /*
  * Returns whether one of an array of patterns, which may be NULL, excludes a normalized path or a directory above it. A
- * pattern of glob(7) without a slash matches a name at any depth, and any other matches a path from the top.
+ * pattern of glob(7) without a slash matches a name at any depth, except within a .git. Any other matches a path from
+ * the top.
  */
 bool path_is_excluded(const json_t *patterns, const char *path);
 /*

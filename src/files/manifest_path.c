@@ -172,6 +172,9 @@ path_is_excluded(const json_t *patterns, const char *path)
 		for (const char *rest = path; rest && !excluded; rest = from_top ? NULL : strchr(rest, '/')) {
 			rest += rest[0] == '/';
 			excluded = fnmatch(pattern, rest, FNM_PATHNAME | FNM_LEADING_DIR) == 0;
+			/* A repository needs all of its files, even its "logs" and a branch "build". */
+			if (path_is_within(rest, ".git"))
+				break;
 		}
 		free(pattern);
 	}

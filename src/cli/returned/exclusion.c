@@ -12,25 +12,9 @@
 #include "cli/common/cli.h"
 #include "cli/returned/path_list.h"
 #include "core/util/alloc.h"
-#include "files/confine.h"
 #include "files/return_pattern.h"
 
 static struct path_list skipped_paths;
-
-/* path is or is below a .git. */
-static bool
-is_repository_excluded(const struct delivery *delivery, const char *path)
-{
-	for (size_t len = strcspn(path, "/");; len += 1 + strcspn(path + len + 1, "/")) {
-		char *top = xstrndup(path, len);
-		const bool is_repository = confine_is_protected(top, false);
-		const bool is_excluded = path_is_excluded(delivery->excludes, top);
-
-		free(top);
-		if (is_repository || !path[len])
-			return is_excluded;
-	}
-}
 
 bool
 exclusion_skips(const struct delivery *delivery, const char *path)
@@ -38,9 +22,6 @@ exclusion_skips(const struct delivery *delivery, const char *path)
 	bool is_requested = false;
 
 	if (!path_is_excluded(delivery->excludes, path) || manifest_find(&delivery->sent, path))
-		return false;
-	/* A repository needs all of its files, even that of a branch with the name "build". */
-	if (confine_is_protected(path, false) && !is_repository_excluded(delivery, path))
 		return false;
 	EACH_ITEM (item, delivery->patterns) {
 		char *pattern = path_normalize(json_string_value(item));

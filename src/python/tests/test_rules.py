@@ -125,7 +125,8 @@ def test_url_from_the_environment(script, cluster, library):
     assert script(source, cluster.url, library).communicate() == ("1\n", "")
 
 
-FILES = {"app/main", "app/a.key", "app/conf/B.key", "app/conf/[1]", "app/7", "app/é", "common/c.key", "common/d"}
+FILES = {"app/main", "app/a.key", "app/conf/B.key", "app/conf/[1]", "app/7", "app/é", "common/c.key", "common/d",
+         ".git/conf"}
 
 
 @pytest.fixture
@@ -140,7 +141,7 @@ def project(tmp_path, monkeypatch):
 PATTERNS = {
     "*.key": "app/a.key app/conf/B.key common/c.key", "app/*.key": "app/a.key", "./common/": "common/c.key common/d",
     "/conf": "", "conf/": "app/conf/B.key app/conf/[1]", r"\[1\]": "app/conf/[1]", "[^d7]": "app/é",
-    "[[:digit:][:upper:]]*": "app/7 app/conf/B.key",
+    "[[:digit:][:upper:]]*": "app/7 app/conf/B.key", ".git": ".git/conf", ".git/c*": ".git/conf",
     **dict.fromkeys(["**/*.key", "*.{key,pem}", "!main", "../app", ".", "/"], REFUSED),
 }
 

@@ -42,6 +42,8 @@ def is_excluded(patterns: Iterable[str], name: str) -> bool:
         for start in range(1 if "/" in pattern.rstrip("/") else len(parts)):
             if 0 < len(wanted) <= len(parts) - start and all(map(matches_name, parts[start:], wanted)):
                 return True
+            if parts[start] == ".git":  # a repository needs all of its files
+                break
     return False
 
 
