@@ -30,7 +30,7 @@ struct finding_value {
  * A finding has a stable code, which zkq-doctor(1) lists, and named values. Its three texts are templates for these
  * values, so that a program never needs to parse a sentence:
  *
- *   {name}            the value, or "?" if there is none; a name that ends in _seconds is formatted as a duration
+ *   {name}            the value, or "?" if there is none; a name that ends in _seconds gives a duration, or 0
  *   {name|one|many}   the word for the number: "{claims} {claims|claim|claims}"
  *   <text>            omitted if the first value in it is missing or 0: "< and {others} more>"
  */

@@ -4,6 +4,7 @@
  *
  * inspect_znode() checks the permissions, the lifetime and the record of every znode, and then the other znodes that
  * its kind requires. A check only adds a finding, with the operations that would repair it; fsck.c sends those.
+ * The records of schedules are left to zkq doctor.
  */
 #include <string.h>
 
