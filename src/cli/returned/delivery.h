@@ -88,7 +88,7 @@ void delivery_free(struct delivery *delivery);
  * Follows only the links that the user has named. Returns -1 with errno if a directory cannot be opened.
  */
 int delivery_open(const struct delivery *delivery, const char *path, size_t limit, struct place *place);
-/* Returns whether a change removes a local file or directory, or gives it another type. */
+/* Returns whether a change removes a local file or directory, gives it another type, or empties it. */
 bool change_is_deletion(const struct change *change);
 /* Sets the decisions. Returns 0, or the exit code after printing an error. */
 int delivery_plan(struct delivery *delivery);

@@ -371,14 +371,26 @@ compare(const struct delivery *delivery, struct change *change)
 
 /* ---- limits ---- */
 
+/* As in the rotation of a log, whose contents have moved to another file. */
+static bool
+empties_sent_file(const struct change *change)
+{
+	const bool has_contents = change->local.type == ENTRY_FILE && change->seen.st_size > 0;
+
+	return has_contents && change->entry->type == ENTRY_FILE && change->entry->size == 0 &&
+	    history_has_base(change->entry);
+}
+
 bool
 change_is_deletion(const struct change *change)
 {
 	const enum entry_type old = change->local.type;
 	const enum entry_type new = change->entry->type;
 
-	if (!is_effective(change) || old == ENTRY_DELETED || old == new)
+	if (!is_effective(change) || old == ENTRY_DELETED)
 		return false;
+	if (old == new)
+		return empties_sent_file(change);
 	/* A link has no contents to lose. A new link may replace a file of an earlier result, as a new file would. */
 	if (old == ENTRY_LINK && new == ENTRY_FILE)
 		return false;
@@ -556,7 +568,7 @@ protect_only_copies(struct delivery *delivery)
 			continue;
 		if (delivery->has_predecessor)
 			change->decision = DECISION_SUCCESSOR;
-		else if (!is_in_named_directory(delivery, entry->path))
+		else if (!empties_sent_file(change) && !is_in_named_directory(delivery, entry->path))
 			change->decision = DECISION_NO_DIRECTORY;
 		else if (!is_complete || !(entry->flags & ENTRY_COMPLETE))
 			change->decision = DECISION_INCOMPLETE;
@@ -564,7 +576,7 @@ protect_only_copies(struct delivery *delivery)
 			continue;
 		has_withdrawn = true;
 		/* The file that stays is in the way of its successor. */
-		if (entry->type != ENTRY_DELETED)
+		if (entry->type != ENTRY_DELETED && !empties_sent_file(change))
 			change->decision = DECISION_OBSTACLE;
 	}
 	return has_withdrawn;

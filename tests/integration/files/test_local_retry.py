@@ -39,6 +39,7 @@ REMOVALS = {
     "archive": 'mkdir -p done; mv $f done/',
     "bundle": 'mkdir -p out; gzip -nc $f >out/$n.gz; rm $f',
     "hide": 'mkdir -p cache; mv $f cache/',
+    "rotate": 'mkdir -p done; cp $f done/; : >$f',
     "delete": 'rm $f',
 }
 WORK = """#!/bin/sh -e
@@ -231,9 +232,11 @@ class Round:
             return "a pipeline removes its input"
         if not self.is_requested(self.items[0]):
             return None
-        if not {".", "in"} & set(self.patterns):
+        if not {".", "in"} & set(self.patterns) and self.case["removal"] != "rotate":
             return "an input is removed whose directory is not returned"
-        written = {"convert": "out/x", "bundle": "out/x", "archive": "done/x", "cache": "cache/x", "hide": "cache/x"}
+        written = {"convert": "out/x", "bundle": "out/x", "archive": "done/x", "rotate": "done/x",
+                   "cache": "cache/x", "hide": "cache/x"}
+        written["beside"] = self.items[0] + ".txt"
         if not all(self.is_requested(written[one]) for one in [*self.edits, self.case["removal"]] if one in written):
             return "an input is removed, and only a part of the result is returned"
         return None

@@ -306,7 +306,9 @@ class Step:
         changes = find_changes(sent, left)
         deleted = [name for name, entry in changes.items()
                    if name in sent and self.is_requested(name) and (not entry or entry.type != sent[name].type)]
-        if not deleted:
+        emptied = [name for name, entry in changes.items()
+                   if name in sent and self.is_requested(name) and sent[name].value and entry and entry.value == b""]
+        if not deleted and not emptied:
             return None
         if self.form == "pipeline":
             return "a pipeline deletes a file"

@@ -483,3 +483,10 @@ stages:
         client.zkq("run", "--send=.", "--exclude=out/*", "--return=out/*", "touch", "out/a")
         client.zkq("run", "--send=.", "--exclude=build", "--return=.", "touch", "build", ".git/build")
         self.assertEqual(read_files(client.directory), {"out/a": "", ".git/HEAD": ".git/HEAD", ".git/build": ""})
+
+    def test_log_is_emptied_only_if_its_archive_arrives(self):
+        client, command = self.new_client("log"), ["--shell", "cp log old; : >log"]
+        self.assertIn("which the task has emptied", client.zkq("run", "--send=log", "--return=log", *command, code=125).stderr)
+        self.assertEqual(read_files(client.directory), {"log": "log"})
+        client.zkq("run", "--send=log", "--return=log", "--return=old", *command)
+        self.assertEqual(read_files(client.directory), {"log": "", "old": "log"})

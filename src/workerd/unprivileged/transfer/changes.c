@@ -336,13 +336,15 @@ check_pattern(struct changes *changes, const char *pattern)
 
 /* ---- deletions ---- */
 
-/* To replace a file by a link or a directory is to delete it, too. */
+/* To empty a file, or to replace it by a link or a directory, is to delete it, too. */
 static bool
 removes_file(const struct manifest_entry *entry, const struct manifest *given)
 {
 	const struct manifest_entry *old = manifest_find(given, entry->path);
 
-	return old && old->type != ENTRY_DELETED && old->type != entry->type;
+	if (!old || old->type == ENTRY_DELETED)
+		return false;
+	return old->type != entry->type || (old->size > 0 && entry->size == 0);
 }
 
 /* Returns whether the tree has all files that the task has created or changed. May set changes->omitted. */

@@ -139,7 +139,7 @@ describe_omissions(const struct changes *changes, struct transfer_report *report
 			: "");
 	if (changes->omitted[0])
 		snprintf(report->warning, sizeof report->warning,
-		    "the task has deleted files, and has created or changed %.100s, which is not returned",
+		    "the task has deleted or emptied files, and has written %.100s, which is not returned",
 		    changes->omitted);
 	if (changes->scan.special_count)
 		snprintf(report->warning, sizeof report->warning,
