@@ -50,6 +50,8 @@ def cut_command(text, takes_value):
     text = re.sub(r" --at '.*", " --at=TIMES -- %s", text)
     for word in re.sub(r"%[.*\d]*(ll|z)?[sdu]|\{\w+\}", VALUE, text).replace("'%s[%s]'", VALUE).split(" ")[1:]:
         bare = re.split(r"[';)]|\\n|[,.:]$", word)[0]
+        if words[-1:] == ["--"]:
+            return words + [bare]
         if word == "...":
             return words + ["--at=TIMES"]
         if not (re.match(r"-|%s|[A-Z]+$|\d+$", bare) or (words and takes_value(words[-1]) and bare)):

@@ -216,7 +216,7 @@ class Access(unittest.TestCase):
             for code in 0, 3:
                 done = web.curl("/v1/queues/default/run", "--cacert", cluster.folder + "/cert.pem", "--data-binary",
                                 "#!/bin/sh\nseq 50000\nexit %d\n" % code)
-                self.assertEqual(done.returncode != 0, code != 0, done.stderr)
+                self.assertEqual(done.returncode, 0, done.stderr)
                 self.assertRegex(done.stdout[-100:], r"\n50000\nzkq: .* exit code %d\n$" % code)
             web.submit(json.dumps(TRUE) + " " * 900000)
             web.submit(" " * 2000000, status=413)
