@@ -22,5 +22,4 @@ const struct method method_client_defaults = {
 	.offline = true,
 	.local = true,
 	.timeout_ms = -1,
-	.console = true,
 };
