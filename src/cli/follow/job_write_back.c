@@ -16,6 +16,8 @@
 #include "cli/returned/fetch.h"
 #include "cli/returned/returned.h"
 
+#define ANNOUNCED_MIN 100 /* writing so many postponed members can take noticeably long */
+
 void
 job_write_back_init(struct job_write_back *files, const char *id, const struct follow_options *options)
 {
@@ -105,6 +107,8 @@ write_postponed(struct job_write_back *files)
 {
 	const size_t files_before = json_object_size(files->received);
 
+	if (json_array_size(files->postponed) >= ANNOUNCED_MIN && !settings.quiet)
+		cli_message("writing the files of %zu members", json_array_size(files->postponed));
 	follow_record_signals();
 	for (size_t i = 0; i < json_array_size(files->postponed); i++) {
 		if (follow_interrupted())
