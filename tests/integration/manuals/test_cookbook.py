@@ -591,7 +591,7 @@ class Questions(unittest.TestCase):
         for daemon in "zkq-store", "zkq-web", "zkq-worker":
             usage = site.desk.output(shlex.join(site.program(daemon)) + " --help-all")
             port = re.search(r"(?s)--http-address=.*?\b(\d{4})\b", usage)[1]
-            self.assertIn(".It %s Ta" % port, site.displays[0][0], daemon)
+            self.assertIn("| %s |" % port, site.displays[0][0], daemon)
         site.workers("node07")
         site.run()
 
