@@ -190,6 +190,10 @@ class WriteBack(unittest.TestCase):
                 client.write(".git/config", ".git/config")
                 client.zkq(*command, *options)
                 self.assertEqual(read_files(client.directory), {".git/config": "planted\n"})
+        other.write("a", "a")
+        other.zkq("cron", "set", "deleting", "--at=@yearly", "--send=a", "--return=.", "rm", "a")
+        victim.zkq("cron", "run", "-f", "deleting")
+        self.assertIn("a", read_files(victim.directory))
 
     # ---- during the download ----
 
@@ -208,7 +212,8 @@ class WriteBack(unittest.TestCase):
         # One of the helpers serves downloads.
         helpers = [int(pid) for path in glob.glob("/proc/%d/task/*/children" % stuck.pid) for pid in pathlib.Path(path).read_text().split()]
         for action in "changed", "deleted", "interrupt", "missing":
-            client, data = self.new_client("changed", "deleted"), action.encode() * 2
+            # A small file would be read ahead with its manifest, before any local file is compared.
+            client, data = self.new_client("changed", "deleted"), action.encode() * 50000
             before = read_files(client.directory)
             for pid in helpers:
                 suspend(pid)
