@@ -325,8 +325,7 @@ check_markers(struct check *check, const char *queue, const struct rec_hook *hoo
 		const struct node marker =
 		    reported_marker(queue, hook->problem_subject, hook->problem, hook->targets[i]);
 		const bool explained = hook->problem == PROBLEM_SCHEDULE_OVERDUE &&
-		    (find_marker(check, &marker, PROBLEM_SCHEDULE_FAILED) >= 0 ||
-			find_marker(check, &marker, PROBLEM_SCHEDULE_MISSED) >= 0);
+		    find_marker(check, &marker, PROBLEM_SCHEDULE_FAILED) >= 0;
 		const int64_t changed_ms = changed ? schedule->stat.mtime_ms : 0;
 
 		if (!explained && !(repeated && hook->early) && find_marker(check, &marker, hook->problem) < changed_ms)

@@ -386,6 +386,26 @@ START_TEST(hanging_run_is_reported_once)
 }
 END_TEST
 
+START_TEST(hanging_run_is_reported_after_missed_ones)
+{
+	begin();
+	person_schedule(cluster, "s", SCHEDULE(NOTIFY));
+	story_run_ms(story, 25000 - ensemble_time_ms(cluster->ensemble) % 10000);
+	actor_kill(story_actor(story, "d1"));
+	actor_kill(story_actor(story, "d2"));
+	story_run_ms(story, 40000);
+	set_run_time(300000);
+	actor_start(story_actor(story, "d1"));
+	story_run_ms(story, 120000);
+	ck_assert_int_eq(count_tasks("mailto:a", "\"event\":\"missed\""), 1);
+	ck_assert_int_eq(count_tasks("mailto:a", "\"ScheduleOverdue\""), 1);
+	set_run_time(100);
+	story_run_ms(story, 300000);
+	ck_assert(has_recovery());
+	end_schedule();
+}
+END_TEST
+
 START_TEST(crash_loop_and_its_end_are_reported_once)
 {
 	begin();
@@ -827,6 +847,7 @@ story_hook(void)
 	tcase_add_test(tcase, schedule_reports_missed_runs);
 	tcase_add_test(tcase, failing_schedule_is_reported_once_to_each_target);
 	tcase_add_loop_test(tcase, hanging_run_is_reported_once, 0, 2);
+	tcase_add_test(tcase, hanging_run_is_reported_after_missed_ones);
 	tcase_add_loop_test(tcase, crash_loop_and_its_end_are_reported_once, 0, 2);
 	tcase_add_test(tcase, store_without_an_instance_is_reported);
 	tcase_add_test(tcase, task_without_a_worker_is_reported);

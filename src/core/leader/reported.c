@@ -54,11 +54,11 @@ has_same_subject_and_target(const struct node *one, const struct node *other)
 	return one->hash == other->hash && strcmp(one->subject, other->subject) == 0;
 }
 
-/* A schedule that fails or misses its runs also becomes overdue, which the list of problems does not show either. */
+/* A schedule whose runs fail also becomes overdue, which the list of problems does not show either. */
 static bool
 explains(enum problem_code known, enum problem_code code)
 {
-	if (code == PROBLEM_SCHEDULE_OVERDUE && (known == PROBLEM_SCHEDULE_FAILED || known == PROBLEM_SCHEDULE_MISSED))
+	if (code == PROBLEM_SCHEDULE_OVERDUE && known == PROBLEM_SCHEDULE_FAILED)
 		return true;
 	return known == code;
 }
