@@ -38,6 +38,7 @@ REMOVALS = {
     "rename": 'mv $f $f.old',
     "archive": 'mkdir -p done; mv $f done/',
     "bundle": 'mkdir -p out; gzip -nc $f >out/$n.gz; rm $f',
+    "collect": 'mkdir -p done; cat $f >>done/$n; rm $f',
     "hide": 'mkdir -p cache; mv $f cache/',
     "rotate": 'mkdir -p done; cp $f done/; : >$f',
     "delete": 'rm $f',
@@ -235,10 +236,13 @@ class Round:
         if not {".", "in"} & set(self.patterns) and self.case["removal"] != "rotate":
             return "an input is removed whose directory is not returned"
         written = {"convert": "out/x", "bundle": "out/x", "archive": "done/x", "rotate": "done/x",
-                   "cache": "cache/x", "hide": "cache/x"}
+                   "collect": "done/x", "cache": "cache/x", "hide": "cache/x"}
         written["beside"] = self.items[0] + ".txt"
         if not all(self.is_requested(written[one]) for one in [*self.edits, self.case["removal"]] if one in written):
             return "an input is removed, and only a part of the result is returned"
+        replaced = self.changed & self.before.keys()
+        if any(matches(name, self.excluded) or not matches(name, [self.send, *self.items]) for name in replaced):
+            return "an input is removed, and a file that was not sent is replaced"
         return None
 
     # ---- the comparison ----

@@ -495,3 +495,10 @@ stages:
         self.assertEqual(read_files(client.directory), {"log": "log"})
         client.zkq("run", "--send=log", "--return=log", "--return=old", *command)
         self.assertEqual(read_files(client.directory), {"log": "", "old": "log"})
+
+    def test_archive_of_deleted_input_is_not_replaced(self):
+        client, words = self.new_client("in/a", "all"), ["--send=in", "--return=.", "--shell", "cat in/* >>all; rm in/*"]
+        self.assertIn("all was not sent", client.zkq("run", *words, code=125).stderr)
+        self.assertEqual(read_files(client.directory), {"in/a": "in/a", "all": "all"})
+        client.zkq("run", "--send=all", *words)
+        self.assertEqual(read_files(client.directory), {"all": "allin/a"})
