@@ -65,7 +65,7 @@ void serve_console_file(struct exchange *exchange);
 void serve_openapi(struct exchange *exchange);
 void serve_plain(struct exchange *exchange);
 
-/* What the routes that take the name of a method from the client must know about it, besides what spec.h says. */
+/* Properties of a method, in addition to those of spec.h, for the routes that take its name from the client. */
 struct method_rules {
 	const char *name;
 	bool for_libzkq;      /* commands need it, although POST /v1/METHOD does not offer it */

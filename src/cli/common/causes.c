@@ -68,7 +68,7 @@ add_to_group(json_t *group, json_t *member, const char *name)
 	if (task_exit_code(member) != task_exit_code(first_member(group)))
 		put_bool(group, "mixed", true);
 
-	/* One name more than are printed shows that there are others. */
+	/* Keep one name beyond the limit, so that the message can show that the list is incomplete. */
 	if (name && json_object_size(names) <= NUMBERS_SHOWN)
 		put_bool(names, name, true);
 }

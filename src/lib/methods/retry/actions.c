@@ -175,7 +175,7 @@ find_unstored_member(const struct rebuild *rebuild)
 	if (rebuild_has_all_stages(rebuild))
 		return -1;
 
-	/* What these members waited for is not stored, so it may be any member with a lower number. */
+	/* The dependencies of these members are not stored, so any member with a lower number may be one. */
 	EACH_NUMBER (number, get_string(rebuild_shared(rebuild), "unstored_after_any"))
 		if (rebuild->actions[number] == MEMBER_OMIT && rebuild->actions + number > first_run)
 			return number;

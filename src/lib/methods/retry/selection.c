@@ -20,7 +20,7 @@
 
 /* Idempotency keys that were written by hand can form a cycle. */
 #define CHAIN_MAX 1000
-/* What each named member counts against the memory limit of the call. */
+/* The size with which each named member counts against the memory limit of the call. */
 #define MEMBER_MEMORY_BYTES 384
 
 /* ---- the named tasks ---- */

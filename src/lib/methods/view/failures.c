@@ -36,7 +36,7 @@
 /* Cancelled retries of one task that are followed. Labels that were written by hand can form a cycle. */
 #define RETRIES_FOLLOWED 10
 
-/* What has become of a failure. A member takes the fate of its job if that comes later in this list. */
+/* The present state of a failure. A member takes the fate of its job if that comes later in this list. */
 enum fate {
 	FAILURE_IS_OPEN,
 	FAILURE_IS_RETRIED, /* it has a retry, which has not ended or was cancelled */
