@@ -69,7 +69,7 @@ def test_wheel_and_its_fixtures(tmp_path):
 
 
 def test_version_and_files_agree_with_the_build():
-    assert run("zkq", "--version").split()[2].partition("+")[0] == zkq.__version__
+    assert re.split("[+~]", run("zkq", "--version").split()[2])[0] == zkq.__version__
     listed = re.findall(r"%D%/zkq/(\S+)", (SOURCE / "local.mk").read_text())
     assert set(listed) == set(os.listdir(SOURCE / "zkq")) - {"__pycache__"}
 
