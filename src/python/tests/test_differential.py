@@ -33,6 +33,7 @@ class Data(NamedTuple):
     failure: str = ""  # a pattern for the message with which the call may fail
     fails_in: tuple = ("module", "package")
     fails_unchanged: bool = False
+    places: tuple = ("main", "notebook", "module", "package")  # in which the function may be defined
 
 
 EDITABLE = """
@@ -83,6 +84,12 @@ DATA = {
     "file beside the module": Data("{files}", change=WRITE, fails_in=("main", "notebook", "module"), **FILE_FAILURE),
     "ignored file": Data("{files}", change=WRITE, fails_in=("main", "notebook", "module", "package"), **FILE_FAILURE),
     "sent file": Data("{files}", change=WRITE, options="send=HERE / 'data'"),
+    # The pool cannot return a function by value, so there the call applies it.
+    "returned function": Data(
+        "fit(item)(100) if parent_process() else fit(item)",
+        "from multiprocessing import parent_process\nMEAN = 0\ndef center(x): return x - MEAN\n"
+        "def fit(mean):\n    global MEAN\n    MEAN = mean + 1\n    return lambda x: center(x)", "home.MEAN = 50",
+        compare="[value(100) if callable(value) else value for value in values]", places=("main", "notebook")),
 }
 PLACES = "main", "notebook", "module", "package"
 # The number of calls, the options of the executor, and those of map(), or None for submit().
@@ -229,7 +236,7 @@ def generate(seed, directory):
     has_files = "file" in kind
     # The few fixed seeds use the places in which their data is most likely to go wrong.
     is_local = has_files or data.failure or kind in ("reload", "import of zkq", "command line")
-    place = choose(PLACES if seed >= len(DATA) else PLACES[2:] if is_local else PLACES[:2])
+    place = choose(data.places if seed >= len(DATA) else PLACES[2:] if is_local else PLACES[:2])
     has_module = place in PLACES[2:]
     cwd = directory / "project"
     root = choose([cwd, cwd / "src", directory / "elsewhere"]) if has_module else cwd

@@ -538,25 +538,6 @@ def test_outcomes_do_not_change_the_classes_of_the_script(script):
     assert script(source).communicate() == ("1 1 1\n2 2 2\n", "")
 
 
-def test_functions_of_the_script_come_back_as_themselves(script):
-    source = """
-        import pickle, zkq
-        RATE, futures = 1, []
-        def scale(x, offset=0):
-            return RATE * x + offset
-        with zkq.Executor() as executor:
-            model = executor.submit(lambda: {"step": scale})
-            RATE = 2
-            for number in 1, 2:
-                def redefined(value=number):
-                    return value
-                futures.append(executor.submit(lambda: redefined))
-        assert pickle.loads(pickle.dumps(model.result()))["step"] is scale and RATE == 2
-        assert [future.result()() for future in futures] == [1, 2]
-        """
-    assert script(source).communicate() == ("", "")
-
-
 def test_output_of_a_child_that_outlasts_its_batch(plain):
     def start_child(_):
         import atexit

@@ -25,8 +25,6 @@ SAMPLE_BYTES = 256
 COMPRESS_STEP = 64 << 10
 
 _sent_classes: weakref.WeakSet[type] = weakref.WeakSet()  # those that were pickled by value
-# The functions from the top level of the script that were pickled. None if several had the same code.
-_sent_functions: dict[types.CodeType, weakref.ref[types.FunctionType] | None] = {}
 
 
 class Blob:
@@ -121,8 +119,6 @@ def _get_pickler_class() -> Any:
                 return reduced
             if callable(value) and value.__module__ == "__main__" and find_member("__main__", value.__name__) is value:
                 self.attributes.append((sys.modules["__main__"], {value.__name__: value}))
-            if isinstance(value, types.FunctionType):
-                _record_function(value)
             if isinstance(value, type):
                 self.classes.append(value)
                 _sent_classes.add(value)
@@ -133,38 +129,16 @@ def _get_pickler_class() -> Any:
     return Pickler
 
 
-def _record_function(function: types.FunctionType) -> None:
-    is_top_level = function.__qualname__ == function.__code__.co_name and not function.__closure__
-    if is_top_level and function.__module__ == "__main__":
-        reference = weakref.ref(function)
-        if _sent_functions.setdefault(function.__code__, reference) != reference:
-            _sent_functions[function.__code__] = None
-
-
-def _find_original(code: types.CodeType) -> types.FunctionType | None:
-    """Return the function that was sent with this code, if the script still has it under its name."""
-    reference = _sent_functions.get(code)
-    function = reference() if reference else None
-    return function if function is find_member("__main__", code.co_name) else None
-
-
 class OutcomeUnpickler(pickle.Unpickler):
     """Loads a value or an exception without changing the classes that were sent with the call.
 
     cloudpickle would overwrite their attributes with the worker's, and their methods with copies that no longer see
-    the global variables of this process. The functions of the script come back as the originals too, because pickle
-    refuses to save a copy.
+    the global variables of this process.
     """
 
     def find_class(self, module: str, name: str) -> Any:
         found = super().find_class(module, name)
-        if not module.startswith("cloudpickle."):
-            return found
-        if name == "_make_function":
-            return lambda code, *rest: _find_original(code) or found(code, *rest)
-        if name == "_function_setstate":
-            return lambda made, state: made if made is _find_original(made.__code__) else found(made, state)
-        if name == "_class_setstate":
+        if name == "_class_setstate" and module.startswith("cloudpickle."):
             return lambda kind, state: kind if kind in _sent_classes else found(kind, state)
         return found
 
