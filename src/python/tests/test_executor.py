@@ -483,8 +483,8 @@ def test_files_beside_a_script_that_the_worker_cannot_see(script, tmp_path):
 
 @pytest.mark.parametrize("directory, data", [("home/src", "data"), ("home", "data"), ("home", "../data"),
                                              ("other", "data")])
-def test_sent_files_beside_a_script_are_found(script, tmp_path, directory, data):
-    """The interpreter of the worker hides the project while it runs."""
+def test_absolute_path_of_a_sent_file_is_refused(script, tmp_path, directory, data):
+    """However the path reaches the call. The interpreter of the worker hides the project while it runs."""
     for path in "other", "home/src", f"home/src/{data}":
         (tmp_path / path).mkdir(parents=True)
     (tmp_path / f"home/src/{data}/a.txt").write_text("a")
@@ -495,31 +495,19 @@ def test_sent_files_beside_a_script_are_found(script, tmp_path, directory, data)
         import os, pathlib, sys, zkq
         __file__, python = os.path.abspath("home/src/main.py"), os.path.abspath("python")
         os.chdir(sys.argv[1])
-        HERE, SEPARATOR = pathlib.Path(__file__).parent, "/"
-        DATA = (HERE / sys.argv[2]).resolve()
-        FILE, PREFIX = os.path.join(HERE, sys.argv[2], "a.txt"), f"{DATA}/"
-        def read():
-            paths = [FILE, PREFIX + "a.txt", *DATA.glob("*.txt"), HERE / sys.argv[2] / "a.txt",
-                     os.path.join(os.path.dirname(__file__), sys.argv[2], "a.txt")]
-            return SEPARATOR.join(open(path).read() for path in paths)
+        DATA = (pathlib.Path(__file__).parent / sys.argv[2]).resolve()
+        FILE, HELD_OUT = os.path.join(DATA, "a.txt"), {DATA / "a.txt"}
+        calls = [lambda _: open(FILE).read(),
+                 lambda _: [path for path in DATA.glob("*") if path not in HELD_OUT],
+                 lambda path: list(os.walk(path))]
         with zkq.Executor(send=DATA, python=python) as executor:
-            future = executor.submit(read)
-            print(future.exception() or future.result())
-            print(executor.submit(lambda path: list(os.walk(path)), DATA).exception())
+            for call in calls:
+                print(error := executor.submit(call, DATA).exception())
+            print(executor.submit(lambda path: open(path).read(), str(error).split("'")[1]).result())
+            print(type(executor.submit(lambda: (DATA / "out").write_text("")).exception()).__name__)
         """
     output, errors = script(source, directory, data).communicate()
-    advice = "data/a.txt' in $ZKQ_SCRATCH"
-    if data == "data":
-        assert output.startswith("a/a/a/a/a\n") and advice in output, errors
-    else:
-        assert output.count(advice) == 2, errors
-
-
-def test_other_paths_of_a_script_do_not_change(tmp_path):
-    for directory, script in (tmp_path, tmp_path / "main.py"), (tmp_path / "data", tmp_path / "home/main.py"):
-        variables = {"OUT": str(directory), "PARENT": directory.parent}
-        zkq._runner.SentPaths("/scratch", {f"{directory}/model": "model"}, str(script)).redirect(variables)
-        assert variables == {"OUT": str(directory), "PARENT": directory.parent}
+    assert output.count("data/a.txt' in $ZKQ_SCRATCH") == 3 and output.endswith("\na\nFileNotFoundError\n"), errors
 
 
 def test_outcomes_do_not_change_the_classes_of_the_script(script):

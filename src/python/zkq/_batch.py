@@ -197,7 +197,7 @@ class Settings:
         plan = {
             "context": first.function.context,
             "script": get_script(),
-            "sent": first.bundle.places if first.bundle else {},
+            "sent": list(first.bundle.places) if first.bundle else [],
             "is_chunk": bool(first.function.chunksize),
             "setup": refer(self.setup),
             "calls": [(refer(call.function.mapped), refer(call.arguments), call.keywords) for call in batch.calls],

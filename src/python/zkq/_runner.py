@@ -325,66 +325,16 @@ class PoolGuard:
         return NotImplemented
 
 
-def is_within(path: str, top: str) -> bool:
-    return (path + "/").startswith(top + "/")
-
-
-class SentPaths:
-    """Points the global variables of the script to the copies of the sent files in the script's directory.
-
-    A module computes such paths anew from its __file__, whereas the script has computed them on the client. A path
-    that exists on this machine never changes, because a call may write its output there.
-    """
-
-    def __init__(self, scratch: str, sent: dict[str, str], script: str | None) -> None:
-        """sent maps the client's absolute paths to their names in the scratch directory."""
-        self.missing = {path: name for path, name in sent.items() if not os.path.exists(path)}
-        self._scratch, self._home = scratch, os.path.dirname(script or "")
-        self._above: dict[str, str] = {}  # the same for the directories that lead to them, and for the script
-        if not script or not os.path.isabs(script) or os.path.exists(script):
-            return
-        for path, name in self.missing.items():
-            if is_within(path, self._home) or is_within(self._home, path):
-                self._add_with_parents(path, name)
-        if self._home in self._above:
-            self._above[script] = os.path.join(self._above[self._home], os.path.basename(script))
-
-    def _add_with_parents(self, path: str, name: str) -> None:
-        self._above[path] = name
-        if name != "." and os.path.dirname(path) != "/":
-            self._add_with_parents(os.path.dirname(path), os.path.dirname(name) or ".")
-
-    def _find_copy(self, path: str) -> str | None:
-        if not is_within(path, self._home) or os.path.exists(path):
-            return None
-        if path in self._above:
-            return os.path.normpath(os.path.join(self._scratch, self._above[path]))
-        for top, name in self.missing.items():
-            if path.startswith(top + "/"):
-                return os.path.normpath(os.path.join(self._scratch, name + path[len(top) :]))
-        return None
-
-    def redirect(self, variables: dict[str, Any]) -> None:
-        if not self._above:
-            return
-        from pathlib import PosixPath
-
-        for name, value in variables.items():
-            if type(value) in (str, PosixPath) and str(value).startswith("/"):
-                copy = self._find_copy(os.path.normpath(value))
-                if copy:
-                    variables[name] = type(value)(copy + "/" if str(value).endswith("/") else copy)
-
-
 class PathObserver:
     """Collects glob patterns for what the calls look for among the sent files. The client knows what is missing."""
 
-    def __init__(self, scratch: str, script: str | None, missing: Iterable[str]) -> None:
+    def __init__(self, scratch: str, script: str | None, sent: list[str]) -> None:
+        """script and sent are absolute paths of the client."""
         self.patterns: set[str] = set()
         self._scratch = glob.escape(scratch)
         # A module may look above its directory. The main script has the client's path, which may not exist here.
         self._near = os.path.dirname(self._scratch)
-        absent = list(missing)
+        absent = [path for path in sent if not os.path.exists(path)]
         if script and not os.path.exists(script):
             absent.append(os.path.dirname(script))
         self._absent = tuple(glob.escape(path) + "/" for path in absent)
@@ -431,7 +381,6 @@ class Input:
             self._data = memoryview(mmap.mmap(self._fd, 0, access=mmap.ACCESS_READ))
         end = len(self._data) - PLAN_SIZE.size
         self.plan: dict[str, Any] = pickle.loads(self._data[end - PLAN_SIZE.unpack(self._data[end:])[0] : end])
-        self.sent = SentPaths(os.getcwd(), self.plan["sent"], self.plan["script"])
         self._pools = PoolGuard()
 
     def _copy_buffer(self, start: int, end: int) -> Any:
@@ -451,8 +400,6 @@ class Input:
             for owner, values in attributes:
                 vars(owner).update(values)
             self._pools.note_definitions()
-            for namespace in namespaces.values():
-                self.sent.redirect(namespace)
             return objects, namespaces, classes
         except BaseException as error:
             raise explain_load_error(error) from None
@@ -716,7 +663,7 @@ def main(version: str) -> int:
         os.chdir(directory)
     except OSError as error:
         return refuse(journal, f"cwd {directory}: {error.strerror}; it must be on a file system that the workers share")
-    observer = PathObserver(scratch, plan["script"], source.sent.missing)
+    observer = PathObserver(scratch, plan["script"], plan["sent"])
     status, startup = run_calls(source, journal, finder, observer.patterns, monitor)
     if monitor:
         monitor.stop()
