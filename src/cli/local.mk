@@ -108,6 +108,7 @@ libcli_a_SOURCES = \
 	%D%/task/explain.c \
 	%D%/task/get.c \
 	%D%/task/hold.c \
+	%D%/task/kept_inputs.c %D%/task/kept_inputs.h \
 	%D%/task/logs.c \
 	%D%/task/migrate.c \
 	%D%/task/problems.c %D%/task/problems.h \

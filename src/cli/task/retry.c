@@ -5,8 +5,8 @@
  * The command calls task.retry up to four times, and only the last call changes anything. Errors before it are fatal.
  *
  *   1. A dry run without corrections selects the tasks, and returns their origins, from which the corrections are made.
- *   2. If the command may ask the user or will follow the new tasks, a dry run shows the effect of the corrections.
- *   3. For --follow, that is repeated after an answer has changed the request.
+ *   2. If the command may ask the user, keep results or follow, a dry run shows the effect of the corrections.
+ *   3. That is repeated after an answer has changed the request.
  *   4. request_run() makes the real call, and passes each item to report_retry().
  */
 #include "config.h"
@@ -30,6 +30,7 @@
 #include "cli/files/local_files.h"
 #include "cli/follow/follow_job.h"
 #include "cli/returned/permit.h"
+#include "cli/task/kept_inputs.h"
 #include "cli/task/request.h"
 #include "cli/task/wait.h"
 #include "core/util/alloc.h"
@@ -326,12 +327,12 @@ complete_request(json_t *request)
 			advance_to_failed_retry(id);
 	add_corrections(request);
 
-	const bool is_corrected =
-	    state.definitions || json_object_get(request, "changes") || get_bool(request, "reread");
+	const bool has_new_files = state.definitions || get_bool(request, "reread");
+	const bool is_corrected = has_new_files || json_object_get(request, "changes");
 	const bool is_interactive = !settings.json && isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
 	const bool may_ask = is_corrected && !dry_run && is_interactive;
 
-	if (!may_ask && !follow)
+	if (!may_ask && !follow && !keep_results)
 		return EXIT_OK;
 
 	json_auto_t *items = preview(request, false);
@@ -339,14 +340,15 @@ complete_request(json_t *request)
 
 	if (may_ask && changed) {
 		ask_about_changes(request, changed);
-		if (follow) {
-			json_decref(items);
-			items = preview(request, false);
-		}
+		json_decref(items);
+		items = preview(request, false);
 	}
 
-	EACH_ITEM (item, items)
+	EACH_ITEM (item, items) {
+		if (has_new_files)
+			cli_exit_on_error(kept_inputs_check(item));
 		json_object_set(state.preview, get_string(item, "id"), item);
+	}
 	return EXIT_OK;
 }
 

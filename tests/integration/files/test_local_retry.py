@@ -51,12 +51,12 @@ for f; do
 done
 """
 REPORT = """#!/bin/sh -e
-if grep -q broken settings || [ -e %(flags)s/report ]; then exit 3; fi
+if grep -qs broken settings in/stray || [ -e %(flags)s/report ]; then exit 3; fi
 mkdir -p out
 { cat settings; find in -type f | sort | xargs -r cksum; } >out/report
 """
 PATTERNS = [["."], ["."], ["in"], ["*"], ["in/*"], ["in/*.csv"], ["{}"], ["{}*"], ["out"], ["in", "out"], ["out/*"]]
-CAUSES = ["input", "input", "machine", "script", "settings"]
+CAUSES = ["input", "input", "machine", "script", "settings", "stray"]
 ITEMS = 3
 
 
@@ -159,6 +159,8 @@ class Round:
             return "work.sh"
         if failure["cause"] == "settings" and self.form == "pipeline":
             return "settings"
+        if failure["cause"] == "stray" and self.form == "pipeline" and self.case["report_send"] == ".":
+            return "in/stray"
         if failure["cause"] == "machine":
             return self.flags / ("report" if self.form == "pipeline" and failure["item"] == 0 else "%d.csv" % failure["item"])
         return self.items[failure["item"]]
@@ -167,6 +169,9 @@ class Round:
         target = self.find_target(failure)
         if failure["cause"] == "machine":
             (target.touch if is_broken else target.unlink)()
+        elif target == "in/stray" and not is_broken:
+            for top in self.local, self.original:
+                (top / target).unlink()
         elif target == "work.sh":
             self.write_script("%d.csv" % failure["item"] if is_broken else "")
         else:
@@ -200,6 +205,9 @@ class Round:
                 raise Wrong("a member counts as changed, although the user has changed none of its files")
             self.trial.note(purpose)
             done = self.zkq(*shlex.split(proposal[1]))
+            if "use --rerun-changed in place of" in done.stderr and failure["cause"] == "stray":
+                self.trial.note("a removed file prevents keeping results")
+                done = self.zkq(*shlex.split(proposal[1].replace("--keep-results", "--rerun-changed")))
         self.has_outdated_result |= bool(self.late_edits) and (not rereads or bool(proposal) and failure["keeps"])
         return done
 

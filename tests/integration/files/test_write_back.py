@@ -502,3 +502,12 @@ stages:
         self.assertEqual(read_files(client.directory), {"in/a": "in/a", "all": "all"})
         client.zkq("run", "--send=all", *words)
         self.assertEqual(read_files(client.directory), {"all": "allin/a"})
+
+    def test_kept_stage_does_not_restore_a_removed_file(self):
+        client = self.new_client("in/a", "in/b")
+        client.write("p.yaml", "send: in\nstages:\n  a: {shell: touch app, return: .}\n"
+                               "  b: {receive: a, shell: test ! -e in/b}\n")
+        client.zkq("run", "p.yaml", code=1)
+        os.unlink(client.path("in/b"))
+        self.assertIn("would pass on in/b", client.zkq("retry", "--reread", "--keep-results", "last", code=1).stderr)
+        client.zkq("retry", "--reread", "--rerun-changed", "--wait", "last")

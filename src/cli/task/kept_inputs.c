@@ -1,0 +1,96 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * kept_inputs.c: see kept_inputs.h.
+ */
+#include "config.h"
+
+#include "cli/task/kept_inputs.h"
+
+#include "base/exit_codes.h"
+#include "cli/common/call.h"
+#include "cli/common/task_view.h"
+#include "cli/files/files_stored.h"
+#include "cli/returned/fetch.h"
+#include "cli/returned/path_list.h"
+
+static void
+on_member(void *members, json_t *member)
+{
+	const bool passes_files =
+	    get_count(member, "files_bytes") > 0 && get_bool(json_object_get(member, "return_spec"), "intermediate");
+
+	if (passes_files && has_string(member, "state", "done"))
+		json_array_append(members, member);
+}
+
+/* Appends the members that pass files on, of the stages with results of an earlier definition, to an array. */
+static int
+list_kept_members(const json_t *item, json_t *members)
+{
+	const json_t *lineage = json_object_get(json_object_get(item, "job"), "lineage");
+	json_t *reply;
+
+	EACH_ITEM (stage, json_object_get(lineage, "kept")) {
+		json_t *id = json_sprintf("%s/%s", get_string_or(item, "id", ""), get_string_or(stage, "stage", ""));
+		json_t *request = json_pack("{s[o] sb}", "ids", id, "earlier_members", true);
+
+		if (cli_try("task.get", request, on_member, members, &reply) != ZKQ_OK)
+			return cli_report(reply);
+	}
+	return 0;
+}
+
+static int
+add_sent_paths(json_t **paths, const char *queue, const json_t *task)
+{
+	struct manifest sent = { 0 };
+	const int code = files_load_sent(queue, task, &sent);
+
+	EACH_ENTRY (entry, &sent)
+		path_set_add(paths, entry->path);
+	manifest_free(&sent);
+	return code == FILES_INVALID ? EXIT_NO : code;
+}
+
+static int
+check_member(const json_t *member, const json_t *sent_paths)
+{
+	struct manifest returned = { 0 };
+	int code = fetch_returned(member, &returned, false);
+
+	EACH_ENTRY (entry, &returned) {
+		const bool is_input = !entry->history && entry->type != ENTRY_DIRECTORY;
+
+		if (code == 0 && is_input && !json_object_get(sent_paths, entry->path))
+			code = cli_fail(EXIT_NO, "Changed", TASK_ID(member), true,
+			    "not retried: the old result of %s would pass on %s, which is no longer sent; use "
+			    "--rerun-changed in place of --keep-results",
+			    TASK_ID(member), entry->path);
+	}
+	manifest_free(&returned);
+	return code;
+}
+
+int
+kept_inputs_check(const json_t *item)
+{
+	const json_t *job = json_object_get(item, "job");
+	const char *queue = get_string(item, "queue");
+	json_auto_t *members = json_array();
+	json_auto_t *sent_paths = NULL;
+	int code = list_kept_members(item, members);
+
+	if (code != 0 || json_array_size(members) == 0)
+		return code;
+
+	code = add_sent_paths(&sent_paths, queue, json_object_get(job, "shared"));
+	EACH_ITEM (stage, json_object_get(job, "definition"))
+		if (code == 0)
+			code = add_sent_paths(&sent_paths, queue, json_object_get(stage, "task"));
+	EACH_ITEM (member, members)
+		fetch_announce(member, FETCH_MANIFEST);
+	EACH_ITEM (member, members)
+		if (code == 0)
+			code = check_member(member, sent_paths);
+	return code;
+}
