@@ -131,13 +131,6 @@ history_get_last_mark(const struct manifest_entry *entry)
 	return len < HISTORY_MARK_LEN ? "" : entry->history + len - HISTORY_MARK_LEN;
 }
 
-/* If two entries have the same history, the one that a task has touched wins, because it may have a new time. */
-static size_t
-rank_entry(const struct manifest_entry *entry)
-{
-	return 2 * strlen(history_of(entry)) + !(entry->flags & ENTRY_UNCHANGED);
-}
-
 enum entry_order
 manifest_merge_order(const struct manifest_entry *entry, const struct manifest_entry *other)
 {
@@ -145,7 +138,7 @@ manifest_merge_order(const struct manifest_entry *entry, const struct manifest_e
 
 	if (!has_prefix(own, others) && !has_prefix(others, own) && !manifest_same(entry, other))
 		return ORDER_CONFLICT;
-	return rank_entry(entry) < rank_entry(other) ? ORDER_OLDER : ORDER_NEWER;
+	return strlen(own) < strlen(others) ? ORDER_OLDER : ORDER_NEWER;
 }
 
 const struct manifest_entry *

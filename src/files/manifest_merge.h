@@ -2,9 +2,12 @@
 /*
  * manifest_merge.h: combines the trees that several tasks have returned, which are called sources.
  *
- * An entry has a history if a task has changed its path. The history begins with a mark for its base, the version that
- * the user has sent, and has a further mark for each of those tasks. An entry supersedes another if its history
- * continues the other's, as when its task has received that version, or the other task has left the path alone.
+ * An entry has a history if a task has changed its path. Writing the same contents again is a change, too: the file is
+ * then a result, whether or not the user has sent an earlier one. The history begins with a mark for its base, the
+ * version that the user has sent, and has a further mark for each of those tasks.
+ *
+ * An entry supersedes another if its history continues the other's, as when its task has received that version, or the
+ * other task has left the path alone.
  * Two entries conflict if they differ and neither supersedes the other. If neither has a history, the user has sent
  * two versions, as in a correction, and the one that was submitted later wins.
  *

@@ -62,7 +62,11 @@ check_versions(const struct versions *versions)
 		ck_assert(returned->type == ENTRY_DELETED && (is_absent || !sent));
 	if (sent && task_changed && !is_as_sent && !versions->is_untouched && !manifest_same(returned, local))
 		ck_assert(decision == DECISION_CONFLICT || (versions->is_outdated && decision == DECISION_PRESENT));
-	if (!task_changed && !versions->earlier && !versions->is_outdated)
+	/* A file that the task has written again with the same contents is part of its result. */
+	const bool is_rewritten = !task_changed && sent && sent->mtime.tv_nsec != returned->mtime.tv_nsec;
+	if (is_rewritten && !is_as_sent)
+		ck_assert_int_ne(decision, DECISION_KEEP);
+	else if (!task_changed && !versions->earlier && !versions->is_outdated)
 		ck_assert(decision == DECISION_KEEP || decision == DECISION_TOUCH);
 	ck_assert_int_ne(rule_download(versions, true), DECISION_DELETE);
 	ck_assert(is_absent || rule_download(versions, false) != DECISION_WRITE);

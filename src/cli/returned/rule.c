@@ -8,7 +8,6 @@
 
 #include <sys/stat.h>
 
-#define NS_PER_S 1000000000
 #define READ_BY_OTHERS (S_IRGRP | S_IROTH)
 #define WRITE_BY_ALL (S_IWUSR | S_IWGRP | S_IWOTH)
 #define EXECUTE_BY_OTHERS (S_IXGRP | S_IXOTH)
@@ -17,16 +16,6 @@ static bool
 has_same_time(const struct manifest_entry *entry, const struct manifest_entry *other)
 {
 	return entry->mtime.tv_sec == other->mtime.tv_sec && entry->mtime.tv_nsec == other->mtime.tv_nsec;
-}
-
-/* Returns whether a file system with coarser times would store a time as this other one. */
-static bool
-is_rounded(struct timespec stored, struct timespec time)
-{
-	for (int64_t unit = 10; unit <= NS_PER_S; unit *= 10)
-		if (stored.tv_sec == time.tv_sec && stored.tv_nsec == time.tv_nsec - time.tv_nsec % unit)
-			return true;
-	return false;
 }
 
 /* Compares two entries, except for these bits of their modes. */
@@ -85,10 +74,10 @@ rule_is_unchanged(const struct versions *versions)
 	if (!sent)
 		return is_own_input(versions);
 	/* The worker's file system may have changed the mode, or the result may be that of an earlier try. */
-	if (!manifest_same(sent, returned))
-		return !returned->history;
-	return sent->type != ENTRY_FILE || has_same_time(sent, returned) ||
-	    (returned->flags & ENTRY_UNCHANGED && is_rounded(returned->mtime, sent->mtime));
+	if (!returned->history)
+		return true;
+	/* The change has been written back already, and then been sent. */
+	return manifest_same(sent, returned) && (sent->type == ENTRY_DIRECTORY || has_same_time(sent, returned));
 }
 
 static enum decision
@@ -131,8 +120,7 @@ static bool
 needs_new_time(const struct manifest_entry *sent, const struct manifest_entry *returned,
     const struct manifest_entry *local)
 {
-	return sent->type == ENTRY_FILE && is_as_sent(sent, local) && has_same_time(sent, local) &&
-	    !has_same_time(sent, returned);
+	return sent->type == ENTRY_FILE && has_same_time(sent, local) && !has_same_time(sent, returned);
 }
 
 enum decision
@@ -152,7 +140,7 @@ rule_write_back(const struct versions *versions)
 		return rule_has_arrived(returned, local) ? DECISION_PRESENT : DECISION_CONFLICT;
 	if (!sent)
 		return decide_unsent(versions);
-	if (manifest_same(sent, returned))
+	if (manifest_same(sent, returned) && is_as_sent(sent, local))
 		return needs_new_time(sent, returned, local) ? DECISION_TOUCH : DECISION_KEEP;
 	/* A stored definition may be followed in a directory that never had its files. */
 	if (is_as_sent(sent, local) || (local->type == ENTRY_DELETED && versions->is_untouched))

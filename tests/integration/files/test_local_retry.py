@@ -13,6 +13,7 @@ import fnmatch
 import gzip
 import itertools
 import json
+import os
 import re
 import shlex
 import shutil
@@ -63,6 +64,7 @@ ITEMS = 3
 def cases():
     failure = st.fixed_dictionaries({
         "cause": st.sampled_from(CAUSES), "item": st.integers(0, ITEMS - 1), "follows": st.sampled_from([True, True, False]),
+        "cleans": st.booleans(),
         "keeps": st.booleans(), "rereads": st.booleans(), "also_edits": st.sampled_from([None] * 10 + ["input", "output"])})
     return st.fixed_dictionaries({
         "form": st.sampled_from(["array", "array", "pipeline", "pipeline", "task"]),
@@ -113,6 +115,7 @@ class Round:
             self.edits.remove("cache")      # the next stage could not choose among the versions
         self.excluded = ["cache"] + ["out"] * (case["excludes_out"] and any(one.startswith("out") for one in self.patterns))
         self.late_edits = {}                # of files that a successful member has read or written: name, text
+        self.has_cleaned = False            # the user has removed the outputs before a retry
         self.has_outdated_result = False    # the user has chosen to go on with an old version of the input
 
     def zkq(self, *arguments):
@@ -191,6 +194,11 @@ class Round:
         """Corrects a failure, and pastes the commands that zkq proposes."""
         self.set_broken(failure, False)
         rereads = failure["cause"] != "machine" or failure["rereads"]
+        if failure["cleans"] and "convert" in self.edits and not self.late_edits:
+            self.has_cleaned = True
+            for top in self.local, self.original:
+                for path in top.glob("out/*.txt"):
+                    path.unlink()
         if failure["also_edits"]:
             name = {"input": "in/%d.csv", "output": "out/%d.csv.txt"}[failure["also_edits"]] % self.find_successful()[0]
             self.late_edits[name] = self.write_data(name)
@@ -205,7 +213,7 @@ class Round:
                 raise Wrong("a member counts as changed, although the user has changed none of its files")
             self.trial.note(purpose)
             done = self.zkq(*shlex.split(proposal[1]))
-            if "use --rerun-changed in place of" in done.stderr and failure["cause"] == "stray":
+            if "use --rerun-changed in place of" in done.stderr and (failure["cause"] == "stray" or self.has_cleaned):
                 self.trial.note("a removed file prevents keeping results")
                 done = self.zkq(*shlex.split(proposal[1].replace("--keep-results", "--rerun-changed")))
         self.has_outdated_result |= bool(self.late_edits) and (not rereads or bool(proposal) and failure["keeps"])
@@ -218,11 +226,14 @@ class Round:
         copy = self.trial.directory / "reference"
         shutil.rmtree(copy, ignore_errors=True)
         shutil.copytree(self.original, copy)
+        for path in copy.rglob("*"):
+            os.utime(path, (0, 0))
         subprocess.run(["./work.sh", *self.items], cwd=copy, check=True, env=self.trial.cluster.environment)
         if self.form == "pipeline":
             subprocess.run(["./report.sh"], cwd=copy, check=True, env=self.trial.cluster.environment)
         self.before, self.after = read_files(self.original), read_files(copy)
         self.changed = {name for name in {*self.before, *self.after} if self.before.get(name) != self.after.get(name)}
+        self.written = {name for name in self.after if (copy / name).stat().st_mtime > 0}
 
     def is_requested(self, name):
         patterns = [one.replace("{}", item) for one in self.patterns for item in self.items]
@@ -231,7 +242,7 @@ class Round:
 
     def find_excuse(self):
         """Returns why the work need not end with status 0, or None."""
-        if any(name in self.changed and self.is_requested(name) for name in self.late_edits):
+        if any(name in self.changed | self.written and self.is_requested(name) for name in self.late_edits):
             return "the user and the task have changed the same file"
         if self.has_outdated_result:
             return "the user has gone on with a result from an older input"

@@ -511,3 +511,11 @@ stages:
         os.unlink(client.path("in/b"))
         self.assertIn("would pass on in/b", client.zkq("retry", "--reread", "--keep-results", "last", code=1).stderr)
         client.zkq("retry", "--reread", "--rerun-changed", "--wait", "last")
+
+    def test_regenerated_file_is_a_result(self):
+        client = self.new_client("out/a")
+        task = client.zkq("submit", "-w", "--send=.", "--return=out", "--shell", "printf out/a >out/a").stdout.strip()
+        client.write("out/a", "another result")
+        self.assertEqual(client.zkq("run", "--send=.", "--receive", task, "cat", "out/a").stdout, "out/a")
+        client.zkq("get", "--force", task)
+        self.assertEqual(read_files(client.directory), {"out/a": "out/a"})

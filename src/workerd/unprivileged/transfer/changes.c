@@ -257,14 +257,15 @@ compare_entry(struct manifest_entry *entry, const struct manifest_entry *old, co
 	}
 	if (old)
 		entry->flags |= old->flags & ENTRY_EXTERNAL;
-	if (!old || !manifest_same(entry, old)) {
+	/* The time of a directory changes with its entries, even with temporary ones. */
+	const bool is_rewritten = !has_old_time && entry->type != ENTRY_DIRECTORY && entry->type != ENTRY_DELETED;
+
+	if (!old || !manifest_same(entry, old) || is_rewritten) {
 		entry->history = history_extend(old, mark);
 		return;
 	}
 	entry->history = xstrdup(old->history);
-	/* The time of a directory changes with its entries, even with temporary ones. */
-	if (entry->type == ENTRY_DIRECTORY || entry->type == ENTRY_DELETED || has_old_time)
-		entry->flags |= ENTRY_UNCHANGED;
+	entry->flags |= ENTRY_UNCHANGED;
 }
 
 /*
