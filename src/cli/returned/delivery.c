@@ -73,11 +73,10 @@ record_change(const struct delivery *delivery, const struct change *change, json
 	const struct manifest_entry *entry = change->entry;
 	const bool is_file_or_link = entry->type != ENTRY_DELETED && entry->type != ENTRY_DIRECTORY;
 	const bool is_new_directory = entry->type == ENTRY_DIRECTORY && change->local.type != ENTRY_DIRECTORY;
-	const bool is_new_foreign = delivery->is_foreign && change->local.type == ENTRY_DELETED;
 
 	if (is_file_or_link && (change->is_done || change->decision == DECISION_PRESENT))
 		add_value(names, json_string_nocheck(entry->path));
-	if (change->is_done && (is_new_directory || is_new_foreign))
+	if (change->is_done && is_new_directory)
 		path_set_add(&created, entry->path);
 }
 

@@ -47,8 +47,8 @@ struct delivery {
 	size_t script_patterns; /* so many of the first patterns come from a script, and permit no hidden files */
 	bool is_from_here;      /* see struct versions */
 
-	/* For zkq get, and for following a definition that is not the user's own (permit.h): */
-	bool is_download, force, is_foreign;
+	/* For zkq get: */
+	bool is_download, force;
 	bool spares_inputs; /* as in struct download_options */
 	/* Otherwise: */
 	struct manifest sent;
@@ -57,7 +57,7 @@ struct delivery {
 	bool has_predecessor; /* the task has waited for others, or received their files */
 	bool lacks_output;    /* not all of its output has reached the user */
 
-	/* Returns whether this process has created a directory or, with is_foreign, a file. */
+	/* Returns whether this process has created a directory. */
 	bool (*has_created)(const char *path);
 	const char *hidden; /* set to a path that was left out because only a script's pattern covers it */
 	bool is_applied;    /* set unless an error has prevented all changes */

@@ -159,12 +159,6 @@ messages_report_blocked(const struct delivery *delivery)
 		    "%s: nothing was written, because a retry would process these files again; choose another "
 		    "--directory, or complete the job with 'zkq retry --follow'",
 		    TASK_ID(delivery->ended));
-	if (delivery->is_foreign)
-		return cli_fail(EXIT_NO, "Exists", id, false,
-		    "%s: nothing was written, because a task that you have not submitted from this directory, or "
-		    "whose returned paths were changed elsewhere, replaces no file; "
-		    "use 'zkq get --directory=DIR %s', or 'zkq get --force %s' to replace yours",
-		    TASK_ID(delivery->ended), id, id);
 	if (delivery->is_download)
 		return cli_fail(EXIT_NO, "Exists", id, true,
 		    "%s: nothing was written; use --force to replace files, or choose another --directory",
@@ -208,11 +202,9 @@ warn_about_deletions(const struct delivery *delivery)
 		    fstatat(delivery->directory_fd, entry->path, &file, AT_SYMLINK_NOFOLLOW) == 0 && count++ == 0)
 			first = entry->path;
 	if (count)
-		cli_message("warning: %s has deleted %zu file%s that you still have, such as %s; %s deletes nothing, "
-			    "so use %s to get exactly its files",
-		    TASK_ID(delivery->ended), count, plural((long long)count), first,
-		    delivery->is_foreign ? "a task that you have not submitted from this directory" : "zkq get",
-		    print_advice(delivery->is_foreign ? "'zkq get --directory=DIR'" : "a new --directory"));
+		cli_message("warning: %s has deleted %zu file%s that you still have, such as %s; a download deletes "
+			    "nothing, so use a new --directory to get exactly its files",
+		    TASK_ID(delivery->ended), count, plural((long long)count), first);
 }
 
 int

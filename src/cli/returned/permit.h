@@ -5,7 +5,7 @@
  * The patterns of a task may come from a file or from the cluster. Only the arguments of --return on the command line,
  * the named patterns, permit protected files (confine_is_protected()) and writing through a link.
  *
- * A stored definition reads, replaces and deletes local files only if the user has submitted it from the current
+ * A stored definition reads, writes and deletes local files only if the user has submitted it from the current
  * directory. Notes beside the file of "last" record that. Other users and a server can change what is stored, so a note
  * also has the permit: the named patterns, and the declaration (declared.h) of the files that may be replaced. It
  * keeps the inputs (cli/files/local_inputs.h) too.

@@ -263,16 +263,6 @@ is_shared(const struct delivery *delivery, const char *path)
 	return false;
 }
 
-/* For a download. A version that this command has created for an earlier task is not the user's file. */
-static bool
-may_replace(const struct delivery *delivery, const struct versions *versions)
-{
-	if (delivery->force)
-		return true;
-	return versions->earlier && delivery->has_created(versions->returned->path) &&
-	    rule_has_arrived(versions->earlier, versions->local);
-}
-
 /*
  * A result can be older than this command, and the sent files newer than the result. The checksum of its base shows
  * whether a sent file has changed since. Other files were never read, so their ctime has to show it.
@@ -316,7 +306,7 @@ decide(const struct delivery *delivery, const struct change *change, const struc
 	enum decision decision;
 
 	if (delivery->is_download)
-		decision = rule_download(versions, may_replace(delivery, versions));
+		decision = rule_download(versions, delivery->force);
 	else
 		decision = rule_write_back(versions);
 

@@ -10,6 +10,7 @@
 #include <string.h>
 #include <uthash.h>
 
+#include "base/exit_codes.h"
 #include "base/words.h"
 #include "cli/common/task_view.h"
 #include "cli/files/files.h"
@@ -42,6 +43,7 @@ static struct {
 	struct kept_member *kept;     /* by mark */
 	bool receives_from_outside;   /* a task receives files from one that is not part of its job */
 	bool has_foreign_sender;      /* such a task was not submitted from this directory */
+	bool has_refused;             /* refuse_foreign() has reported the current task or job */
 	json_t *files;                /* see find_files() */
 	json_t *sent;                 /* the subset of files that belongs to the current task or job */
 	size_t deleted;               /* the number of files, for returned_finish() */
@@ -257,8 +259,7 @@ record_delivery(const struct delivery *delivery)
 	record_versions(delivery);
 	leftovers_record(delivery);
 	exclusion_record(delivery);
-	if (!delivery->is_foreign)
-		delivery_record_for_edits(delivery);
+	delivery_record_for_edits(delivery);
 }
 
 static int
@@ -266,10 +267,10 @@ write_back(struct delivery *delivery, const json_t *expected, const struct write
 {
 	if (delivery_load(delivery->ended, delivery) != 0)
 		return RETURNED_UNREADABLE;
-	if (!delivery->is_foreign && fetch_sent(options->queue, expected, &delivery->sent) != 0)
+	if (fetch_sent(options->queue, expected, &delivery->sent) != 0)
 		return RETURNED_UNREADABLE;
 	prepare_changes(delivery);
-	if (options->spares_inputs && !delivery->is_foreign && postponement_is_needed(delivery))
+	if (options->spares_inputs && postponement_is_needed(delivery))
 		return RETURNED_POSTPONED;
 
 	int code = files_open_directory(".", NULL, &delivery->directory_fd);
@@ -281,18 +282,33 @@ write_back(struct delivery *delivery, const json_t *expected, const struct write
 	return code;
 }
 
+/* Even a new file can take precedence over one of the user's, as bin/make or GNUmakefile do. */
+static int
+refuse_foreign(const json_t *ended)
+{
+	const char *id = get_string_or(ended, "job_id", get_string(ended, "id"));
+
+	if (state.has_refused)
+		return EXIT_NO;
+	state.has_refused = true;
+	return cli_fail(EXIT_NO, "OutputIncomplete", id, false,
+	    "%s: its files are not written without --trust-file, because you have not submitted it from this "
+	    "directory, or its returned paths were changed elsewhere; 'zkq get --directory=DIR %s' fetches them",
+	    id, id);
+}
+
 int
 returned_write_back(const json_t *ended, const json_t *expected, const struct write_back *options, json_t *names)
 {
-	const bool is_foreign = options->is_foreign && !settings.trust_file;
+	if (options->is_foreign && !settings.trust_file)
+		return refuse_foreign(ended);
+
 	struct delivery delivery = { .directory_fd = -1,
 		.excludes = json_object_get(expected, "excluded"),
 		.shared = json_object_get(expected, "share"),
-		.is_download = is_foreign,
-		.is_foreign = is_foreign,
 		.ended = ended,
 		.has_succeeded = true,
-		.is_from_here = !is_foreign && !state.has_foreign_sender,
+		.is_from_here = !state.has_foreign_sender,
 		.has_own_bases = !state.receives_from_outside,
 		.has_predecessor = get_bool(expected, "has_predecessor"),
 		.lacks_output = options->lacks_output };
@@ -338,5 +354,6 @@ returned_finish(const char *queue)
 	state.deleted = 0;
 	state.receives_from_outside = false;
 	state.has_foreign_sender = false;
+	state.has_refused = false;
 	json_object_clear(state.sent);
 }

@@ -18,7 +18,7 @@
 /* Zeros stand for a task that this process has defined. */
 struct write_back {
 	const char *queue;  /* of a stored definition */
-	bool is_foreign;    /* it is stored, and no permit (permit.h) covers it, so its files arrive as with zkq get */
+	bool is_foreign;    /* it is stored, and no permit (permit.h) covers it, so its files need --trust-file */
 	bool lacks_output;  /* not all of its output has reached the user */
 	bool spares_inputs; /* it is a member of a job that may still need "zkq retry --reread" */
 };

@@ -173,7 +173,7 @@ class WriteBack(unittest.TestCase):
         self.assertEqual(read_files(client.directory), {"a": "a", "b": "a"})
 
     def test_definition_of_another_submitter_deletes_nothing(self):
-        """The submitter knows the victim's files. Only a definition from the same directory deletes, or writes hidden files."""
+        """The submitter knows the victim's files. Only a definition from the same directory deletes or writes any."""
         victim, other = (self.new_client("a", ".git/config") for _ in range(2))
         fixed = other.directory + ".fixed"
         task = ["--send=.", "--return=.", "--shell", "rm a; echo planted >.git/config; test -e " + fixed]
@@ -191,9 +191,9 @@ class WriteBack(unittest.TestCase):
                 client.zkq(*command, *options)
                 self.assertEqual(read_files(client.directory), {".git/config": "planted\n"})
         other.write("a", "a")
-        other.zkq("cron", "set", "deleting", "--at=@yearly", "--send=a", "--return=.", "rm", "a")
-        victim.zkq("cron", "run", "-f", "deleting")
-        self.assertIn("a", read_files(victim.directory))
+        other.zkq("cron", "set", "deleting", "--at=@yearly", "--send=a", "--return=.", "mv", "a", "GNUmakefile")
+        victim.zkq("cron", "run", "-f", "deleting", code=125)
+        self.assertEqual(read_files(victim.directory), {"a": "a", ".git/config": ".git/config"})
 
     # ---- during the download ----
 

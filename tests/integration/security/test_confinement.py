@@ -211,7 +211,7 @@ class Confinement(unittest.TestCase):
         message = other.zkq("retry", "-f", "-eOK=1", failed, code=125).stderr
         own.zkq("retry", "-f", "--again", "-eOK=1", failed)
         self.assertEqual((own.read("data"), other.read("data")), ("task", "other"))
-        other.zkq("get", "--force", message.partition("'zkq get --force ")[2].partition("'")[0])
+        other.zkq("get", "--force", message.partition("'zkq get --directory=DIR ")[2].partition("'")[0])
         self.assertEqual(other.read("data"), "task")
 
     def test_partial_change_keeps_the_owner_of_a_schedule(self):
