@@ -90,6 +90,7 @@ libcli_a_SOURCES = \
 	%D%/returned/fetch.c %D%/returned/fetch.h \
 	%D%/returned/leftovers.c %D%/returned/leftovers.h \
 	%D%/returned/messages.c %D%/returned/messages.h \
+	%D%/returned/only_copy.c %D%/returned/only_copy.h \
 	%D%/returned/path_list.c %D%/returned/path_list.h \
 	%D%/returned/permit.c %D%/returned/permit.h \
 	%D%/returned/plan.c \

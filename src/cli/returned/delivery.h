@@ -60,6 +60,7 @@ struct delivery {
 	/* Returns whether this process has created a directory. */
 	bool (*has_created)(const char *path);
 	const char *hidden; /* set to a path that was left out because only a script's pattern covers it */
+	bool deletes_input; /* set if the task has deleted a local file, whether or not that is applied */
 	bool is_applied;    /* set unless an error has prevented all changes */
 };
 

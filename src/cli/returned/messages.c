@@ -48,9 +48,8 @@ print_problem(const struct delivery *delivery, const struct change *change)
 		[DECISION_HARD_LINK] =
 		    "is a hard link to another sent file, but the task had two separate copies and changed only "
 		    "this one; replace the link by a copy or by a symbolic link",
-		[DECISION_UNSEEN] =
-		    "was not sent, and may be the only copy of earlier input, because the task deletes its input; "
-		    "give it to --send, or move it away",
+		[DECISION_UNSEEN] = "was not sent, and may be the only copy of input that a task has deleted; "
+				    "give it to --send, or move it away",
 		[DECISION_OBSTACLE] =
 		    "cannot be written, because a file of another type, a directory with other files, or "
 		    "a symbolic link is in the way (a link is followed only with --trust-file, or if "

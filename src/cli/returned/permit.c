@@ -17,8 +17,12 @@
 #include "core/util/alloc.h"
 #include "files/return_pattern.h"
 
-static const char *const note_files[] = { [PERMIT_TASK] = "notes", [PERMIT_SCHEDULE] = "schedules" };
-static json_t *notes[PERMIT_SCHEDULE + 1]; /* of each file that has been read */
+static const char *const note_files[] = {
+	[PERMIT_TASK] = "notes",
+	[PERMIT_SCHEDULE] = "schedules",
+	[PERMIT_RESULT] = "results",
+};
+static json_t *notes[PERMIT_KINDS]; /* of each file that has been read */
 
 static json_t *given; /* on the command line */
 static json_t *named; /* these, and those of the loaded notes */

@@ -22,6 +22,8 @@
 enum permit_kind {
 	PERMIT_TASK,
 	PERMIT_SCHEDULE,
+	PERMIT_RESULT, /* see only_copy.h */
+	PERMIT_KINDS
 };
 
 /* Sets the named patterns to an array, which may be NULL, of the arguments of --return on the command line. */

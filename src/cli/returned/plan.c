@@ -16,6 +16,7 @@
 #include "cli/common/task_view.h"
 #include "cli/files/local_inputs.h"
 #include "cli/returned/delivery.h"
+#include "cli/returned/only_copy.h"
 #include "cli/returned/permit.h"
 #include "cli/returned/snapshot.h"
 #include "core/util/alloc.h"
@@ -572,24 +573,6 @@ protect_only_copies(struct delivery *delivery)
 	return has_withdrawn;
 }
 
-/* The result of an earlier run is all that remains of its input, and this task has not had the chance to append. */
-static void
-protect_earlier_results(struct delivery *delivery)
-{
-	bool deletes_input = false;
-
-	EACH_CHANGE (change, delivery)
-		deletes_input |= change_is_deletion(change);
-	if (!deletes_input)
-		return;
-	EACH_CHANGE (change, delivery) {
-		const bool replaces_file = change->decision == DECISION_WRITE && change->local.type == ENTRY_FILE;
-
-		if (replaces_file && !manifest_find(&delivery->sent, change->entry->path))
-			change->decision = DECISION_UNSEEN;
-	}
-}
-
 struct emptying {
 	const struct delivery *delivery;
 	struct change *directory;
@@ -686,10 +669,12 @@ delivery_plan(struct delivery *delivery)
 	limit_links(delivery);
 	limit_hard_links(delivery);
 	if (!delivery->is_download) {
+		EACH_CHANGE (change, delivery)
+			delivery->deletes_input |= change_is_deletion(change);
+		only_copy_protect(delivery);
 		/* A link that stays changes where others lead. */
 		while (protect_only_copies(delivery))
 			limit_links(delivery);
-		protect_earlier_results(delivery);
 	}
 	limit_deletions(delivery);
 	return 0;

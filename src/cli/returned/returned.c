@@ -20,6 +20,7 @@
 #include "cli/returned/exclusion.h"
 #include "cli/returned/fetch.h"
 #include "cli/returned/leftovers.h"
+#include "cli/returned/only_copy.h"
 #include "cli/returned/permit.h"
 #include "cli/returned/postponement.h"
 #include "cli/returned/snapshot.h"
@@ -259,6 +260,7 @@ record_delivery(const struct delivery *delivery)
 	record_versions(delivery);
 	leftovers_record(delivery);
 	exclusion_record(delivery);
+	only_copy_record(delivery);
 	delivery_record_for_edits(delivery);
 }
 

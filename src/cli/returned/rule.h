@@ -22,7 +22,7 @@ enum decision {
 	DECISION_UNFINISHED,  /* it is the input of a job that has not succeeded */
 	DECISION_SENT_TARGET, /* it is a symbolic link, and the task has changed the copy of its target */
 	DECISION_HARD_LINK,   /* it has another name that was sent too, whose copy the task has not changed */
-	DECISION_UNSEEN,      /* it was not sent, and the task, which deletes its input, has created it anew */
+	DECISION_UNSEEN,      /* it was not sent, and may be the only copy of deleted input (only_copy.h) */
 	DECISION_OBSTACLE,    /* it, or a directory of its path, has another type */
 	DECISION_PROTECTED,
 	DECISION_LINK_LEAVES,

@@ -502,6 +502,8 @@ stages:
         self.assertEqual(read_files(client.directory), {"in/a": "in/a", "all": "all"})
         client.zkq("run", "--send=all", *words)
         self.assertEqual(read_files(client.directory), {"all": "allin/a"})
+        self.assertIn("all was not sent", client.zkq("run", "--send=in", "--return=.", "touch", "all", code=125).stderr)
+        self.assertEqual(read_files(client.directory), {"all": "allin/a"})
 
     def test_kept_stage_does_not_restore_a_removed_file(self):
         client = self.new_client("in/a", "in/b")

@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * only_copy.c: see only_copy.h. A note (permit.h) identifies a result by its directory and its contents.
+ */
+#include "config.h"
+
+#include "cli/returned/only_copy.h"
+
+#include "cli/returned/permit.h"
+#include "files/manifest_merge.h"
+
+static bool
+is_recorded(const char *checksum)
+{
+	json_auto_t *key = json_string(checksum);
+
+	return permit_is_marked(PERMIT_RESULT, key);
+}
+
+void
+only_copy_protect(struct delivery *delivery)
+{
+	EACH_CHANGE (change, delivery) {
+		const bool has_contents = change->local.type == ENTRY_FILE && change->seen.st_size > 0;
+		const bool was_given = change->earlier || history_has_base(change->entry) ||
+		    manifest_find(&delivery->sent, change->entry->path);
+
+		if (change->decision != DECISION_WRITE || !has_contents || was_given)
+			continue;
+		if (delivery->deletes_input || is_recorded(change->local.checksum))
+			change->decision = DECISION_UNSEEN;
+	}
+}
+
+void
+only_copy_record(const struct delivery *delivery)
+{
+	if (!delivery->deletes_input)
+		return;
+	EACH_CHANGE (change, delivery) {
+		if (!change->is_done || change->entry->type != ENTRY_FILE)
+			continue;
+		json_auto_t *key = json_string(change->entry->checksum);
+
+		permit_mark(PERMIT_RESULT, key);
+	}
+}
