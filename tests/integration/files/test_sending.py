@@ -169,9 +169,9 @@ class Expired(unittest.TestCase):
             cramped.terminate()
             cluster.client.set(stories.QUEUE, b'{"v":1}')
             cluster.dispatcher("d2")
-            self.assertIn("may be missing here", other.zkq("retry", "--follow", job, code=125).stderr)
+            self.assertIn("may be missing here", other.zkq("retry", "--follow", "--trust-file", job, code=125).stderr)
             first.write("../ok", "")
-            self.assertIn("could not be compared", first.zkq("retry", "--follow", "last").stderr)
+            self.assertIn("may be missing here", first.zkq("retry", "--follow", "last", code=125).stderr)
             self.assertEqual(len(os.listdir(first.path("out"))), 2000)
 
 
