@@ -5,6 +5,7 @@
 #include "config.h"
 
 #include <errno.h>
+#include <fnmatch.h>
 #include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -243,6 +244,14 @@ manifest_find(const struct manifest *manifest, const char *path)
 }
 
 /* ---- combining and comparing ---- */
+
+bool
+manifest_may_hold_data(const struct manifest_entry *entry)
+{
+	if (entry->type == ENTRY_DIRECTORY || entry->type == ENTRY_DELETED)
+		return false;
+	return fnmatch("*__pycache__/*.pyc", entry->path, 0) != 0;
+}
 
 bool
 manifest_same(const struct manifest_entry *entry, const struct manifest_entry *other)

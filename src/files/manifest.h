@@ -173,6 +173,8 @@ bool manifest_sort(struct manifest *manifest, struct manifest_report *report);
 struct manifest_entry *manifest_find(const struct manifest *manifest, const char *path);
 /* Returns whether two entries have the same type, mode, and contents or target. NULL equals only a deletion. */
 bool manifest_same(const struct manifest_entry *entry, const struct manifest_entry *other);
+/* Returns whether an entry is a file or a link, other than the bytecode that Python writes on each import. */
+bool manifest_may_hold_data(const struct manifest_entry *entry);
 /* Changes manifest as unpacking newer over it would. No deletion remains. */
 void manifest_overlay(struct manifest *manifest, const struct manifest *newer);
 /*

@@ -536,7 +536,7 @@ will_all_arrive(const struct delivery *delivery)
 	EACH_CHANGE (change, delivery) {
 		const bool is_left_out = change->decision == DECISION_SKIP || change->decision >= DECISION_CONFLICT;
 
-		if (is_left_out && change->entry->history && change->entry->type != ENTRY_DELETED)
+		if (is_left_out && change->entry->history && manifest_may_hold_data(change->entry))
 			return false;
 	}
 	return true;

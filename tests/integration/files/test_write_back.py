@@ -521,3 +521,11 @@ stages:
         self.assertEqual(client.zkq("run", "--send=.", "--receive", task, "cat", "out/a").stdout, "out/a")
         client.zkq("get", "--force", task)
         self.assertEqual(read_files(client.directory), {"out/a": "out/a"})
+
+    def test_bytecode_and_directories_do_not_prevent_a_deletion(self):
+        command = ["--shell", "mkdir __pycache__ build; touch __pycache__/a.pyc; mv in/a build/app"]
+        for pattern in "in", ".":
+            client = self.new_client("in/a")
+            client.zkq("run", "--send=in", "--exclude=build", "--exclude=__pycache__", "--return=" + pattern,
+                       "--return=build/app", *command)
+            self.assertEqual(read_files(client.directory), {"build/app": "in/a"})

@@ -358,7 +358,7 @@ is_complete(struct changes *changes, const struct manifest *given, const char *m
 
 	manifest_scan(&all, &(struct scan_path){ .path = "." }, 1, &options, &report);
 	EACH_ENTRY (entry, &all) {
-		if (entry->type == ENTRY_DIRECTORY || manifest_find(&changes->tree, entry->path))
+		if (!manifest_may_hold_data(entry) || manifest_find(&changes->tree, entry->path))
 			continue;
 		const struct manifest_entry *old = manifest_find(given, entry->path);
 
