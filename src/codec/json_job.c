@@ -7,6 +7,7 @@
 
 #include "codec/json.h"
 #include "codec/json_fields.h"
+#include "codec/json_numbers.h"
 
 /* ---- jobs/<job>.data ---- */
 
@@ -29,6 +30,24 @@ write_data(struct text *text, const void *record)
 	text_string(text, "sig", data->signature);
 }
 
+static const char *
+read_member_list(struct reader *reader, const char *key)
+{
+	const char *numbers = read_string(reader, key);
+
+	if (!member_list_ok(numbers))
+		reader_fail(reader, key, MEMBER_LIST_PHRASE);
+	return numbers;
+}
+
+static const char *
+read_stages(struct reader *reader, const char *key)
+{
+	if (!member_rows_ok(json_object_get(reader->object, key)))
+		reader_fail(reader, key, MEMBER_LIST_PHRASE);
+	return read_json(reader, key, JSON_ARRAY);
+}
+
 static void
 read_data(struct reader *reader, void *record)
 {
@@ -46,10 +65,12 @@ read_data(struct reader *reader, void *record)
 		places[data->part_count++] = (struct job_place){ (uint32_t)seg, (uint32_t)first };
 	}
 	data->parts = places;
+	if (!member_shared_lists_ok(json_object_get(reader->object, "shared")))
+		reader_fail(reader, "shared", MEMBER_LIST_PHRASE);
 	data->shared = read_json(reader, "shared", JSON_OBJECT);
-	data->stages = read_json(reader, "stages", JSON_ARRAY);
-	data->outline = read_json(reader, "outline", JSON_ARRAY);
-	data->numbers = read_string(reader, "numbers");
+	data->stages = read_stages(reader, "stages");
+	data->outline = read_stages(reader, "outline");
+	data->numbers = read_member_list(reader, "numbers");
 	data->retry_of = read_string(reader, "retry_of");
 	data->signature = read_string(reader, "sig");
 }
@@ -149,7 +170,7 @@ decode_job_result(struct reader *reader, void *record)
 	read_summary(&summary, job);
 	job->has_members = read_object(&summary, "members", &inner);
 	for (unsigned state = 0; state < STATES; state++)
-		job->members[state] = read_string(&inner, task_state_word(state));
+		job->members[state] = read_member_list(&inner, task_state_word(state));
 	read_object_end(&summary, "members", &inner);
 	read_object(&summary, "data", &inner);
 	read_data(&inner, &job->data);

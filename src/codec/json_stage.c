@@ -14,6 +14,7 @@
 #include "codec/hash.h"
 #include "codec/json.h"
 #include "codec/json_fields.h"
+#include "codec/json_numbers.h"
 #include "codec/path.h"
 #include "codec/signature.h"
 #include "codec/template.h"
@@ -888,6 +889,10 @@ job_compile(struct arena *arena, json_t *job, int64_t submitted_ms, struct job_p
 	c.shared = json_object_get(job, "shared");
 	*plan = (struct job_plan){ 0 };
 	*index = -1;
+	if (!member_shared_lists_ok(c.shared))
+		return "shared: " MEMBER_LIST_PHRASE;
+	if (!member_rows_ok(c.definition))
+		return "definition: " MEMBER_LIST_PHRASE;
 	const char *why = allocate_lists(&c, stages, plan);
 	if (!why)
 		why = add_stages(&c, stages, plan, index);

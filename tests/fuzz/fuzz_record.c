@@ -6,7 +6,27 @@
 #include <string.h>
 
 #include "codec/json.h"
+#include "core/model/numbers.h"
 #include "fuzz.h"
+
+/* Readers visit every number of a list without yielding. */
+static void
+check_member_list(const char *numbers)
+{
+	MUST(!numbers || (numbers_count(numbers) > 0 && numbers_count(numbers) <= JOB_SIZE_MAX));
+}
+
+static void
+check_member_lists(const struct record *record)
+{
+	if (record->kind == REC_JOB_DATA)
+		check_member_list(record->job_data.numbers);
+	if (record->kind != REC_RESULT || !record->result.job)
+		return;
+	check_member_list(record->result.job->data.numbers);
+	for (int state = 0; state < STATES; state++)
+		check_member_list(record->result.job->members[state]);
+}
 
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -22,6 +42,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	fuzz_abroad(false);
 	if (record_decode(&arena, kind, (const char *)data + 1, size - 1, &record, &why)) {
 		MUST(!why);
+		check_member_lists(&record);
 		fuzz_abroad(true);
 		const char *text = record_encode(&arena, &record, &len);
 

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "codec/json.h"
+#include "codec/json_numbers.h"
 #include "codec/path.h"
 #include "codec/wire.h"
 #include "core/model/job.h"
@@ -262,6 +263,54 @@ START_TEST(templates_with_too_many_values_are_refused)
 }
 END_TEST
 
+#define RESULT_START "{\"v\":1,\"id\":\"q.1." JOB "\",\"state\":\"failed\",\"job\":{\"size\":2,"
+
+START_TEST(stored_member_lists_are_bounded)
+{
+	static const char *const places[][2] = {
+		{ "\"members\":{\"failed\":", "}" },
+		{ "\"data\":{\"numbers\":", "}" },
+		{ "\"data\":{\"shared\":{\"left_out\":", "}}" },
+		{ "\"data\":{\"stages\":[{\"numbers\":", "}]}" },
+		{ "\"data\":{\"outline\":[{\"numbers\":", "}]}" },
+	};
+	static const struct {
+		const char *numbers;
+		bool valid;
+	} lists[] = { { "0", true }, { "1-1000000", true }, { "0-9999999:10", true }, { "0-1000000", false },
+		{ "1-5,5", false }, { "2,1", false }, { "1-5,x", false }, { "", false } };
+	struct record record;
+	const char *why;
+
+	for (size_t i = 0; i < sizeof places / sizeof *places; i++)
+		for (size_t k = 0; k < sizeof lists / sizeof *lists; k++) {
+			const char *text = arena_printf(&arena, RESULT_START "%s\"%s\"%s}}", places[i][0],
+			    lists[k].numbers, places[i][1]);
+			const bool valid = record_decode(&arena, REC_RESULT, text, strlen(text), &record, &why);
+
+			ck_assert_msg(valid == lists[k].valid, "%s: %s", text, valid ? "accepted" : why);
+		}
+	ck_assert_ptr_nonnull(compile("{'shared':{'left_out':'1,1'},'stages':[{'numbers':'1','task':{'noop':true}}]}"));
+}
+END_TEST
+
+static bool
+is_valid_table(const char *first, const char *second)
+{
+	json_auto_t *entry = json_pack("{s{s[{ss}{ss*}]}}", "lineage", "digests", "numbers", first, "numbers", second);
+
+	return member_table_of(entry) != NULL;
+}
+
+START_TEST(rows_count_as_one_list)
+{
+	ck_assert(is_valid_table("1-999999", "9999999"));
+	ck_assert(!is_valid_table("0-999999", "9999999"));
+	ck_assert(!is_valid_table("1-5", "5"));
+	ck_assert(!is_valid_table("1-5", NULL));
+}
+END_TEST
+
 int
 main(void)
 {
@@ -279,6 +328,8 @@ main(void)
 	tcase_add_test(tests, long_lists_of_needs_are_split);
 	tcase_add_test(tests, jobs_that_could_never_end_are_refused);
 	tcase_add_test(tests, templates_with_too_many_values_are_refused);
+	tcase_add_test(tests, stored_member_lists_are_bounded);
+	tcase_add_test(tests, rows_count_as_one_list);
 	suite_add_tcase(suite, tests);
 	srunner_run_all(runner, CK_ENV);
 	int failed = srunner_ntests_failed(runner);

@@ -15,6 +15,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "codec/json_numbers.h"
 #include "lib/reader/locate.h"
 
 /* Looking up the job of a member costs a request for each later segment if that job has ended. */
@@ -45,7 +46,7 @@ has_own_name(const json_t *row, const json_t *uses)
 json_t *
 names_make_stages(const json_t *entry)
 {
-	const json_t *table = json_object_get(json_object_get(entry, "lineage"), "digests");
+	const json_t *table = member_table_of(entry);
 	json_auto_t *uses = json_object();
 	json_t *stages = json_array();
 

@@ -15,14 +15,23 @@
 #include "core/util/array.h"
 #include "lib/reader/retry_key.h"
 
-/* Returns ZKQ_ENOENT where the chain ends. */
+static bool
+has_try(const struct job_tries *tries, const struct task_id *id)
+{
+	for (int i = 0; i < tries->count; i++)
+		if (job_is_same(&tries->jobs[i].id, id))
+			return true;
+	return false;
+}
+
+/* Returns ZKQ_ENOENT where the chain ends, or where forged records close a cycle. */
 static int
 insert_try(struct zkq_call *call, struct job_tries *tries, const struct task_id *id, int position)
 {
 	struct job_info job = { 0 };
 
 	assert(position >= 0 && position <= tries->count);
-	if (tries->count >= RETRY_CHAIN_MAX)
+	if (tries->count >= RETRY_CHAIN_MAX || has_try(tries, id))
 		return ZKQ_ENOENT;
 	const int error = job_read(call, id, &job);
 	if (error != ZKQ_OK)
@@ -102,7 +111,7 @@ show_next_try(struct zkq_call *call, struct job_tries *tries)
 		return job_members(call, &search);
 	EACH_NUMBER (number, job->data.numbers)
 		add_member(tries, number);
-	return ZKQ_OK;
+	return call_yield(call);
 }
 
 int

@@ -17,13 +17,13 @@
 
 #include "codec/hash.h"
 #include "codec/json.h"
+#include "codec/json_numbers.h"
 #include "core/util/alloc.h"
 #include "definition/merge/definition.h"
 #include "lib/handle/parse.h"
 #include "lib/methods/store/input.h"
 
-#define ROWS_MAX 500      /* the table stays in the result of the job; its last row takes all further stages */
-#define SPLIT_ROWS_MAX 30 /* for the same reason, only the first rows have the sums of groups */
+#define SPLIT_ROWS_MAX 30 /* to keep the result of the job small, only the first rows have the sums of groups */
 /* The groups of a row; see find_group(). */
 #define RADIX 32
 #define PLACES 4
@@ -329,7 +329,7 @@ find_row_end(const json_t *stages, size_t start, size_t row_index)
 {
 	size_t end = start + 1;
 
-	if (row_index == ROWS_MAX - 1)
+	if (row_index == LINEAGE_ROWS_MAX - 1)
 		return json_array_size(stages);
 	if (!is_anonymous(json_array_get(stages, start)))
 		return end;

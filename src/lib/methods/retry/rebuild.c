@@ -11,6 +11,7 @@
 
 #include <stdlib.h>
 
+#include "codec/json_numbers.h"
 #include "codec/signature.h"
 #include "core/util/alloc.h"
 #include "lib/methods/job/lineage.h"
@@ -220,48 +221,30 @@ set_stored(struct rebuild *rebuild, json_t *stages)
 	rebuild->first_stored = first ? (uint32_t)atoi(first) : UINT32_MAX;
 }
 
-/*
- * Returns whether the "numbers" of the rows are valid, ascend throughout, and are few enough for one job. Subtracting
- * the "offset" of its row must turn each into an index that is not negative.
- */
+/* Like member_rows_ok(), but subtracting the "offset" of its row must also turn each number into a valid index. */
 static bool
 has_valid_numbers(const json_t *rows)
 {
-	uint32_t total = 0;
-	uint32_t lowest = 0;
+	if (!member_rows_ok(rows))
+		return false;
 
 	EACH_ITEM (row, rows) {
-		const char *numbers = get_string_or(row, "numbers", "");
-		const uint32_t count = numbers_count(numbers);
 		const int64_t offset = get_int(row, "offset", 0);
 
-		total += count;
-		if (count == 0 || total > JOB_SIZE_MAX || offset < -MEMBER_NUMBER_MAX)
+		if (offset < -MEMBER_NUMBER_MAX || offset > atoi(get_string(row, "numbers")))
 			return false;
-		EACH_NUMBER (number, numbers) {
-			if (number < lowest || number < offset)
-				return false;
-			lowest = number + 1;
-		}
 	}
 	return true;
 }
 
-static bool
-is_absent_or_valid(const char *numbers)
-{
-	return !numbers || numbers_count(numbers) > 0;
-}
-
-/* A submitter can forge all of these lists. The loops over them do not yield, and rely on their order. */
+/* The decoder has not seen the lineage, nor a definition from the store, a schedule or the request. */
 static int
 check_numbers(const struct rebuild *rebuild)
 {
 	const json_t *kept = json_object_get(rebuild_lineage(rebuild), "kept");
 
 	if (has_valid_numbers(rebuild->stored) && has_valid_numbers(rebuild_table(rebuild)) &&
-	    has_valid_numbers(kept) && is_absent_or_valid(get_string(rebuild_shared(rebuild), "left_out")) &&
-	    is_absent_or_valid(get_string(rebuild_shared(rebuild), "unstored_after_any")))
+	    has_valid_numbers(kept) && member_shared_lists_ok(rebuild_shared(rebuild)))
 		return ZKQ_OK;
 	return call_fail(rebuild->call, ZKQ_EINVAL, INVALID_MESSAGE);
 }

@@ -10,6 +10,7 @@
 
 #include <stdlib.h>
 
+#include "codec/json_numbers.h"
 #include "core/util/alloc.h"
 #include "lib/handle/method.h"
 #include "lib/methods/view/progress.h"
@@ -44,7 +45,7 @@ count_states(json_t *stages, const json_t *rows, const struct job *live, const j
 		const char *numbers = get_string_or(row, "numbers", "");
 
 		total += numbers_count(numbers);
-		if (numbers_count(numbers) == 0 || total > NUMBERS_MAX)
+		if (total > NUMBERS_MAX)
 			break;
 		json_t *counts = find_counts(stages, get_string_or(row, "stage", numbers));
 		EACH_NUMBER (number, numbers)
@@ -70,7 +71,7 @@ mark_selectable(json_t *stages, const json_t *entry)
 static void
 inspect_run(struct zkq_call *call, const struct found_task *found, void *context)
 {
-	const json_t *lineage = json_object_get(json_object_get(found->object, "task"), "lineage");
+	const json_t *entry = json_object_get(found->object, "task");
 	const json_t *lists = json_object_get(json_object_get(found->object, "job"), "members");
 	const struct job *live = found->task && found->task->is_job ? found->task->job : NULL;
 
@@ -78,8 +79,8 @@ inspect_run(struct zkq_call *call, const struct found_task *found, void *context
 		return;
 	json_t *stages = put_value(found->object, "stages", json_array());
 
-	count_states(stages, json_object_get(lineage, "digests"), live, lists);
-	mark_selectable(stages, json_object_get(found->object, "task"));
+	count_states(stages, member_table_of(entry), live, lists);
+	mark_selectable(stages, entry);
 }
 
 static void
