@@ -298,6 +298,8 @@ void decode_policy(struct reader *reader, struct retry_policy *policy);
 void validate_placement_policy(struct reader *reader, struct placing *placing, const char *affinity);
 /* Returns whether text is valid as the name of a task. */
 bool task_name_ok(const char *text);
+/* Returns whether text can be the label of a stage. A label needs no quotes in a proposed command. */
+bool stage_label_ok(const char *text);
 /* Decodes a task into *task, allocating in arena. An invalid task sets task->invalid instead of failing. */
 void decode_task(struct arena *arena, const char *data, size_t len, struct rec_task *task);
 /*

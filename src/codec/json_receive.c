@@ -8,8 +8,17 @@
 #include "codec/json.h"
 #include "codec/json_fields.h"
 #include "codec/path.h"
+#include "codec/task_fields.h"
 #include "core/model/numbers.h"
 #include "core/util/alloc.h"
+
+#define LABEL_BYTES_MAX 128
+
+bool
+stage_label_ok(const char *text)
+{
+	return strlen(text) <= LABEL_BYTES_MAX && !text[strspn(text, TASK_VARIABLE_LETTERS "-.")];
+}
 
 static bool
 is_id(const json_t *value)
@@ -24,7 +33,10 @@ is_stage(const json_t *value)
 {
 	const char *numbers = json_string_value(json_object_get(value, "numbers"));
 	const json_int_t offset = json_integer_value(json_object_get(value, "offset"));
+	const char *label = json_string_value(json_object_get(value, "label"));
 
+	if (label && !stage_label_ok(label))
+		return false;
 	return numbers && numbers_count(numbers) > 0 && offset >= 0 && offset <= MEMBER_NUMBER_MAX;
 }
 
@@ -35,7 +47,7 @@ static const struct list {
 } lists[] = {
 	{ "receive", is_id, "must be an array of task ids, such as default.4.k3v9q7xa2m4t" },
 	{ "receive_each", is_id, "must be an array of job ids, such as default.4.k3v9q7xa2m4t" },
-	{ "receive_stages", is_stage, "must be an array of objects with member numbers" },
+	{ "receive_stages", is_stage, "must be an array of objects with member numbers and valid labels" },
 	{ 0 },
 };
 

@@ -339,8 +339,8 @@
 	/* array: In a job: one input item for each member. */ \
 	INTERNAL(items, (.fixed = true), ()) \
 	/* string: In a job: the name by which after and after_any refer to the task. */ \
-	INTERNAL(label, (.fixed = true), (MEMBER(FIELD_STRING, label), .ok = task_name_ok, \
-	    .phrase = "must be at most 128 bytes without control characters")) \
+	INTERNAL(label, (.fixed = true), (MEMBER(FIELD_STRING, label), .ok = stage_label_ok, \
+	    .phrase = "must be at most 128 letters, digits, '_', '-' or '.'")) \
 	/* string: For a member: the numbers of the members that must be done first. Set by zkq. */ \
 	INTERNAL(needs, (.fixed = true), (MEMBER(FIELD_STRING, needs), .ok = needs_ok, .phrase = NEEDS_PHRASE)) \
 	/* string: For a member: the numbers of the members that must have ended first. Set by zkq. */ \

@@ -311,6 +311,13 @@ START_TEST(rows_count_as_one_list)
 }
 END_TEST
 
+START_TEST(labels_need_no_quotes)
+{
+	ck_assert_ptr_null(compile("{'stages':[{'numbers':'1','task':{'noop':true,'label':'aZ-0_.'}}]}"));
+	ck_assert_ptr_nonnull(compile("{'stages':[{'numbers':'1','task':{'noop':true,'label':'a;b'}}]}"));
+}
+END_TEST
+
 int
 main(void)
 {
@@ -330,6 +337,7 @@ main(void)
 	tcase_add_test(tests, templates_with_too_many_values_are_refused);
 	tcase_add_test(tests, stored_member_lists_are_bounded);
 	tcase_add_test(tests, rows_count_as_one_list);
+	tcase_add_test(tests, labels_need_no_quotes);
 	suite_add_tcase(suite, tests);
 	srunner_run_all(runner, CK_ENV);
 	int failed = srunner_ntests_failed(runner);

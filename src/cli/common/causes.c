@@ -45,7 +45,11 @@ add_lost_worker(struct causes *causes, const json_t *member)
 
 	if (!worker || !has_string(member, "state", "lost"))
 		return;
-	causes->lost = xasprintf("%s %s", earlier ? earlier : "", worker);
+
+	char *quoted = shell_quote(worker);
+
+	causes->lost = xasprintf("%s %s", earlier ? earlier : "", quoted);
+	free(quoted);
 	free(earlier);
 }
 

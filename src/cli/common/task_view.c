@@ -71,7 +71,8 @@ task_label_id(const json_t *task, char buffer[TASK_ID_SIZE])
 	const char *job = get_string(task, "job_id");
 	const char *name = get_string(task, "member_name");
 
-	if (!job || !name)
+	/* Commands are proposed with the unquoted id of a job. Only a forged job is also a member. */
+	if (!job || !name || json_object_get(task, "job"))
 		return get_string(task, "id");
 	snprintf(buffer, TASK_ID_SIZE, "%s%s%s", job, *name == '[' ? "" : "/", name);
 	return buffer;

@@ -215,7 +215,7 @@ add_correction(json_t *request, const json_t *old, size_t count)
 		cli_exit(cli_fail(EXIT_NO, "Invalid", TASK_ID(old), true,
 		    "%s: not retried: it is a run of the schedule %s, whose other settings and files --%s would lose; "
 		    "correct the schedule with 'zkq cron set' or 'zkq cron apply', and then use: zkq retry --reread %s",
-		    TASK_ID(old), schedule, option, TASK_ID(old)));
+		    TASK_ID(old), schedule, option, get_string(old, "id")));
 	if (options_given("here") && !local && json_object_get(get_corrections(old), "inherited_env"))
 		refuse_correction(old,
 		    "--here cannot replace the variables of an earlier retry; pass single ones "

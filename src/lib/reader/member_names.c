@@ -35,12 +35,12 @@ has_own_name(const json_t *row, const json_t *uses)
 {
 	const char *name = get_string_or(row, "stage", "");
 
+	/* Even a label may be forged, and commands are proposed with the name in single quotes. */
+	if (!*name || strpbrk(name, "/[],'"))
+		return false;
 	if (get_bool(row, "labeled"))
 		return true;
-	const bool is_unique = get_count(uses, name) == 1;
-	const bool fits_notation = *name && !strpbrk(name, "/[],'");
-
-	return is_unique && fits_notation && numbers_count(name) == 0;
+	return get_count(uses, name) == 1 && numbers_count(name) == 0;
 }
 
 json_t *

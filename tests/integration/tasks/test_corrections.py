@@ -93,6 +93,17 @@ class Corrections(unittest.TestCase):
                 self.cluster.client.set(self.cluster.result_path(job), json.dumps(result).encode())
                 self.assertIn("stages are invalid", self.client.zkq("retry", "--unsigned", job, code=1).stderr)
 
+    def test_forged_stage_names_are_not_run(self):
+        self.client.write("p.yaml", "stages: {a: {shell: 'true'}, b: {shell: 'echo mine; false'}}")
+        job = self.client.zkq("submit", "-w", "p.yaml", code=1).stdout.strip()
+        for name in "b'`echo x`'", "b $(echo x)", 'b";echo x':
+            result = self.cluster.result(job)
+            result["task"]["lineage"]["digests"][1]["stage"] = name
+            self.cluster.client.set(self.cluster.result_path(job), json.dumps(result).encode())
+            operand = self.client.zkq("wait", job, code=1).stderr.partition(": zkq logs ")[2].splitlines()[0]
+            words = subprocess.check_output("printf '%s\\n' " + operand, shell=True, text=True).splitlines()
+            self.assertEqual(self.client.zkq("logs", *words).stdout, "mine\n")
+
     def test_summary_proposes_the_correction(self):
         client, zkq = self.client, self.client.zkq
         client.write("p.yaml", "env: {A: $ZKQ_QUEUE}\nstages: [{command: [test, $A, =, '$${zkq:A}']}]")
