@@ -10,6 +10,7 @@
 
 #include "cli/cron/advice.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -265,8 +266,17 @@ advice_list_repeats(const json_t *schedule, const json_t *ids, const char *optio
 void
 advice_print_commands(const json_t *commands)
 {
-	EACH_ITEM (command, commands)
-		print_format(stderr, "  %s\n", print_advice(json_string_value(command)));
+	EACH_ITEM (command, commands) {
+		/* The variables and arguments of a run are data, even if they mention zkq. They follow the queue. */
+		const char *text = json_string_value(command);
+		const char *rest = strstr(text, " -Q ");
+
+		assert(rest);
+		char *start = xstrndup(text, (size_t)(rest - text));
+
+		print_format(stderr, "  %s%s\n", print_advice(start), rest);
+		free(start);
+	}
 }
 
 /* ---- changes ---- */
