@@ -81,7 +81,9 @@ explain(const struct fetch *fetch, int error, const char *before, const char *af
 	    error == ZKQ_EBUSY ? "; start the worker, or see 'zkq doctor' and 'zkq worker remove'" : "");
 	if (fetch->store_error == ZKQ_EDAMAGED && fetch->http.status != 503)
 		return ZKQ_EDAMAGED;
-	return fetch_store_has_failed(fetch) ? ZKQ_ESTOREDOWN : error;
+	if (error != ZKQ_ENOAUTH && fetch_store_has_failed(fetch))
+		return ZKQ_ESTOREDOWN;
+	return error;
 }
 
 /* Returns whether the cluster neither has nor remembers the worker. */
@@ -104,6 +106,9 @@ explain_failure(const struct fetch *fetch)
 		return explain(fetch, ZKQ_ESTOREDOWN, "", WORKER_BUSY_TEXT);
 	if (fetch->http.status == 404)
 		return explain(fetch, ZKQ_ENOENT, "", " has no copy of its files");
+	if (fetch->store_error == ZKQ_ENOAUTH)
+		return explain(fetch, ZKQ_ENOAUTH, "this access key may not read its files from the store or from ",
+		    "");
 	if (fetch_store_has_failed(fetch))
 		return explain(fetch, ZKQ_ESTOREDOWN, "", " cannot be reached");
 	if (is_removed(fetch->options->store->call, fetch->worker))

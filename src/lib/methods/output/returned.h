@@ -7,6 +7,7 @@
  *
  *     ZKQ_ENOENT       neither the store nor the worker has a piece
  *     ZKQ_EDAMAGED     the tree does not match the result
+ *     ZKQ_ENOAUTH      the access key may not read the files of the queue
  *     ZKQ_ESTOREDOWN   the store may have a piece but is unavailable, or the worker has too many downloads
  *     ZKQ_EBUSY        only the worker can have a piece, and cannot be reached; it may be gone for good
  */
