@@ -212,6 +212,39 @@ shift_numbers(struct arena *arena, const char *numbers, int64_t shift, int64_t f
 	return list.text;
 }
 
+static int
+compare_ranges(const void *a, const void *b)
+{
+	const struct number_range *one = a;
+	const struct number_range *other = b;
+
+	return (one->first > other->first) - (one->first < other->first);
+}
+
+/*
+ * Returns the union of ranges without steps as an ascending list, or NULL if there are none. The conditions of a member
+ * come in any order, and may overlap.
+ */
+static const char *
+merge_ranges(struct arena *arena, const char *numbers)
+{
+	struct number_range *ranges = arena_alloc(arena, (strlen(numbers) / strlen("1,") + 2) * sizeof *ranges);
+	struct number_list list = { 0 };
+	size_t count = 0;
+
+	while (numbers_read(&numbers, &ranges[count]))
+		count++;
+	qsort(ranges, count, sizeof *ranges, compare_ranges);
+
+	for (size_t i = 0; i < count; i++) {
+		const uint32_t first = list.text ? MAX(ranges[i].first, list.last + 1) : ranges[i].first;
+
+		if (first <= ranges[i].last)
+			numbers_add(arena, &list, first, ranges[i].last);
+	}
+	return list.text;
+}
+
 const char *
 names_format_set(struct arena *arena, const json_t *stages, const char *numbers)
 {
@@ -262,8 +295,10 @@ names_describe(const json_t *stages, json_t *task)
 	if (!stages || !json_object_get(task, "member") || get_string(task, "member_name"))
 		return;
 	put_string(task, "member_name", names_format(&arena, stages, (uint32_t)get_count(task, "member")));
-	put_string(task, "needs", names_format_set(&arena, stages, get_string(task, "needs")));
-	put_string(task, "needs_any", names_format_set(&arena, stages, get_string(task, "needs_any")));
+	put_string(task, "needs",
+	    names_format_set(&arena, stages, merge_ranges(&arena, get_string_or(task, "needs", ""))));
+	put_string(task, "needs_any",
+	    names_format_set(&arena, stages, merge_ranges(&arena, get_string_or(task, "needs_any", ""))));
 	if (has_string(task, "state", "skipped"))
 		name_failed_member(&arena, stages, task);
 	arena_free(&arena);

@@ -93,6 +93,13 @@ class Corrections(unittest.TestCase):
                 self.cluster.client.set(self.cluster.result_path(job), json.dumps(result).encode())
                 self.assertIn("stages are invalid", self.client.zkq("retry", "--unsigned", job, code=1).stderr)
 
+    def test_overlapping_dependencies_are_shown(self):
+        self.client.write("p.yaml", "stages: {a: {shell: 'true', hold: true}, b: {shell: 'true', after: a},\n"
+                                    "  c: {shell: 'true', final: true, after-any: a}}")
+        job = self.client.zkq("submit", "p.yaml").stdout.strip()
+        shown = json.loads(self.client.zkq("show", "--json", job + "/c").stdout)
+        self.assertEqual(shown["items"][0]["needs_any"], "a, b")
+
     def test_forged_stage_names_are_not_run(self):
         self.client.write("p.yaml", "stages: {a: {shell: 'true'}, b: {shell: 'echo mine; false'}}")
         job = self.client.zkq("submit", "-w", "p.yaml", code=1).stdout.strip()
