@@ -12,6 +12,7 @@
 
 #include <string.h>
 
+#include "codec/path.h"
 #include "lib/methods/job/lineage.h"
 
 #define NAMES_MAX 100 /* stages that an item offers for "from" */
@@ -88,6 +89,9 @@ waits_for(const struct rebuild *rebuild, const json_t *stage, const char *field,
 	const char *rest = get_string_or(json_object_get(stage, "task"), field, "");
 	struct number_range range;
 
+	/* Forged ranges could cover all numbers many times. job_compile() refuses them. */
+	if (!needs_ok(rest))
+		return false;
 	while (*rest && numbers_read(&rest, &range))
 		if (memchr(rebuild->actions + range.first, action, range.last - range.first + 1))
 			return true;
@@ -205,7 +209,7 @@ read_kept(const struct rebuild *rebuild)
 int
 actions_choose(struct rebuild *rebuild)
 {
-	const int error = check_start(rebuild);
+	int error = check_start(rebuild);
 	bool any = false;
 
 	if (error != ZKQ_OK)
@@ -216,8 +220,12 @@ actions_choose(struct rebuild *rebuild)
 	EACH_NUMBER (number, get_string(rebuild_shared(rebuild), "left_out"))
 		rebuild->actions[number] = rebuild->states[number] ? MEMBER_LEAVE_OUT : MEMBER_OMIT;
 
-	EACH_ITEM (stage, rebuild_stages(rebuild))
+	EACH_ITEM (stage, rebuild_stages(rebuild)) {
 		any |= choose_for_stage(rebuild, stage);
+		error = call_yield(rebuild->call);
+		if (error != ZKQ_OK)
+			return error;
+	}
 
 	if (!any && rebuild->old->result.outcome.state == STATE_DONE)
 		return call_fail(rebuild->call, ZKQ_EINVAL, SUCCEEDED_MESSAGE);

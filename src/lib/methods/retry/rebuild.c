@@ -243,6 +243,8 @@ check_numbers(const struct rebuild *rebuild)
 {
 	const json_t *kept = json_object_get(rebuild_lineage(rebuild), "kept");
 
+	if (json_array_size(rebuild_table(rebuild)) > LINEAGE_ROWS_MAX)
+		return call_fail(rebuild->call, ZKQ_EINVAL, INVALID_MESSAGE);
 	if (has_valid_numbers(rebuild->stored) && has_valid_numbers(rebuild_table(rebuild)) &&
 	    has_valid_numbers(kept) && member_shared_lists_ok(rebuild_shared(rebuild)))
 		return ZKQ_OK;

@@ -168,11 +168,11 @@ find_outline(const struct job_view *view)
 	return json_pack("[{ss sb}]", "numbers", numbers, "expand", true);
 }
 
-static void
+static int
 find_stages(struct job_view *view, const json_t *job)
 {
 	const char *removed = get_string_or(json_object_get(job, "task"), "removed_workers", "");
-	json_t *given = find_outline(view);
+	json_auto_t *given = find_outline(view);
 	json_t *stage = NULL;
 	int64_t merged = 0;
 
@@ -187,10 +187,14 @@ find_stages(struct job_view *view, const json_t *job)
 		else if (is_new)
 			merged++; /* the last stage takes all further ones */
 		extend_stage(stage, one);
+
+		const int error = call_yield(view->call);
+		if (error != ZKQ_OK)
+			return error;
 	}
 
 	put_int(view->call->reply, "stages_more", merged);
-	json_decref(given);
+	return ZKQ_OK;
 }
 
 /* Adds the text that selects the stage after the id of the job, if any does. names are as in member_names.h. */
@@ -502,10 +506,11 @@ describe_members(struct job_view *view, const json_t *task)
 	const json_t *names;
 	int error = names_load(view->call, &view->job, &names);
 
+	if (error == ZKQ_OK)
+		error = find_stages(view, task);
 	if (error != ZKQ_OK)
 		return error;
 
-	find_stages(view, task);
 	EACH_ITEM (stage, view->stages) {
 		put_suffix(stage, names);
 		examine_stage(view, stage);
