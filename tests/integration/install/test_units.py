@@ -38,7 +38,15 @@ class Units(unittest.TestCase):
             item, = json.loads(machine.run("zkq show --json " + task))["items"]
             self.assertEqual((item["state"], item["attempt"]), ("done", 1))
 
-            machine.run("systemctl start zkq-worker")
+            # This unit stands for a network file system that is still being mounted.
+            wait_until(lambda: "inactive" in machine.run("systemctl show -p ActiveState zkq-runner"), 20, "the runner ends")
+            machine.run("""set -e
+                systemctl stop remote-fs.target
+                systemd-run -q --no-block --unit=mounting -p Type=oneshot -p Before=remote-fs.target \
+                    sh -c 'until [ -e /run/mounted ]; do sleep 0.1; done'
+                systemctl start --no-block remote-fs.target zkq-worker""")
+            self.assertIn("waiting", machine.run("systemctl list-jobs zkq-runner.service"))
+            machine.run("touch /run/mounted; systemctl start zkq-worker")
             task = machine.submit("""sh -c 'trap "sleep 4; touch /tmp/saved; exit 1" TERM; sleep 1000 & wait'""")
             # Stopped after the worker and before ZooKeeper.
             machine.run("systemd-run -q -r --unit=witness -p After=zookeeper.service -p Before=zkq-worker.service "
