@@ -1271,9 +1271,11 @@ class Teams(TeamCase):
                 self.zkq(key, "list")
 
     def test_import_with_new_key_directory(self):
-        with self.begin():
+        with self.begin() as cluster:
             export = self.zkq(None, "admin", "export")
             shutil.rmtree(self.keys)
+            self.zkq(None, "admin", "import", "--root=/copy", text=export, code=78)
+            self.assertIsNone(cluster.client.exists("/copy"))
             self.zkq(None, "admin", "init", "--keep-tree")
             refusal = self.zkq(None, "admin", "import", "--root=/copy", text=export, code=78)
             self.assertIn("locked out: admin", refusal)

@@ -102,6 +102,17 @@ read_lines(struct import *import, const json_t *lines)
 	return call_fail(import->call, ZKQ_EINVAL, "the export is truncated: its last line is missing");
 }
 
+static bool
+lists_access_keys(const struct import *import, const struct dump *root)
+{
+	struct record record;
+	const char *why;
+
+	if (!record_decode(import->arena, REC_ROOT, root->data, root->len, &record, &why))
+		return false;
+	return record.root.key_count > 0 || record.root.limited_count > 0;
+}
+
 static int
 plan_import(struct import *import)
 {
@@ -116,6 +127,13 @@ plan_import(struct import *import)
 			return call_fail(call, ZKQ_EFORMAT,
 			    OTHER_FORMAT_MESSAGE("the export of", import->source_root ? import->source_root : "a tree",
 				format));
+		if (!*znode->path && !*call->handle->auth && lists_access_keys(import, znode)) {
+			put_string(call->error, "hint",
+			    "use sudo or --auth-file; if the keys are lost, see Lost keys in zkq-admin(1)");
+			return call_fail(call, ZKQ_ECONFIG,
+			    "nothing was imported: the export is of a tree with access keys, and without an admin "
+			    "key, any client could read and change the copy");
+		}
 	}
 
 	if (restore_make(&import->restore, import->znodes, import->count, call->by, link_wall_ms()))
