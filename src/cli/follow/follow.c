@@ -447,7 +447,9 @@ follow_end(int error, json_t *reply)
 		put_string(json_object_get(reply, "error"), "message", "cannot reach ZooKeeper");
 	put_string(json_object_get(reply, "error"), "id", id);
 	cli_report(reply);
-	if (error == ZKQ_ENOENT)
+	if (error == ZKQ_ENOENT && state.options.existed)
+		cli_message("to run the %s again, use another idempotency key", state.noun);
+	else if (error == ZKQ_ENOENT)
 		cli_message("the %s was accepted, but its queue may have been deleted, or ZooKeeper restored from an "
 			    "older copy; see zkq status",
 		    state.noun);

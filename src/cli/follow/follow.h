@@ -16,6 +16,7 @@ struct follow_options {
 	const char *queue;
 	const char *retry_of; /* the id of the task or job that it continues, or NULL */
 	bool is_foreign;      /* as in struct write_back */
+	bool existed;         /* an idempotency key has led to an earlier task or job, whose result may have expired */
 };
 
 /* The option --follow of the commands that create tasks. FLAG is a bool. */

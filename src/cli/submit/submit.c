@@ -265,7 +265,10 @@ continue_accepted(const struct definition *definition, json_t *borrowed_reply, c
 	if (then == SUBMIT_ONLY)
 		return EXIT_OK;
 
-	const int code = view ? follow_job(id, view, watch) : follow_task(id, task, watch);
+	struct follow_options following = *watch;
+
+	following.existed = existed;
+	const int code = view ? follow_job(id, view, &following) : follow_task(id, task, &following);
 
 	/* Even if the cancellation came too late, output or returned files may be missing. */
 	if (code == EXIT_OK && follow_interrupted())

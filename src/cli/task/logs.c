@@ -190,12 +190,17 @@ announce_output(const json_t *task)
 		early_call_announce("task.output", make_request(get_string(task, "id")));
 }
 
+/* The error of task.select for a job that still has its own result. */
+#define MEMBERS_REMOVED_MESSAGE "the results of some of these members were removed by retention"
+
 /* For an item with an error. A single task that the selection has not found is left to task.output. */
 static bool
 may_have_output(const json_t *item)
 {
 	const bool names_members = get_string(item, "job_id") || strpbrk(get_string_or(item, "id", ""), "/[");
 
+	if (has_string(json_object_get(item, "error"), "message", MEMBERS_REMOVED_MESSAGE))
+		return false;
 	return has_string(json_object_get(item, "error"), "code", "NotFound") && !names_members;
 }
 
