@@ -290,7 +290,6 @@ static const struct condition_word {
 		A_TIME,
 		A_TASK,
 		A_RANGE_LIST,
-		A_SEGMENT_RANGE,
 		A_COUNT
 	} argument;
 } condition_words[] = {
@@ -303,7 +302,7 @@ static const struct condition_word {
 	[CONDITION_AFTER] = { "after.", A_TASK },
 	[CONDITION_AFTER_ANY] = { "after-any.", A_TASK },
 	[CONDITION_AFTER_FAIL] = { "after-fail.", A_TASK },
-	[CONDITION_KEEP] = { "keep.", A_SEGMENT_RANGE },
+	[CONDITION_KEEP] = { "keep.", A_TASK },
 	[CONDITION_TURN] = { "turn.", A_TURN },
 	[CONDITION_NEEDS] = { "needs.", A_RANGE_LIST },
 	[CONDITION_NEEDS_ANY] = { "needs-any.", A_RANGE_LIST },
@@ -331,7 +330,6 @@ static bool
 argument_ok(const struct condition_word *word, const char *text, int64_t *time_ms)
 {
 	struct task_id id;
-	uint32_t first, last;
 
 	switch (word->argument) {
 	case A_WORKER:
@@ -344,8 +342,6 @@ argument_ok(const struct condition_word *word, const char *text, int64_t *time_m
 		return id_parse(text, &id);
 	case A_RANGE_LIST:
 		return needs_ok(text);
-	case A_SEGMENT_RANGE:
-		return segment_range_parse(text, &first, &last);
 	case A_COUNT:
 		return all_of(text, strlen(text), DIGITS, TOKEN_MAX - TOKEN_LEN - 1);
 	default:

@@ -191,8 +191,7 @@ START_TEST(a_merge_of_thousands_keeps_and_finds_all_results)
 	ck_assert_uint_gt(parts.id.seg, parts.data.parts[0].seg);
 	for (int i = 0; i < 2; i++) {
 		ck_assert(has_condition(i ? id : merge.name, (struct condition){ CONDITION_AFTER, 0, parts.name }));
-		ck_assert(has_condition(i ? id : merge.name,
-		    keep_condition(&arena, parts.data.parts[0].seg, parts.id.seg)));
+		ck_assert(has_condition(i ? id : merge.name, (struct condition){ CONDITION_KEEP, 0, parts.name }));
 	}
 	end_members(&parts, "1-5997:2", STATE_DONE, 0);
 	check_contains(find("", from), "5999 has no result");

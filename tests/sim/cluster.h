@@ -218,13 +218,14 @@ uint64_t user_submit_key(struct actor *actor, const char *key);
  * The same; the task says these fields, too: "\"retries\":2,\"ends\":\"2,t,0\"". Its attempts end as "ends" tells, the
  * last word of which counts for all that follow: an exit code, "k" killed by signal 9, "t" at its time limit. An
  * "o" before the exit code means that orphaned processes are killed. "u" is a success whose files cannot be saved.
+ * "m" and "l" are successes with a result of nearly the typical size, and with a large one.
  */
 uint64_t user_submit_fields(struct actor *actor, int count, bool batch, const char *fields);
 /* The same: the tasks are held from the beginning. */
 uint64_t user_submit_held(struct actor *actor, int count, bool batch);
 /*
  * Submits a job in its numbered form, in which single quotes stand for double quotes and the tasks have no argv.
- * Returns the serial number of its entry; those of its members follow in order. "keep":"1-3" gives it that
+ * Returns the serial number of its entry; those of its members follow in order. "keep":"ID" gives it that
  * condition.
  */
 uint64_t user_submit_job(struct actor *actor, const char *job);

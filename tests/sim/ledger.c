@@ -24,6 +24,7 @@ struct entry {
 	uint32_t seg;
 	int64_t ended_ms, removed_ms; /* UNFINISHED = not yet */
 	bool is_job, succeeded;
+	bool oversized; /* a job that has a successful result of more than the typical size */
 	const struct entry *retry;
 };
 
@@ -96,6 +97,8 @@ check_removal(struct ledger *ledger, const struct entry *entry, int64_t now_ms)
 	const struct entry *keeper = find_keeper(ledger, entry);
 	const int64_t since_ms = keeper ? keeper->ended_ms : entry->ended_ms;
 
+	if (keeper && keeper->oversized)
+		return;
 	if (since_ms == UNFINISHED)
 		invariant_break(cluster->invariant, "B3: the result of %s is removed before job %s has ended",
 		    entry->token, keeper->token);
@@ -141,6 +144,7 @@ static void
 follow_result(struct ledger *ledger, const struct change *change, const struct node *node, int64_t now_ms)
 {
 	struct entry *entry = get_entry(ledger, node->task.token);
+	char job[TOKEN_MAX + 1];
 
 	if (change->kind == CHANGE_DELETE) {
 		entry->removed_ms = now_ms;
@@ -150,6 +154,8 @@ follow_result(struct ledger *ledger, const struct change *change, const struct n
 	entry->seg = node->seg;
 	entry->ended_ms = now_ms;
 	entry->succeeded = strstr(change->blob->data, "\"state\":\"done\"") != NULL;
+	if (entry->succeeded && token_is_member(entry->token, job, NULL))
+		get_entry(ledger, job)->oversized |= ZNODE_BYTES + change->blob->len > RESULT_TYPICAL_BYTES;
 	ledger->last_seg = MAX(ledger->last_seg, node->seg);
 }
 

@@ -5,7 +5,8 @@
  *
  *     B1  All znodes together stay within about the budget.
  *     B2  An idempotency key stays while its task or result exists, and for its minimum lifetime.
- *     B3  The result of a successful member stays until its job, and any retry of that, have ended.
+ *     B3  The result of a successful member stays until its job, and any retry of that, have ended, whatever
+ *         else is accepted. Only a job whose own results exceed the typical size is exempt.
  *     B4  With the default budget, a result stays for the queue's time limit after the end of those jobs.
  *     B5  Results and aliases go within a day after their time. Failures are exempt, and so are the other results in
  *         a segment to which B3 or B4 applies.

@@ -614,6 +614,12 @@ plan_outcome(struct outcome *outcome, const char *ends, uint32_t run)
 						       : STATE_FAILED;
 	if (*ends == 'u')
 		fail_saving(outcome);
+	if (*ends == 'm' || *ends == 'l') {
+		static char result[4000];
+
+		outcome->result = memset(result, 'r', sizeof result);
+		outcome->result_len = *ends == 'l' ? sizeof result : 400;
+	}
 }
 
 static void

@@ -26,11 +26,8 @@ static struct ledger *ledger;
 static struct rng rng;
 static int keep_days, key_count;
 
-/* The last job, if it has a failed member and has not been retried. */
-static struct {
-	uint64_t serial; /* 0 = none */
-	uint32_t first_seg;
-} failed_job;
+/* The serial number of the last job, if it has a failed member and has not been retried; otherwise 0. */
+static uint64_t failed_job;
 
 static int
 between(int low, int high)
@@ -49,7 +46,7 @@ configure(int run, int64_t tree_bytes)
 	conf.slots = 8;
 	conf.segment_size = between(5, 40);
 	keep_days = between(2, 12);
-	failed_job.serial = 0;
+	failed_job = 0;
 }
 
 static void
@@ -123,15 +120,15 @@ replace_leader(void)
 	actor_start(leader);
 }
 
-/* Submits a job whose last member starts after delay_s and exits with status. */
+/* Submits a job whose last member starts after delay_s and exits with status. Members keep "ends" only in env. */
 static uint64_t
 submit_job(int size, long long delay_s, int status)
 {
 	char text[300];
 
 	snprintf(text, sizeof text,
-	    "{'stages':[{'numbers':'1-%d','task':{'ends':'0'}},"
-	    "{'numbers':'9000','task':{'start_in':%lld,'ends':'%d'}}]}",
+	    "{'stages':[{'numbers':'1-%d','task':{'env':{'ends':'0'}}},"
+	    "{'numbers':'9000','task':{'start_in':%lld,'env':{'ends':'%d'}}}]}",
 	    size, delay_s, status);
 	const uint64_t serial = user_submit_job(user, text);
 
@@ -142,33 +139,31 @@ submit_job(int size, long long delay_s, int status)
 static void
 submit_random_job(int size_max)
 {
-	const int status = failed_job.serial ? 0 : between(0, 1);
+	const int status = failed_job ? 0 : between(0, 1);
 	const uint64_t serial = submit_job(between(2, size_max), choose_delay(), status);
 	struct task_id id;
 
-	if (status != 0 && find_id(serial, &id) && find_id(serial + 1, &id)) {
-		failed_job.serial = serial;
-		failed_job.first_seg = id.seg;
-	}
+	if (status != 0 && find_id(serial, &id))
+		failed_job = serial;
 }
 
-/* Submits a job that keeps the segments of the failed one, as libzkq does for a retry. */
+/* Submits a job that keeps the results of the failed one, as libzkq does for a retry. */
 static void
 retry_job(void)
 {
 	struct task_id job, retry;
 	char text[300];
 
-	if (!failed_job.serial || strcmp(user_knows(user, failed_job.serial), "failed") != 0)
+	if (!failed_job || strcmp(user_knows(user, failed_job), "failed") != 0)
 		return;
-	ck_assert(find_id(failed_job.serial, &job));
-	const bool has_members = find_id(failed_job.serial + 1, &retry) && find_result(&retry);
+	ck_assert(find_id(failed_job, &job));
+	const bool has_members = find_id(failed_job + 1, &retry) && find_result(&retry);
 
-	failed_job.serial = 0;
+	failed_job = 0;
 	if (!has_members)
 		return;
-	snprintf(text, sizeof text, "{'keep':'%u-%u','stages':[{'numbers':'9000','task':{'start_in':%lld}}]}",
-	    failed_job.first_seg, job.seg, choose_delay());
+	snprintf(text, sizeof text, "{'keep':'default.%u.%s','stages':[{'numbers':'9000','task':{'start_in':%lld}}]}",
+	    job.seg, job.token, choose_delay());
 	const uint64_t serial = user_submit_job(user, text);
 
 	story_run_ms(story, 500);
@@ -249,6 +244,65 @@ START_TEST(busy_tree_stays_within_its_budget)
 		pass_time(SETTLE_MS + (between(0, 9) == 0 ? between(1, 4) * conf.day_ms : 0));
 	}
 	pass_time(15 * conf.day_ms);
+	end();
+}
+END_TEST
+
+/* Submits a job that lasts for delay_s, and whose results would take this part of the budget at their typical size. */
+static uint64_t
+submit_share(int percent, const char *ends, int delay_s)
+{
+	char text[300];
+
+	snprintf(text, sizeof text,
+	    "{'stages':[{'numbers':'1-%d','task':{'env':{'ends':'%s'}}},"
+	    "{'numbers':'9000','task':{'start_in':%d,'env':{'ends':'0'}}}]}",
+	    (int)(conf.tree_bytes * percent / 100 / RESULT_TYPICAL_BYTES), ends, delay_s);
+	return user_submit_job(user, text);
+}
+
+/* Unlike libzkq, this asks for no room for the source, as if another client had taken that at the same moment. */
+static void
+submit_receiver(uint64_t source, int delay_s)
+{
+	struct task_id id;
+	char text[300];
+
+	if (!find_id(source, &id))
+		return;
+	snprintf(text, sizeof text, "{'keep':'default.%u.%s','stages':[{'numbers':'1','task':{'start_in':%d}}]}",
+	    id.seg, id.token, delay_s);
+	user_submit_job(user, text);
+}
+
+/* Small and large jobs with ordinary results share their segments with those that overdraw the budget. */
+START_TEST(ordinary_jobs_survive_their_neighbours)
+{
+	const int round_s = 150;
+
+	configure(_i, SMALL_BUDGET);
+	conf.segment_size = between(20, 300);
+	begin();
+	for (int round = 0; round < 6; round++) {
+		const int percent = between(5, 45);
+
+		submit_share(1, "m", round_s);
+		if (between(0, 1)) {
+			submit_share(percent, "m", round_s);
+			submit_share(60 - percent, "l", round_s);
+		} else {
+			const uint64_t source = submit_share(between(45, 57), "m", 1);
+
+			pass_time(SETTLE_MS);
+			submit_share(57, "m", round_s);
+			submit_receiver(source, round_s);
+		}
+		story_run_ms(story, between(1000, SETTLE_MS));
+		if (between(0, 2) == 0)
+			replace_leader();
+		pass_time(3 * SETTLE_MS);
+		pass_time(round_s * 1000);
+	}
 	end();
 }
 END_TEST
@@ -371,6 +425,30 @@ START_TEST(largest_jobs_are_complete_one_after_another)
 }
 END_TEST
 
+/* The segments of the sources have several times as many results as the budget holds. */
+START_TEST(receivers_keep_only_their_sources)
+{
+	struct task_id sources[20];
+
+	configure(0, SMALL_BUDGET);
+	conf.segment_size = 100;
+	begin();
+	for (int i = 0; i < 20; i++) {
+		const uint64_t source = user_submit_fields(user, 100, true, "\"ends\":\"m\"") + (uint64_t)i;
+
+		story_run_ms(story, 1000);
+		ck_assert(find_id(source, &sources[i]));
+		submit_receiver(source, SHORT_DAY_MS / 1000);
+		pass_time(SETTLE_MS);
+	}
+	replace_leader();
+	pass_time(SETTLE_MS);
+	for (int i = 0; i < 20; i++)
+		ck_assert(find_result(&sources[i]));
+	end();
+}
+END_TEST
+
 /* The job keeps its successful members, which share their segments with far too many failures. */
 START_TEST(failures_of_an_unfinished_job_are_bounded)
 {
@@ -401,6 +479,8 @@ story_budget(void)
 	tcase_set_timeout(tcase, 120);
 	tcase_add_loop_test(tcase, quiet_queue_expires_in_time, 0, runs);
 	tcase_add_loop_test(tcase, busy_tree_stays_within_its_budget, 0, runs);
+	tcase_add_loop_test(tcase, ordinary_jobs_survive_their_neighbours, 0, runs);
+	tcase_add_test(tcase, receivers_keep_only_their_sources);
 	tcase_add_test(tcase, idle_queue_writes_nothing);
 	tcase_add_test(tcase, age_from_the_end_of_a_job_survives_the_leader);
 	tcase_add_test(tcase, too_many_keys_refuse_only_new_keys);

@@ -167,7 +167,7 @@ START_TEST(conditions)
 	} names[] = {
 		{ "hold", CONDITION_HOLD, NULL, 0 },
 		{ "on.node09", CONDITION_ON, "node09", 0 },
-		{ "keep.3-4000000000", CONDITION_KEEP, "3-4000000000", 0 },
+		{ "keep.q.3.aaaaaaaaaaa1", CONDITION_KEEP, "q.3.aaaaaaaaaaa1", 0 },
 		{ "drain.restart", CONDITION_DRAIN, "restart", 0 },
 		{ "to.node09", CONDITION_TO, "node09", 0 },
 		{ "at.2026-12-24T02:30:00.000Z", CONDITION_AT, NULL, 1798079400000 },

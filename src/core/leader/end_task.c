@@ -168,7 +168,7 @@ on_task_ended(struct dispatcher *d, struct request_item *item)
 		counters_failed(task->segment->queue);
 	item->request->cancelled++;
 	if (task->is_job)
-		retention_release_job(task);
+		retention_release_job(d, task);
 	condition_forget(d->tree, task->conditions);
 	task_gone(d->tree, task); /* also completes the other requests for this task */
 }

@@ -14,7 +14,10 @@
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
 #include "core/tree/segment.h"
+#include "core/util/alloc.h"
 #include "core/util/array.h"
+
+#define MEMBERS_PER_SAMPLE 16 /* small jobs get fewer samples, because a segment can have hundreds of them */
 
 /* ---- kinds and sizes ---- */
 
@@ -42,23 +45,58 @@ find_group(const struct queue *queue, const struct listed_result *result)
 	return GROUP_MEMBERS;
 }
 
+static bool
+is_wanted(const struct result_set *set, const char *token, size_t len)
+{
+	const struct wanted_token *wanted;
+
+	HASH_FIND(hh, *set->wanted, token, len, wanted);
+	return wanted != NULL;
+}
+
+static bool
+keeps_successful_members(const struct result_set *set, const char *token)
+{
+	return is_unfinished_job(set->queue, token) || is_wanted(set, token, TOKEN_LEN);
+}
+
+/* A retry needs the successful members of the earlier tries, but not their failures. */
+static bool
+keeps_failed_members(const struct result_set *set, const char *token)
+{
+	return is_unfinished_job(set->queue, token) && is_wanted(set, token, TOKEN_LEN);
+}
+
+const struct job_results *
+result_set_find_job(const struct result_set *set, const char *token)
+{
+	for (int i = 0; i < set->job_count; i++)
+		if (strncmp(set->jobs[i].token, token, TOKEN_LEN) == 0)
+			return &set->jobs[i];
+	return NULL;
+}
+
 bool
-result_set_keeps(const struct result_set *set, const struct listed_result *result)
+result_set_keeps_member(const struct result_set *set, const struct listed_result *result)
 {
 	const enum result_group group = find_group(set->queue, result);
 	const char *token = result->node->task.token;
 
-	/* A retry needs the results of the earlier tries and of their successful members, but not their failures. */
 	if (group == GROUP_FAILED_MEMBERS)
-		return set->wanted && is_unfinished_job(set->queue, token);
-	if (set->wanted)
-		return true;
+		return keeps_failed_members(set, token);
 	if (group != GROUP_MEMBERS)
 		return false;
-	for (int i = 0; i < set->job_count; i++)
-		if (set->jobs[i].succeeded > 0 && strncmp(set->jobs[i].token, token, TOKEN_LEN) == 0)
-			return true;
-	return is_unfinished_job(set->queue, token);
+	const struct job_results *job = result_set_find_job(set, token);
+
+	return (job && job->keeps_succeeded) || keeps_successful_members(set, token);
+}
+
+bool
+result_set_keeps(const struct result_set *set, const struct listed_result *result)
+{
+	const char *token = result->node->task.token;
+
+	return is_wanted(set, token, strlen(token)) || result_set_keeps_member(set, result);
 }
 
 static int64_t
@@ -67,32 +105,68 @@ count_group_bytes(const struct result_set *set, enum result_group group)
 	return set->groups[group].count * (ZNODE_BYTES + set->groups[group].mean_bytes);
 }
 
+static void
+add_kept(struct result_set *set, struct kept_size *part, int count, int64_t mean_bytes)
+{
+	const int64_t bytes = count * (ZNODE_BYTES + mean_bytes);
+
+	part->count += count;
+	part->bytes += bytes;
+	set->kept_count += count;
+	set->kept_bytes += bytes;
+}
+
+static void
+count_kept_members(struct result_set *set, struct job_results *job)
+{
+	const bool was_kept = job->keeps_succeeded;
+
+	job->keeps_succeeded = job->succeeded.count > 0 && keeps_successful_members(set, job->token);
+	job->keeps_failed = job->failed > 0 && keeps_failed_members(set, job->token);
+	job->kept = (struct kept_size){ 0 };
+	if (job->keeps_succeeded)
+		add_kept(set, &job->kept, job->succeeded.count, job->succeeded.mean_bytes);
+	else if (was_kept)
+		set->released = true;
+	if (job->keeps_succeeded && is_unfinished_job(set->queue, job->token))
+		set->job_bytes += job->kept.bytes;
+	/* Each failure also has a label. */
+	if (job->keeps_failed)
+		add_kept(set, &job->kept, job->failed, ZNODE_BYTES + set->groups[GROUP_FAILED_MEMBERS].mean_bytes);
+}
+
+static void
+count_named_results(struct result_set *set)
+{
+	for (int i = 0; i < set->count; i++) {
+		const struct known_result *result = &set->results[i];
+
+		if (result->group == GROUP_MEMBERS && set->jobs[result->job].keeps_succeeded)
+			continue;
+		if (result->group == GROUP_FAILED_MEMBERS && set->jobs[result->job].keeps_failed)
+			continue;
+		if (is_wanted(set, result->token, strlen(result->token)))
+			add_kept(set, &set->named, 1, set->groups[result->group].mean_bytes);
+	}
+}
+
 void
 result_set_update_kept(const struct dispatcher *d, struct result_set *set)
 {
-	int keepers = 0, failed = 0;
+	int keepers = 0;
 
 	set->kept_count = 0;
 	set->kept_bytes = set->job_bytes = 0;
+	set->named = (struct kept_size){ 0 };
 	if (set->stamp.removing || set->listed_pzxid == 0)
 		return;
 	for (int i = 0; i < set->job_count; i++) {
-		struct job_results *job = &set->jobs[i];
-
-		if (!is_unfinished_job(set->queue, job->token))
-			job->succeeded = job->failed = 0;
-		keepers += job->succeeded > 0;
-		set->kept_count += job->succeeded;
-		failed += job->failed;
+		count_kept_members(set, &set->jobs[i]);
+		keepers += set->jobs[i].kept.count > 0;
 	}
-	set->kept_bytes = set->job_bytes = set->kept_count * (ZNODE_BYTES + set->groups[GROUP_MEMBERS].mean_bytes);
-	if (set->wanted) {
-		keepers++;
-		set->kept_count = set->count - set->groups[GROUP_FAILED_MEMBERS].count + failed;
-		set->kept_bytes = count_group_bytes(set, GROUP_MEMBERS) + count_group_bytes(set, GROUP_TASKS) +
-		    count_group_bytes(set, GROUP_FAILED_TASKS);
-		set->kept_bytes += failed * (2 * ZNODE_BYTES + set->groups[GROUP_FAILED_MEMBERS].mean_bytes);
-	}
+	if (set->is_named)
+		count_named_results(set);
+	keepers += set->named.count > 0;
 	if (keepers < set->keepers || set->released)
 		set->since_ms = MAX(set->since_ms, clock_now(d->tree));
 	set->keepers = keepers;
@@ -180,12 +254,25 @@ start_read(struct tree *tree, struct result_set *set, enum zk_request_kind kind,
 	return read;
 }
 
+/* Returns the groups of the set and then those of its jobs, for consecutive indexes from 0; finally NULL. */
+static struct group_size *
+get_group(struct result_set *set, int index)
+{
+	if (index < RESULT_GROUPS)
+		return &set->groups[index];
+	if (index - RESULT_GROUPS < set->job_count)
+		return &set->jobs[index - RESULT_GROUPS].succeeded;
+	return NULL;
+}
+
 static void
 free_reads(struct tree *tree, struct result_set *set)
 {
+	struct group_size *group;
+
 	read_free(tree, set->read);
 	set->read = NULL;
-	for (struct group_size *group = set->groups; group < set->groups + RESULT_GROUPS; group++) {
+	for (int index = 0; (group = get_group(set, index)); index++) {
 		for (int i = 0; i < RESULT_SAMPLES; i++) {
 			read_free(tree, group->reads[i]);
 			group->reads[i] = NULL;
@@ -193,11 +280,25 @@ free_reads(struct tree *tree, struct result_set *set)
 	}
 }
 
+/* Successful members are sampled for each job, so that no job is blamed for the large results of another. */
+static void
+average_members(struct result_set *set)
+{
+	struct group_size *members = &set->groups[GROUP_MEMBERS];
+	int64_t bytes = 0;
+
+	for (int i = 0; i < set->job_count; i++)
+		bytes += set->jobs[i].succeeded.count * set->jobs[i].succeeded.mean_bytes;
+	if (members->count > 0)
+		members->mean_bytes = bytes / members->count;
+}
+
 static void
 finish_measurement(struct tree *tree, struct result_set *set, bool succeeded)
 {
 	assert(set->measure == MEASURE_RUNNING && set->samples_left == 0);
 	free_reads(tree, set);
+	average_members(set);
 	set->measure = succeeded ? MEASURE_DONE : MEASURE_DUE;
 	set->on_measured(tree->leader, set);
 }
@@ -206,8 +307,9 @@ static void
 on_sampled(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
 	struct result_set *set = read->owner;
+	struct group_size *group;
 
-	for (struct group_size *group = set->groups; group < set->groups + RESULT_GROUPS; group++) {
+	for (int index = 0; (group = get_group(set, index)); index++) {
 		for (int i = 0; i < RESULT_SAMPLES; i++) {
 			if (group->reads[i] != read || reply->rc != RC_OK)
 				continue;
@@ -219,31 +321,39 @@ on_sampled(struct tree *tree, struct read *read, const struct zk_reply *reply)
 		finish_measurement(tree, set, true);
 }
 
+static struct group_size *
+find_sampled_group(struct result_set *set, const struct known_result *result)
+{
+	if (result->group == GROUP_MEMBERS)
+		return &set->jobs[result->job].succeeded;
+	return &set->groups[result->group];
+}
+
 /* Takes the size that was sampled when the segment was deleted, if all results are alike. Returns whether they are. */
 static bool
 reuse_stamp_size(struct result_set *set)
 {
 	if (set->stat.version != 1 || set->count == 0 || set->count != set->stamp.count || set->label_count > 0)
 		return false;
-	for (struct group_size *group = set->groups; group < set->groups + RESULT_GROUPS; group++) {
-		if (group->count == set->count) {
-			group->mean_bytes = MIN(set->stamp.bytes / set->count, REQUEST_BYTES_MAX);
-			return true;
-		}
-	}
-	return false;
+	struct group_size *group = find_sampled_group(set, &set->results[0]);
+
+	if (group->count != set->count)
+		return false;
+	group->mean_bytes = MIN(set->stamp.bytes / set->count, REQUEST_BYTES_MAX);
+	return true;
 }
 
 /* Reads the sizes of results at even distances within each group. */
 static void
 start_samples(struct tree *tree, struct result_set *set, const struct listed_result *results)
 {
-	int seen[RESULT_GROUPS] = { 0 };
-
 	for (int i = 0; i < set->count; i++) {
-		const enum result_group kind = find_group(set->queue, &results[i]);
-		struct group_size *group = &set->groups[kind];
-		struct read **read = &group->reads[seen[kind]++ * RESULT_SAMPLES / group->count];
+		struct group_size *group = find_sampled_group(set, &set->results[i]);
+		int samples = RESULT_SAMPLES;
+
+		if (set->results[i].group == GROUP_MEMBERS)
+			samples = MIN(samples, 1 + group->count / MEMBERS_PER_SAMPLE);
+		struct read **read = &group->reads[group->visited++ * samples / group->count];
 
 		if (*read)
 			continue;
@@ -252,8 +362,8 @@ start_samples(struct tree *tree, struct result_set *set, const struct listed_res
 	}
 }
 
-/* The members of a job must be added one after another. */
-static void
+/* Returns the index of the job. Its members must be added one after another. */
+static int
 add_member(struct result_set *set, const char *token, bool succeeded)
 {
 	if (set->job_count == 0 || strncmp(set->jobs[set->job_count - 1].token, token, TOKEN_LEN) != 0) {
@@ -262,10 +372,15 @@ add_member(struct result_set *set, const char *token, bool succeeded)
 		*job = (struct job_results){ 0 };
 		memcpy(job->token, token, TOKEN_LEN);
 	}
-	if (succeeded)
-		set->jobs[set->job_count - 1].succeeded++;
-	else
-		set->jobs[set->job_count - 1].failed++;
+	struct job_results *job = &set->jobs[set->job_count - 1];
+
+	if (succeeded) {
+		job->succeeded.count++;
+		job->keeps_succeeded = keeps_successful_members(set, token);
+	} else {
+		job->failed++;
+	}
+	return set->job_count - 1;
 }
 
 static void
@@ -275,16 +390,18 @@ count_results(struct result_set *set, const struct listed_result *results)
 
 	set->job_count = 0;
 	for (int i = 0; i < RESULT_GROUPS; i++)
-		set->groups[i].count = set->groups[i].sampled = 0;
-	for (const struct listed_result *result = results; result < results + set->count; result++) {
-		const enum result_group group = find_group(set->queue, result);
+		set->groups[i].count = set->groups[i].visited = set->groups[i].sampled = 0;
+	free(set->results);
+	set->results = xcalloc((size_t)set->count + 1, sizeof *set->results);
+	for (int i = 0; i < set->count; i++) {
+		struct known_result *known = &set->results[i];
 
-		set->groups[group].count++;
-		open_failures += result->open_failure;
-		if (group != GROUP_MEMBERS && group != GROUP_FAILED_MEMBERS)
-			continue;
-		if (is_unfinished_job(set->queue, result->node->task.token))
-			add_member(set, result->node->task.token, group == GROUP_MEMBERS);
+		*known = (struct known_result){ .group = find_group(set->queue, &results[i]), .job = -1 };
+		memcpy(known->token, results[i].node->task.token, sizeof known->token);
+		set->groups[known->group].count++;
+		open_failures += results[i].open_failure;
+		if (known->group == GROUP_MEMBERS || known->group == GROUP_FAILED_MEMBERS)
+			known->job = add_member(set, known->token, known->group == GROUP_MEMBERS);
 	}
 	if (open_failures < set->failures.open_count)
 		result_set_forget_failures(set);
@@ -369,5 +486,6 @@ result_set_free(struct dispatcher *d, struct result_set *set)
 {
 	free_reads(d->tree, set);
 	free(set->jobs);
+	free(set->results);
 	free(set);
 }

@@ -30,10 +30,17 @@ enum result_group {
 	RESULT_GROUPS
 };
 
+/* An entry in the hash table of the tasks and jobs that the CONDITION_KEEP of an unfinished task names. */
+struct wanted_token {
+	char token[TOKEN_MAX + 1];
+	UT_hash_handle hh;
+};
+
 struct result_set {
 	uint32_t seg;
 	UT_hash_handle hh;
 	struct queue *queue;
+	struct wanted_token *const *wanted; /* the table of the queue, which retention.c owns */
 
 	/* The measurement: */
 	enum {
@@ -53,25 +60,38 @@ struct result_set {
 		int count;
 		int64_t mean_bytes; /* of the data */
 		struct read *reads[RESULT_SAMPLES];
-		int sampled;
+		int visited, sampled; /* results that were considered for a sample, and sizes that have arrived */
 	} groups[RESULT_GROUPS];
 	int samples_left;
 	struct job_results {
 		char token[TOKEN_LEN + 1];
-		int succeeded, failed; /* both become 0 when the job ends */
-	} * jobs;                      /* the members of each job that was unfinished at that time */
+		struct group_size succeeded;
+		int failed;
+		/* From result_set_update_kept(): */
+		bool keeps_succeeded, keeps_failed;
+		struct kept_size {
+			int count;
+			int64_t bytes;
+		} kept;
+	} * jobs; /* the members of each job */
 	int job_count, job_room;
+	struct known_result {
+		char token[TOKEN_MAX + 1];
+		enum result_group group;
+		int job; /* index into jobs; -1 = not a member */
+	} * results;     /* count elements */
 
 	/* From result_set_update_kept(): */
 	int keepers;      /* as in struct rec_stamp */
 	int64_t since_ms; /* likewise */
 	int kept_count;
 	int64_t kept_bytes;
-	int64_t job_bytes; /* the part of kept_bytes that belongs to unfinished jobs */
+	int64_t job_bytes;      /* the part of kept_bytes that belongs to unfinished jobs */
+	struct kept_size named; /* the results that are kept only because a condition has their own id */
 
 	/* For retention.c: */
 	bool in_tree;
-	bool wanted;   /* an unfinished task has a CONDITION_KEEP for the segment */
+	bool is_named; /* one of the wanted tokens is from an id with this segment */
 	bool released; /* a job that has kept these results has just ended */
 	bool evicted;  /* the next sweep removes open failures too, because they exceed their bounds */
 	struct swept_failures failures;
@@ -91,6 +111,10 @@ void result_set_measure(struct dispatcher *d, struct result_set *set);
 /* Frees the set, which must not be in a hash table, and aborts its measurement. */
 void result_set_free(struct dispatcher *d, struct result_set *set);
 
+/* Returns the members in this set of the job with this token, which may also be that of a member; or NULL. */
+const struct job_results *result_set_find_job(const struct result_set *set, const char *token);
+/* Returns whether a result is kept as a member of its job, as opposed to by its own id or not at all. */
+bool result_set_keeps_member(const struct result_set *set, const struct listed_result *result);
 /* Returns whether a result of this set is kept now, or was at the last result_set_update_kept(). */
 bool result_set_keeps(const struct result_set *set, const struct listed_result *result);
 /* Counts the kept results again, and restarts the age of the set if some have been released. */

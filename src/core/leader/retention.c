@@ -18,22 +18,25 @@
 #include "core/leader/memory_share.h"
 #include "core/leader/result_set.h"
 #include "core/leader/txn.h"
-#include "core/model/numbers.h"
 #include "core/tree/awaited.h"
 #include "core/tree/condition.h"
+#include "core/tree/job.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
 
 #define PASS_MS 5000   /* the interval between checks of the results */
-#define RECOUNT_MS 100 /* the minimum interval between counts of the kept results when jobs end */
+#define RECOUNT_MS 100 /* the minimum interval between counts of the kept results when keepers change */
 #define REVIEW_MS 100  /* added for each segment with open failures to the interval between checks of their labels */
 #define STUCK_MS (10 * 60 * 1000) /* the retry delay after a failed removal */
 #define FRESH_MS 10000 /* the minimum lifetime of a result in a live segment, so that waiting clients can read it */
 /* A segment that was in use for this long is from a quiet period, not from a burst of tasks. */
 #define QUIET_SPAN_MS (3600 * 1000)
 #define EARLY_WARNING_MS (3600 * 1000) /* the minimum interval between warnings that results are removed early */
+#define LARGE_JOB_PERCENT 5            /* of the budget; the end of a larger job starts a pass at once */
+#define EXCESS_MIN_PERCENT 1           /* of the budget; a smaller excess of large results has not overdrawn it */
+#define SOURCES_MIN_PERCENT 10         /* likewise for the kept results of tasks and jobs that have ended */
 #define REMOVALS_MAX 16                /* ranges of segments in the data of done */
 
 /* Why results are removed. */
@@ -58,18 +61,21 @@ struct retention {
 	struct queue *queue;
 	struct read *done_list;
 	bool listing;
-	struct result_set *sets; /* hash by segment */
-	int measuring;           /* the number of sets that are being measured */
+	struct result_set *sets;     /* hash by segment */
+	struct wanted_token *wanted; /* as of counted_ms */
+	int measuring;               /* the number of sets that are being measured */
 	int64_t pass_at_ms, review_at_ms, warn_at_ms;
-	bool job_ended; /* since the results were last counted, at counted_ms */
-	int64_t counted_ms;
+	int64_t counted_ms;                 /* when the results were last counted */
+	uint32_t keep_changes;              /* queue.keep_changes at that time */
+	bool job_ended;                     /* since then */
 	uint32_t rejection_seg, rejections; /* results in that segment that never were tasks */
 	bool rejected;                      /* there is a new one since the last pass */
 	/* The write or the sweep that is in progress: */
 	struct result_set *active; /* NULL = none */
 	enum cause cause;
 	struct sweep *sweep;
-	struct creation survivor; /* with CAUSE_AGE: the oldest result that was too young */
+	char culprit[TOKEN_LEN + 1]; /* with CAUSE_LAST_RESORT: as in struct keeper */
+	struct creation survivor;    /* with CAUSE_AGE: the oldest result that was too young */
 	struct removal {
 		uint32_t first, last;
 		const char *limit; /* NULL = unused */
@@ -149,21 +155,48 @@ has_expired_results(const struct dispatcher *d, const struct result_set *set)
 /* ---- counting ---- */
 
 static void
-find_wanted_sets(const struct retention *retention)
+forget_wanted_tokens(struct retention *retention)
+{
+	struct wanted_token *wanted, *next;
+
+	HASH_ITER (hh, retention->wanted, wanted, next) {
+		HASH_DEL(retention->wanted, wanted);
+		free(wanted);
+	}
+	for (struct result_set *set = retention->sets; set; set = set->hh.next)
+		set->is_named = false;
+}
+
+static void
+add_wanted_token(struct retention *retention, const struct task_id *id)
+{
+	struct result_set *set = find_set(retention, id->seg);
+	struct wanted_token *wanted;
+
+	if (set)
+		set->is_named = true;
+	HASH_FIND_STR(retention->wanted, id->token, wanted);
+	if (wanted)
+		return;
+	wanted = xcalloc(1, sizeof *wanted);
+	memcpy(wanted->token, id->token, sizeof wanted->token);
+	HASH_ADD_STR(retention->wanted, token, wanted);
+}
+
+static void
+find_wanted_tokens(struct retention *retention)
 {
 	const char *previous = "";
-	uint32_t first, last;
 
-	for (struct result_set *set = retention->sets; set; set = set->hh.next)
-		set->wanted = false;
+	forget_wanted_tokens(retention);
 	for (const struct condition_znode *znode = retention->queue->keeps; znode; znode = znode->waiting_next) {
 		/* Many consecutive tasks often receive from the same source. */
 		if (!znode->conditions->task || strcmp(znode->value.text, previous) == 0)
 			continue;
 		previous = znode->value.text;
-		segment_range_parse(previous, &first, &last);
-		for (struct result_set *set = retention->sets; set; set = set->hh.next)
-			set->wanted |= set->seg >= first && set->seg <= last;
+		const struct task_id id = task_id_from_text(previous);
+
+		add_wanted_token(retention, &id);
 	}
 }
 
@@ -174,7 +207,7 @@ count_results(struct dispatcher *d, struct retention *retention)
 	struct queue *queue = retention->queue;
 	struct result_usage usage = { 0 };
 
-	find_wanted_sets(retention);
+	find_wanted_tokens(retention);
 	for (struct result_set *set = retention->sets; set; set = set->hh.next) {
 		result_set_update_kept(d, set);
 		usage.ordinary_bytes += ZNODE_BYTES + set->stat.length + result_set_ordinary_bytes(set);
@@ -188,6 +221,7 @@ count_results(struct dispatcher *d, struct retention *retention)
 		d->tree->size_changed = true;
 	queue->rules->retention.usage = usage;
 	retention->job_ended = false;
+	retention->keep_changes = queue->keep_changes;
 	retention->counted_ms = d->now_ms;
 }
 
@@ -252,7 +286,11 @@ must_result_stay(void *owner, const struct listed_result *result)
 {
 	const struct retention *retention = owner;
 
-	return result_set_keeps(retention->active, result);
+	if (retention->cause != CAUSE_LAST_RESORT)
+		return result_set_keeps(retention->active, result);
+	if (result_set_keeps_member(retention->active, result))
+		return strncmp(result->node->task.token, retention->culprit, TOKEN_LEN) != 0;
+	return retention->culprit[0] != '\0' || !result_set_keeps(retention->active, result);
 }
 
 static void
@@ -265,7 +303,7 @@ start_sweep(struct dispatcher *d, struct retention *retention, struct result_set
 		.keep_parent = set->state != SET_COMPLETE };
 
 	assert(!retention->sweep && set->state != SET_OPEN);
-	if (!set->stamp.removing && retention->cause != CAUSE_LAST_RESORT)
+	if (!set->stamp.removing)
 		conf.spares = must_result_stay;
 	if (!set->stamp.removing && retention->cause == CAUSE_AGE)
 		conf.test = is_result_expired;
@@ -350,7 +388,7 @@ removes_all(const struct dispatcher *d, const struct result_set *set, enum cause
 {
 	if (set->state != SET_COMPLETE)
 		return false;
-	if (cause == CAUSE_LAST_RESORT || set->count == 0)
+	if (set->count == 0)
 		return true;
 	if (set->kept_count > 0)
 		return false;
@@ -564,27 +602,105 @@ limit_size(struct dispatcher *d, struct retention *retention)
 	return true;
 }
 
+/* The kept results of one job in all sets. */
+struct keeper {
+	char token[TOKEN_LEN + 1]; /* "" = not a job, but all results that are kept by their own ids */
+	UT_hash_handle hh;
+	int64_t bytes;
+	int64_t excess_bytes;      /* beyond the typical size, for which they were admitted */
+	struct result_set *oldest; /* NULL = none of their sets may be swept now */
+};
+
+static void
+add_to_keeper(struct dispatcher *d, struct keeper **keepers, const char *token, struct result_set *set,
+    struct kept_size kept)
+{
+	struct keeper *keeper;
+
+	if (kept.count == 0)
+		return;
+	HASH_FIND_STR(*keepers, token, keeper);
+	if (!keeper) {
+		keeper = arena_alloc(&d->plan->arena, sizeof *keeper);
+		*keeper = (struct keeper){ 0 };
+		memcpy(keeper->token, token, strlen(token));
+		HASH_ADD_STR(*keepers, token, keeper);
+	}
+	keeper->bytes += kept.bytes;
+	keeper->excess_bytes += kept.bytes - kept.count * (int64_t)RESULT_TYPICAL_BYTES;
+	keeper->oldest = choose_older(d, keeper->oldest, set);
+}
+
+/* Returns a hash table whose entries are in the arena of the plan. The caller clears it. */
+static struct keeper *
+collect_keepers(struct dispatcher *d, const struct retention *retention)
+{
+	struct keeper *keepers = NULL;
+
+	for (struct result_set *set = retention->sets; set; set = set->hh.next) {
+		if (set->kept_count == 0)
+			continue;
+		add_to_keeper(d, &keepers, "", set, set->named);
+		for (int i = 0; i < set->job_count; i++)
+			add_to_keeper(d, &keepers, set->jobs[i].token, set, set->jobs[i].kept);
+	}
+	return keepers;
+}
+
+/* Returns the keeper that has overdrawn the budget, or NULL if there are none. See "Kept results" in PROTOCOL.md. */
+static const struct keeper *
+find_culprit(const struct dispatcher *d, const struct queue *queue, const struct keeper *keepers)
+{
+	const struct budget unused = { .limit = d->tree_bytes, .queue_count = 1 };
+	const struct keeper *largest = keepers, *most_oversized = keepers, *largest_source = NULL;
+	int64_t excess_bytes = 0, source_bytes = 0;
+
+	for (const struct keeper *keeper = keepers; keeper; keeper = keeper->hh.next) {
+		const struct job *job = job_find(queue, keeper->token);
+
+		excess_bytes += MAX(keeper->excess_bytes, 0);
+		if (keeper->bytes > largest->bytes)
+			largest = keeper;
+		if (keeper->excess_bytes > most_oversized->excess_bytes)
+			most_oversized = keeper;
+		if (job && job->entry)
+			continue;
+		source_bytes += keeper->bytes;
+		if (!largest_source || keeper->bytes > largest_source->bytes)
+			largest_source = keeper;
+	}
+	const int64_t admitted_bytes = queue->rules->retention.usage.kept_bytes - excess_bytes;
+
+	if (excess_bytes > d->tree_bytes * EXCESS_MIN_PERCENT / 100 &&
+	    admitted_bytes <= budget_room(&unused, ACCOUNT_TASKS))
+		return most_oversized;
+	if (source_bytes > d->tree_bytes * SOURCES_MIN_PERCENT / 100)
+		return largest_source;
+	return largest;
+}
+
 /* The last resort: the ensemble may serve other systems, which matter more than the results of a job. */
 static bool
 limit_kept_results(struct dispatcher *d, struct retention *retention)
 {
 	struct queue *queue = retention->queue;
-	struct result_set *oldest = NULL;
 
 	if (!memory_share_exceeded_by_kept(d, queue))
 		return false;
-	for (struct result_set *set = retention->sets; set; set = set->hh.next)
-		if (set->kept_count > 0)
-			oldest = choose_older(d, oldest, set);
-	if (!oldest)
+	struct keeper *keepers = collect_keepers(d, retention);
+	const struct keeper *culprit = find_culprit(d, queue, keepers);
+
+	HASH_CLEAR(hh, keepers);
+	if (!culprit || !culprit->oldest)
 		return false;
 	plan_note(d->plan, NOTE_WARNING,
-	    "queue %s: removing the results of segment %u, although an unfinished job or task needs them; "
+	    "queue %s: removing the results of %s%s in segment %u, although an unfinished job or task needs them; "
 	    "raise --tree-memory",
-	    queue->name, oldest->seg);
+	    queue->name, culprit->token[0] ? "job " : "single tasks", culprit->token, culprit->oldest->seg);
+	memcpy(retention->culprit, culprit->token, sizeof retention->culprit);
 	queue->rules->retention.lost_ms = clock_now(d->tree);
 	d->tree->size_changed = true;
-	remove_results(d, retention, oldest, CAUSE_LAST_RESORT);
+	remove_results(d, retention, culprit->oldest, CAUSE_LAST_RESORT);
 	return true;
 }
 
@@ -633,6 +749,7 @@ update_sets(struct dispatcher *d, struct retention *retention, const struct zk_r
 			set = xcalloc(1, sizeof *set);
 			set->seg = child->seg;
 			set->queue = retention->queue;
+			set->wanted = &retention->wanted;
 			set->on_measured = on_measured;
 			HASH_ADD(hh, retention->sets, seg, sizeof set->seg, set);
 		}
@@ -687,9 +804,11 @@ retention_run(struct dispatcher *d, struct queue *queue)
 	/* No timer is needed while a reply is pending, because the reply runs this rule again. */
 	if (is_busy(retention))
 		return;
-	if (retention->job_ended && d->now_ms >= retention->counted_ms + RECOUNT_MS)
+	const bool keepers_changed = retention->job_ended || retention->keep_changes != queue->keep_changes;
+
+	if (keepers_changed && d->now_ms >= retention->counted_ms + RECOUNT_MS)
 		count_results(d, retention);
-	else if (retention->job_ended)
+	else if (keepers_changed)
 		plan_wake(d->plan, retention->counted_ms + RECOUNT_MS);
 	if (d->now_ms < retention->pass_at_ms) {
 		plan_wake(d->plan, retention->pass_at_ms);
@@ -728,15 +847,20 @@ retention_add_rejection(struct queue *queue)
 
 /* A short retry can begin and end between two passes, which then never see that it has kept earlier results. */
 void
-retention_release_job(const struct task *entry)
+retention_release_job(const struct dispatcher *d, const struct task *entry)
 {
 	struct retention *retention = entry->segment->queue->rules->retention.state;
-	uint32_t first, last;
 
 	assert(entry->is_job);
 	if (!retention)
 		return;
+	const struct job *job = job_find(retention->queue, entry->token);
+
 	retention->job_ended = true;
+	/* The reservation ends with the job, so results that a receiver keeps count only once they are measured. */
+	if (job && job->known &&
+	    job_summary(job).size * (int64_t)RESULT_TYPICAL_BYTES > d->tree_bytes * LARGE_JOB_PERCENT / 100)
+		retention->pass_at_ms = d->now_ms;
 	struct result_set *set = find_set(retention, entry->segment->seg);
 
 	if (set)
@@ -744,10 +868,12 @@ retention_release_job(const struct task *entry)
 	if (!entry->conditions)
 		return;
 	for (const struct condition_znode *znode = entry->conditions->znodes; znode; znode = znode->next) {
-		if (znode->value.kind != CONDITION_KEEP || !segment_range_parse(znode->value.text, &first, &last))
+		if (znode->value.kind != CONDITION_KEEP)
 			continue;
+		const struct task_id id = task_id_from_text(znode->value.text);
+
 		for (set = retention->sets; set; set = set->hh.next)
-			set->released |= set->seg >= first && set->seg <= last;
+			set->released |= set->seg == id.seg || result_set_find_job(set, id.token);
 	}
 }
 
@@ -790,6 +916,7 @@ retention_end(struct dispatcher *d, struct queue *queue)
 	if (!retention)
 		return;
 	txn_disown(d, retention);
+	forget_wanted_tokens(retention);
 	sweep_free(d, retention->sweep);
 	HASH_ITER (hh, retention->sets, set, next)
 		drop_set(d, retention, set);

@@ -29,6 +29,6 @@ void retention_check_soon(struct dispatcher *d, struct queue *queue);
 /* Reports a result in the open segment that never was a task there. */
 void retention_add_rejection(struct queue *queue);
 /* Reports the end of a job. Call it while the job's entry task still has its conditions. */
-void retention_release_job(const struct task *entry);
+void retention_release_job(const struct dispatcher *d, const struct task *entry);
 /* Returns whether a result of the segment may have been removed at or after since_ms, on the scale of now_ms. */
 bool retention_may_have_removed(const struct queue *queue, uint32_t seg, int64_t since_ms);

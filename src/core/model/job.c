@@ -96,16 +96,12 @@ may_receive_from_failures(const struct job_plan *job)
 	return false;
 }
 
-/* Adds the condition that keeps the results of all the job's own members, whose segments are known only now. */
+/* Adds the condition that keeps the results of all the job's own members. Its id is known only now. */
 static void
-add_keep_condition(struct plan *plan, struct zk_request *multi, const struct task_id *id, const struct job_plan *job,
-    const struct rec_job_data *data)
+add_keep_condition(struct plan *plan, struct zk_request *multi, const struct task_id *id)
 {
-	const struct condition keep = keep_condition(&plan->arena, job_first_segment(data), id->seg);
+	const struct condition keep = { CONDITION_KEEP, 0, task_id_format(&plan->arena, id) };
 
-	for (int i = 0; i < job->condition_count; i++)
-		if (condition_same(&job->conditions[i], &keep))
-			return;
 	add_create(plan, multi, node_condition(id->queue, id->seg, id->token, keep), 0, NULL);
 }
 
@@ -138,7 +134,7 @@ add_job_commit(struct plan *plan, struct zk_request *multi, const char *queue, u
 		add_create(plan, multi, condition_copy(plan, queue, seg, token, job->conditions[i]), 0,
 		    job->conditions[i].kind == CONDITION_HOLD ? &remark : NULL);
 	if (may_receive_from_failures(job))
-		add_keep_condition(plan, multi, &record.job.id, job, &data.job_data);
+		add_keep_condition(plan, multi, &record.job.id);
 }
 
 bool
@@ -206,15 +202,4 @@ job_segment_of(const struct rec_job_data *data, uint32_t number)
 			high = middle;
 	}
 	return data->part_count ? data->parts[low].seg : 0;
-}
-
-uint32_t
-job_first_segment(const struct rec_job_data *data)
-{
-	uint32_t first = UINT32_MAX;
-
-	for (int i = 0; i < data->part_count; i++)
-		if (data->parts[i].seg < first)
-			first = data->parts[i].seg;
-	return first;
 }

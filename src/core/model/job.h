@@ -52,7 +52,7 @@ struct job_plan {
 	const char *shared, *stages, *outline; /* as in struct rec_job_data */
 	const char *numbers, *retry_of;        /* likewise */
 	bool passes_files;                     /* members receive the files of other members */
-	int64_t kept_members;                  /* for a retry: the members that it does not repeat */
+	int64_t kept_members;                  /* of earlier tries and ended sources, which need room again */
 	struct task_id replaces;               /* as in struct submit_task */
 	uint64_t fingerprint;                  /* as in struct rec_key */
 };
@@ -79,5 +79,3 @@ struct rec_job_data job_data_copy(struct arena *arena, const struct rec_job_data
 const struct rec_job *job_record_copy(struct arena *arena, const struct rec_job *job);
 /* Returns the segment that holds the member with this number. The result is meaningless if there is no such member. */
 uint32_t job_segment_of(const struct rec_job_data *data, uint32_t number);
-/* Returns the lowest segment that holds a member, or UINT32_MAX if the data names none. */
-uint32_t job_first_segment(const struct rec_job_data *data);

@@ -103,7 +103,7 @@ enum condition_kind {
 	CONDITION_AFTER,      /* the named task has succeeded */
 	CONDITION_AFTER_ANY,  /* the named task has ended in any state */
 	CONDITION_AFTER_FAIL, /* the named task has ended, and at least one after-fail dependency has failed */
-	CONDITION_KEEP,       /* always met: retention keeps the results of these segments, which the task needs */
+	CONDITION_KEEP,       /* always met: retention keeps the results of the task or job with this id */
 	CONDITION_TURN,       /* the leader has admitted this try of a schedule's run */
 	/* For a member of a job: */
 	CONDITION_NEEDS,     /* the members with these numbers have succeeded */

@@ -85,14 +85,3 @@ numbers_add(struct arena *arena, struct number_list *list, uint32_t first, uint3
 	if (last > list->first)
 		list->len += (size_t)snprintf(list->text + list->len, list->room - list->len, "-%u", last);
 }
-
-bool
-segment_range_parse(const char *text, uint32_t *first, uint32_t *last)
-{
-	char *end, canonical[sizeof "4294967295-4294967295"];
-
-	*first = (uint32_t)strtoul(text, &end, 10);
-	*last = *end ? (uint32_t)strtoul(end + 1, NULL, 10) : 0;
-	snprintf(canonical, sizeof canonical, "%u-%u", *first, *last);
-	return strcmp(text, canonical) == 0;
-}

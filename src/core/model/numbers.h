@@ -41,6 +41,3 @@ struct number_list {
 
 /* Adds the numbers from first to last, which must be above all earlier ones. The text is in arena. */
 void numbers_add(struct arena *arena, struct number_list *list, uint32_t first, uint32_t last);
-
-/* Parses "FIRST-LAST", the segment numbers of a CONDITION_KEEP. Returns false if the text is invalid. */
-bool segment_range_parse(const char *text, uint32_t *first, uint32_t *last);

@@ -630,7 +630,7 @@ struct rec_stamp {
 	int64_t bytes;       /* their size, estimated from a sample */
 	bool removing;       /* retention has begun to remove the results (data version 2 or higher) */
 	bool results_intact; /* the znode has data version 2 or higher, although not all results are due for removal */
-	int keepers; /* unfinished jobs that have results here, plus one if a CONDITION_KEEP names the segment */
+	int keepers;         /* jobs whose members are kept here, plus one if a CONDITION_KEEP names a result here */
 	/* Results age from this time at the earliest: the closing of the segment or the end of a keeper. */
 	int64_t since_ms;
 };

@@ -92,12 +92,6 @@ start_rule_conditions(struct arena *arena, const struct start_rule *when, int64_
 	return count;
 }
 
-struct condition
-keep_condition(struct arena *arena, uint32_t first, uint32_t last)
-{
-	return (struct condition){ CONDITION_KEEP, 0, arena_printf(arena, "%u-%u", first, last) };
-}
-
 const char *
 start_rule_time(struct arena *arena, int64_t time_ms)
 {

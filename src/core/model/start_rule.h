@@ -29,8 +29,6 @@ char *start_rule_copy(const struct start_rule *when, struct start_rule *copy);
 /* Sets *conditions to the conditions of a task submitted at submitted_ms, allocated in arena. Returns their number. */
 int start_rule_conditions(struct arena *arena, const struct start_rule *when, int64_t submitted_ms,
     const struct condition **conditions);
-/* Returns a CONDITION_KEEP for the segments from first to last, with its text in arena. */
-struct condition keep_condition(struct arena *arena, uint32_t first, uint32_t last);
 /* Formats a time in whole seconds, in arena: "2026-12-24T20:00:00Z". */
 const char *start_rule_time(struct arena *arena, int64_t time_ms);
 /* Returns the reason text for an expired task, allocated in arena: "not started by 2026-12-24T20:00:00Z". */

@@ -103,6 +103,21 @@ find_link(struct conditions *conditions, const struct condition *condition)
 	return at;
 }
 
+/* Clients need to know soon how much room the kept results leave. */
+static void
+report_keep(const struct condition_znode *znode)
+{
+	if (znode->value.kind == CONDITION_KEEP && znode->conditions->task)
+		znode->conditions->segment->queue->keep_changes++;
+}
+
+static void
+report_keeps(const struct conditions *conditions)
+{
+	for (const struct condition_znode *znode = conditions->znodes; znode; znode = znode->next)
+		report_keep(znode);
+}
+
 static void
 remove_znode(struct tree *tree, struct conditions *conditions, struct condition_znode **at)
 {
@@ -112,6 +127,7 @@ remove_znode(struct tree *tree, struct conditions *conditions, struct condition_
 	assert(conditions->segment->condition_count > 0);
 	*at = znode->next;
 	conditions->segment->condition_count--;
+	report_keep(znode);
 	if (znode->value.kind == CONDITION_TO || znode->value.kind == CONDITION_ON)
 		update_worker_lists(tree, conditions);
 	else if (znode->value.kind == CONDITION_KEEP)
@@ -138,6 +154,7 @@ add_znode(struct tree *tree, struct conditions *conditions, const struct conditi
 	conditions->segment->condition_count++;
 	tree->size_changed = true;
 	znode->conditions = conditions;
+	report_keep(znode);
 	if (condition->kind == CONDITION_TO || condition->kind == CONDITION_ON)
 		update_worker_lists(tree, conditions);
 	else if (condition->kind == CONDITION_KEEP)
@@ -370,6 +387,7 @@ condition_task_known(struct task *task)
 		return;
 	task->conditions = conditions;
 	conditions->task = task;
+	report_keeps(conditions);
 	/* the new task's first evaluation is still to come, and will see these conditions */
 	conditions->changed = false;
 }
@@ -377,8 +395,10 @@ condition_task_known(struct task *task)
 void
 condition_task_ended(struct task *task)
 {
-	if (task->conditions)
-		task->conditions->task = NULL;
+	if (!task->conditions)
+		return;
+	report_keeps(task->conditions);
+	task->conditions->task = NULL;
 	task->conditions = NULL;
 }
 

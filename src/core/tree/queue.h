@@ -64,6 +64,7 @@ struct queue {
 	struct condition_znode *keeps; /* list of the CONDITION_KEEP znodes in its segments */
 	struct condition_znode *turns; /* list of the conditions of the kind CONDITION_TURN */
 	uint32_t tasks_gone;           /* increases, and wraps around, whenever a task leaves the tree */
+	uint32_t keep_changes;         /* likewise, whenever the keeps of its unfinished tasks change */
 	uint64_t single_tasks;         /* counts the new tasks outside batches, which alone can have idempotency keys */
 	struct requests requests;
 	/* Numbers of tasks by phase, and totals for metrics: */

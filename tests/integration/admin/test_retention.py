@@ -101,6 +101,32 @@ class Jobs(unittest.TestCase):
             client.zkq("wait", job)
             self.assertEqual(client.zkq("logs", "--no-header", job).stdout.split(), ["1", "2", "3"])
 
+    def test_sources_need_room_once(self):
+        with Cluster() as cluster:
+            client = start(cluster)
+            cluster.store()
+
+            def await_use(is_expected):
+                cluster.wait(lambda: is_expected(cluster.record(ROOT + "/queues").get("tasks", 0) / MIB), 20, "the use")
+
+            source = client.submit("--array=1-300", "--return=o{}", "touch", "o{}")
+            self.assertEqual(cluster.result(source, 120)["state"], "done")
+            refusal = client.zkq("submit", "--array=1-300", "--receive-each", source, "true", code=65).stderr
+            self.assertIn("together with its 300 sources", refusal)
+
+            merge = ["--hold", "--receive", source, "true"]
+            other = client.submit("--hold", "--array=1-100", "true")
+            receivers = [client.submit(*merge)]
+            await_use(lambda share: share > 0.35)
+            receivers += [client.submit(*merge), client.submit("--array=1-2", *merge)]
+            client.zkq("cancel", other, *receivers)
+            await_use(lambda share: share < 0.1)
+
+            client.submit("--hold", "--array=1-300", "true")
+            await_use(lambda share: share > 0.35)
+            self.assertIn("no room", client.zkq("submit", *merge, code=75).stderr)
+            self.assertIn("no room", client.zkq("submit", "--array=1-2", *merge, code=75).stderr)
+
     def test_last_resort_is_a_problem(self):
         with Cluster() as cluster:
             client = start(cluster)

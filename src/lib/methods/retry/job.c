@@ -297,6 +297,7 @@ submit_job(const struct rebuild *rebuild, json_t *job, json_t *reply)
 	int error = store_stages(rebuild);
 	if (error == ZKQ_OK)
 		error = job_prepare(call, rebuild->old->id.queue, job, TASK_STORED, &plan, NULL);
+	plan.kept_members = MIN(get_count(json_object_get(job, "lineage"), "kept_members"), JOB_SIZE_MAX);
 	/* In a dry run, the sources of a dependent job still have their failed results. */
 	if (error == ZKQ_OK && (!rebuild->set->dry_run || rebuild->old->named))
 		error = receive_prepare_job(call, rebuild->old->id.queue, job, &plan,
@@ -309,7 +310,6 @@ submit_job(const struct rebuild *rebuild, json_t *job, json_t *reply)
 		return error;
 
 	plan.replaces = rebuild->old->id;
-	plan.kept_members = MIN(get_count(json_object_get(job, "lineage"), "kept_members"), JOB_SIZE_MAX);
 	error = job_submit(call, rebuild->old->id.queue, &plan, reply);
 	if (error == ZKQ_EKEYREUSED)
 		return call_fail(call, ZKQ_EBUSY, "it has just been retried in another way, as %s; wait for that job",

@@ -2,8 +2,9 @@
 /*
  * receive.c: refuses a submission that could never receive its files. The worker checks the sources again.
  *
- * The results of the sources must last until the receiver has run. So the check also collects the segments of all
- * sources that it visits, and turns them into conditions that keep retention from removing these.
+ * The results of the sources must last until the receiver has run. So the check also collects the ids of all
+ * sources that it visits, and turns them into conditions that keep retention from removing their results. These then
+ * count as unfinished work, so the memory budget must have room for them.
  */
 #include "config.h"
 
@@ -17,46 +18,36 @@
 #include "core/util/alloc.h"
 #include "core/util/json_scan.h"
 #include "lib/handle/connect.h"
+#include "lib/reader/budget.h"
 #include "lib/reader/get.h"
 #include "lib/reader/member_names.h"
 #include "lib/reader/sources.h"
 
-#define RANGES_MAX 16 /* each range of kept segments is a znode; with more, the last range is widened */
+#define KEEPS_MAX 1000     /* each kept id is a znode, and one transaction creates them all */
+#define ROOM_DELAY_MS 1100 /* by then, the leader has published the room that a job has left at its end */
+#define SMALL_SHARE 128    /* sources below this fraction of the budget are not worth a search for other receivers */
+#define MIB (1024 * 1024)
 
 struct check {
 	struct sources sources;
-	struct segment_range {
-		uint32_t first, last;
-	} ranges[RANGES_MAX];
-	int range_count;
+	json_t *keeps;   /* for each id to keep, the number of members for which the budget may have no room reserved */
+	int64_t members; /* of all jobs among them, without the unsuccessful ones of ended jobs */
 	receive_check_fn *check_files;
 	bool has_job;    /* the current source is a job */
 	bool may_return; /* one of its stages has "return", or its stages are not known */
 };
 
-/* ---- kept segments ---- */
-
-/* Adds a range, and merges it with those that it touches. If the array is full, it also absorbs the last one. */
-static void
-keep_segments(struct check *check, uint32_t first, uint32_t last)
-{
-	for (int i = check->range_count - 1; i >= 0; i--) {
-		struct segment_range *range = &check->ranges[i];
-		const bool is_apart = range->last + 1 < first || last + 1 < range->first;
-
-		if (is_apart && check->range_count < RANGES_MAX)
-			continue;
-		first = MIN(first, range->first);
-		last = MAX(last, range->last);
-		*range = check->ranges[--check->range_count];
-	}
-	check->ranges[check->range_count++] = (struct segment_range){ first, last };
-}
+/* ---- kept results ---- */
 
 static void
 keep_job(struct check *check, const struct job_info *job)
 {
-	keep_segments(check, MIN(job_first_segment(&job->data), job->id.seg), job->id.seg);
+	const int members = job->summary ? job->summary->counts[STATE_DONE] : job->size;
+
+	if (json_object_get(check->keeps, job->name))
+		return;
+	put_int(check->keeps, job->name, job->summary ? members : 0);
+	check->members += members;
 }
 
 static void
@@ -83,19 +74,166 @@ static void
 begin_check(struct check *check, struct zkq_call *call, const char *queue)
 {
 	*check = (struct check){ .sources = { .call = call, .queue = queue, .on_job = on_job, .context = check } };
+	check->keeps = json_object();
 }
 
-/* Replaces a list of conditions by one that also keeps the segments of the sources. */
-static void
-finish_check(struct check *check, const struct condition **conditions, int *count)
+/* Replaces a list of conditions by one that also keeps the results of the sources. */
+static int
+add_conditions(struct check *check, const struct condition **conditions, int *count)
 {
 	struct arena *arena = &check->sources.call->arena;
-	struct condition *list = arena_alloc(arena, (size_t)(*count + check->range_count + 1) * sizeof *list);
+	const size_t keep_count = json_object_size(check->keeps);
+	const char *id;
+	json_t *members;
+
+	if (keep_count > KEEPS_MAX)
+		return call_fail(check->sources.call, ZKQ_EINVAL,
+		    "receive: one submission can need the results of at most %d other tasks, jobs and earlier tries; "
+		    "split it, or name whole jobs",
+		    KEEPS_MAX);
+
+	struct condition *list = arena_alloc(arena, ((size_t)*count + keep_count + 1) * sizeof *list);
 
 	*conditions = memcpy(list, *conditions, (size_t)*count * sizeof *list);
-	for (int i = 0; i < check->range_count; i++)
-		list[(*count)++] = keep_condition(arena, check->ranges[i].first, check->ranges[i].last);
+	json_object_foreach (check->keeps, id, members)
+		list[(*count)++] = (struct condition){ CONDITION_KEEP, 0, arena_string(arena, id) };
+	return ZKQ_OK;
+}
+
+static void
+end_check(struct check *check)
+{
+	json_decref(check->keeps);
 	free(check->sources.list);
+}
+
+/* ---- the memory budget ---- */
+
+static int64_t
+count_unreserved_members(const struct check *check)
+{
+	int64_t count = 0;
+	const char *id;
+	json_t *members;
+
+	json_object_foreach (check->keeps, id, members)
+		count += json_integer_value(members);
+	return count;
+}
+
+static bool
+has_task(const struct zk_reply *listing, const char *token)
+{
+	for (int i = 0; i < listing->child_count; i++)
+		if (listing->children[i].kind == NODE_TASK && strcmp(listing->children[i].task.token, token) == 0)
+			return true;
+	return false;
+}
+
+static void
+on_segment_listed(void *context, const struct zk_reply *listing)
+{
+	struct check *check = context;
+
+	for (int i = 0; i < listing->child_count; i++) {
+		const struct node *child = &listing->children[i];
+
+		if (child->kind != NODE_CONDITION || child->condition.kind != CONDITION_KEEP)
+			continue;
+		/* A condition can outlast its task. */
+		if (get_int(check->keeps, child->condition.text, 0) > 0 && has_task(listing, child->task.token))
+			put_int(check->keeps, child->condition.text, 0);
+	}
+}
+
+/* Finds the sources that another unfinished task keeps. The leader counts these already. */
+static int
+find_reserved_sources(struct check *check, const struct budget *budget)
+{
+	struct zkq_call *call = check->sources.call;
+
+	if (count_unreserved_members(check) * RESULT_TYPICAL_BYTES < budget->limit / SMALL_SHARE)
+		return ZKQ_OK;
+
+	const struct zk_reply *segments = call_list(call, node_of_queue(NODE_TASKS, check->sources.queue));
+	int error = call_await(call);
+
+	for (int i = segments->child_count - 1; error == ZKQ_OK && i >= 0; i--) {
+		if (segments->children[i].kind != NODE_SEGMENT || count_unreserved_members(check) == 0)
+			continue;
+		plan_list(&call->plan, 0, 0, segments->children[i], false);
+		error = call_read(call, on_segment_listed, check);
+	}
+	return error;
+}
+
+/* Refuses a receiver of own_bytes that does not fit beside its sources into room, which is that of an empty queue. */
+static int
+check_total_size(struct check *check, const struct budget *budget, int64_t own_bytes, int64_t room)
+{
+	const int64_t bytes = own_bytes + check->members * RESULT_TYPICAL_BYTES;
+
+	if (bytes <= room)
+		return ZKQ_OK;
+	return call_fail(check->sources.call, ZKQ_ESIZE,
+	    "receive: the submission is too large together with its %lld sources, because ZooKeeper keeps all of their "
+	    "results in memory. Use smaller jobs, or give the dispatchers --tree-memory=%lldM",
+	    (long long)check->members, (long long)((double)bytes / (double)room * (double)budget->limit / MIB) + 1);
+}
+
+static bool
+has_room_for_sources(const struct check *check, const struct budget *budget)
+{
+	return count_unreserved_members(check) * RESULT_TYPICAL_BYTES <= MAX(budget_room(budget, ACCOUNT_TASKS), 0);
+}
+
+static int
+admit_task(struct check *check)
+{
+	struct zkq_call *call = check->sources.call;
+	struct budget budget;
+	int error = budget_read_queue(call, check->sources.queue, &budget);
+	const struct budget unused = { .limit = budget.limit, .queue_count = 1 };
+
+	if (error == ZKQ_OK)
+		error = check_total_size(check, &budget, 0, budget_room(&unused, ACCOUNT_TASKS));
+	if (error != ZKQ_OK || has_room_for_sources(check, &budget))
+		return error;
+
+	error = find_reserved_sources(check, &budget);
+	if (error != ZKQ_OK || has_room_for_sources(check, &budget))
+		return error;
+
+	error = call_sleep(call, ROOM_DELAY_MS);
+	if (error == ZKQ_OK)
+		error = budget_read_queue(call, check->sources.queue, &budget);
+	if (error == ZKQ_OK)
+		error = find_reserved_sources(check, &budget);
+	if (error != ZKQ_OK || has_room_for_sources(check, &budget))
+		return error;
+	return call_fail(call, ZKQ_EFULL,
+	    "receive: queue %s has no room to keep the results of %lld sources beside the unfinished tasks; "
+	    "try again later, or raise the dispatchers' --tree-memory",
+	    check->sources.queue, (long long)count_unreserved_members(check));
+}
+
+/* Adds the sources to the plan, for which the submitter checks the present room. */
+static int
+admit_job(struct check *check, struct job_plan *plan)
+{
+	struct budget budget;
+	int error = budget_read_queue(check->sources.call, check->sources.queue, &budget);
+	const struct budget unused = { .limit = budget.limit, .queue_count = 1 };
+	const int64_t own_bytes = budget_job_bytes(plan) + plan->kept_members * RESULT_TYPICAL_BYTES;
+	/* A retry can be slightly larger than the job that was accepted. */
+	const int64_t room = plan->retry_of ? budget_room(&unused, ACCOUNT_TASKS) : budget_job_room(&unused);
+
+	if (error == ZKQ_OK)
+		error = check_total_size(check, &budget, own_bytes, room);
+	if (error == ZKQ_OK)
+		error = find_reserved_sources(check, &budget);
+	plan->kept_members += count_unreserved_members(check);
+	return error;
 }
 
 /* ---- sources that are named by id ---- */
@@ -148,7 +286,7 @@ check_source(struct check *check, const char *id, const char *numbers)
 	if (error != ZKQ_OK)
 		return error;
 	if (!check->has_job)
-		keep_segments(check, check->sources.list[0].id.seg, check->sources.list[0].id.seg);
+		put_int(check->keeps, task_id_format(&call->arena, &check->sources.list[0].id), 0);
 	error = get_task(call, id, &task);
 	if (error == ZKQ_ENOENT || has_string(task, "state", "done"))
 		return sources_read(&check->sources, 0, id, false);
@@ -175,7 +313,11 @@ receive_prepare_task(struct zkq_call *call, const char *queue, struct submit_tas
 	EACH_ITEM (id, json_object_get(fields, "receive"))
 		if (error == ZKQ_OK)
 			error = check_source(&check, json_string_value(id), NULL);
-	finish_check(&check, &task->conditions, &task->condition_count);
+	if (error == ZKQ_OK && check.members > 0)
+		error = admit_task(&check);
+	if (error == ZKQ_OK)
+		error = add_conditions(&check, &task->conditions, &task->condition_count);
+	end_check(&check);
 	return error;
 }
 
@@ -362,12 +504,16 @@ receive_prepare_job(struct zkq_call *call, const char *queue, const json_t *job,
 	check.check_files = check_files;
 
 	int error = check_named_sources(&check, stages, plan->retry_of != NULL);
+	if (error == ZKQ_OK && check.members > 0)
+		error = admit_job(&check, plan);
 	if (error == ZKQ_OK && plan->passes_files && plan->retry_of)
 		error = check_earlier_members(&check, stages, plan);
 	if (error == ZKQ_OK && plan->retry_of)
 		error = call_connect(call);
 	if (error == ZKQ_OK)
 		error = keep_earlier_tries(&check, plan->retry_of);
-	finish_check(&check, &plan->conditions, &plan->condition_count);
+	if (error == ZKQ_OK)
+		error = add_conditions(&check, &plan->conditions, &plan->condition_count);
+	end_check(&check);
 	return error;
 }

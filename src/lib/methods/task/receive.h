@@ -3,8 +3,9 @@
  * receive.h: checks the sources (reader/sources.h) of a task or job that is about to be submitted or retried, and adds
  * the conditions that make retention keep their results.
  *
- * The functions connect and block only if there are sources outside the job. They return ZKQ_OK or an error of
- * sources.h. The new conditions are in the arena of the call.
+ * The functions connect and block only if there are sources outside the job. They return ZKQ_OK, an error of
+ * sources.h, or ZKQ_ESIZE or ZKQ_EFULL if the results of the sources do not fit into the memory budget.
+ * The new conditions are in the arena of the call.
  */
 #pragma once
 
