@@ -399,7 +399,9 @@ find_lost_stages(struct check *check, const char *retry_of, const json_t *stage,
 		if (offset >= 0)
 			wanted = list_indexes(check->sources.call, stage, offset);
 
-		const int error = check_earlier_stage(check, retry_of, wanted, known);
+		int error = call_yield(check->sources.call);
+		if (error == ZKQ_OK)
+			error = check_earlier_stage(check, retry_of, wanted, known);
 		if (error == ZKQ_ENOENT)
 			add_string(lost, label);
 		else if (error != ZKQ_OK)
