@@ -27,6 +27,7 @@ struct failure {
 	int64_t zxid, time_ms;
 	uint32_t cause;
 	int64_t changed_ms;
+	int64_t done_ms; /* the last success that the leader had recorded */
 	/* The newest dismissal that the leader cannot miss when it records this failure; 0 = none. */
 	int64_t dismissed_ms;
 	struct task_id dismissed;
@@ -34,6 +35,7 @@ struct failure {
 
 struct history {
 	int64_t dismissed_ms; /* the last dismissal of any of the schedule's failures */
+	int64_t done_ms;      /* the last success of any of its tries */
 	bool is_alone;        /* the live try has never had another one beside it */
 };
 
@@ -195,6 +197,8 @@ note_result(struct check *check, const struct change *change, const struct node 
 		return;
 	const struct rec_result result = decode(check, change->blob, REC_RESULT).result;
 
+	if (result.schedule && result.outcome.state == STATE_DONE)
+		history_of(check, node->queue, result.schedule)->done_ms = check->txn->time_ms;
 	if (!result.schedule || !task_state_is_failure(result.outcome.state))
 		return;
 	const struct znode *schedule = find_znode(check, node_schedule(NODE_SCHEDULE, node->queue, result.schedule));
@@ -206,6 +210,8 @@ note_result(struct check *check, const struct change *change, const struct node 
 	failure->cause = name_hash(arena_printf(&check->arena, "%s %d %d", result.error_line ? result.error_line : "",
 	    result.error_line ? 0 : (int)result.outcome.reason_code, result.outcome.exit_code));
 	failure->changed_ms = schedule ? schedule->stat.mtime_ms : 0;
+	failure->done_ms =
+	    read_record(check, node_schedule(NODE_CURSOR, node->queue, result.schedule), REC_CURSOR).cursor.done_ms;
 	find_dismissal(check, node, failure);
 }
 
@@ -224,7 +230,7 @@ note_dismissal(struct check *check, const struct node *label)
 struct reasons {
 	struct {
 		bool may, must;
-	} change, dismissal, cause;
+	} change, dismissal, success, cause;
 };
 
 /* If the schedule is changed or dismissed again before a failure is processed, the leader may report the next one. */
@@ -234,6 +240,7 @@ find_reasons(struct check *check, const char *queue, const struct failure *failu
 	const struct znode *schedule = find_znode(check, node_schedule(NODE_SCHEDULE, queue, failure->schedule));
 	const int64_t now_ms = check->txn->time_ms,
 		      dismissed_ms = history_of(check, queue, failure->schedule)->dismissed_ms;
+	const int64_t done_ms = history_of(check, queue, failure->schedule)->done_ms;
 	const bool is_unchanged = schedule && schedule->stat.mzxid < failure->zxid;
 	struct reasons reasons;
 
@@ -244,6 +251,9 @@ find_reasons(struct check *check, const char *queue, const struct failure *failu
 	    now_ms - failure->time_ms < PROMPT_MS && is_unchanged &&
 	    !strstr(schedule->blob->data, "\"removed\":true") &&
 	    find_znode(check, node_label(&failure->dismissed, LABEL_DISMISSED));
+	reasons.success.may = done_ms > report->failed_ms;
+	reasons.success.must = failure->done_ms > report->failed_ms && done_ms <= failure->time_ms &&
+	    now_ms - failure->time_ms < PROMPT_MS && is_unchanged && !strstr(schedule->blob->data, "\"removed\":true");
 	reasons.cause.may =
 	    failure->cause != report->cause && now_ms - report->earliest_cause_ms > NEW_CAUSE_MS - NEW_CAUSE_SLACK_MS;
 	reasons.cause.must = failure->cause != report->cause &&
@@ -256,6 +266,7 @@ check_silence(struct check *check, const struct failure *failure, const char *ta
 {
 	const char *reason = reasons->change.must ? "after a change of the schedule"
 	    : reasons->dismissal.must             ? "after a dismissal"
+	    : reasons->success.must               ? "after a success"
 	    : reasons->cause.must                 ? "with a new cause"
 						  : NULL;
 
@@ -274,7 +285,7 @@ check_repetition(struct check *check, const struct failure *failure, const char 
 	}
 	if (reasons->cause.may)
 		report->latest_cause_ms = check->txn->time_ms;
-	if (reasons->change.may || reasons->dismissal.may)
+	if (reasons->change.may || reasons->dismissal.may || reasons->success.may)
 		return;
 	if (!reasons->cause.may)
 		invariant_break(check->cluster->invariant, "a failure of %s is reported to %s again, %s",

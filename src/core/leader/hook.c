@@ -465,12 +465,15 @@ track_problem(struct dispatcher *d, struct txn *txn, const struct entry *entry, 
 	if (!is_about_schedule(record))
 		return reported_begin(&hooks->reported, txn, marker, 0);
 	const struct rec_cursor *table = schedule_table(hooks->queue, record->problem_subject);
+	/* An open failure of a backfill prevents the recovery, but must not hide an outage that follows a success. */
+	const int64_t done_ms = table && table->done_ms <= entry->ctime_ms ? table->done_ms : 0;
+	const int64_t changed_ms = MAX(entry->changed_ms, done_ms);
 	const int64_t dismissed_ms = table && table->dismissed_ms <= entry->ctime_ms ? table->dismissed_ms : 0;
 
 	marker.report.at_ms = (uint64_t)entry->ctime_ms;
 	marker.report.cause = record->cause;
 	marker.report.minute = (uint32_t)(clock_for_deadlines(d->tree) / 60000);
-	return reported_begin(&hooks->reported, txn, marker, MAX(entry->changed_ms, dismissed_ms));
+	return reported_begin(&hooks->reported, txn, marker, MAX(changed_ms, dismissed_ms));
 }
 
 /* Returns the time of an earlier report about the job of the record, or 0. Creates or deletes the job's marker. */

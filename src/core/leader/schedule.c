@@ -1063,6 +1063,9 @@ schedule_diagnose(struct problem_list *list, const struct queue *queue)
 			continue;
 		problem->hooks = schedule->hooks;
 		problem->changed_ms = schedule->changed_ms;
+		/* A report from before the last success does not explain why the schedule is overdue now. */
+		if (problem->code == PROBLEM_SCHEDULE_OVERDUE && schedule->table.done_ms <= list->now_ms)
+			problem->changed_ms = MAX(problem->changed_ms, schedule->table.done_ms);
 		if (live)
 			problem->id = *live;
 	}
