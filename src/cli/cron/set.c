@@ -229,6 +229,13 @@ load_origin(struct change *change)
 				"change its file and use 'zkq cron apply', or give the whole definition with --replace",
 		    change->name);
 
+	/* The user may expect the arguments to stay, as they do in 'zkq retry --script'. */
+	if (options_given("script") && get_element(stored->local, "args", 0) &&
+	    !layer_text(change->definition.given, "args"))
+		cli_fatal_usage("%s: the script would lose the arguments of the old command; repeat them after '--', "
+				"or give the script as the command, without --script, to remove them",
+		    change->name);
+
 	/* These options decide what a relative output file means, and which variables of --env-file apply. */
 	change->stored_fields = copy_members(json_object(), earlier, "cwd env");
 	stored->fields = change->stored_fields;
