@@ -81,7 +81,7 @@ transition_time(const struct transitions *transitions, size_t i)
  * Adds an exception to zone for each period whose listed offset differs from the rule. Returns NULL or an error text.
  */
 static const char *
-find_exceptions(const struct transitions *transitions, struct zone *zone)
+find_exceptions(const struct transitions *transitions, int64_t start_s, int64_t end_s, struct zone *zone)
 {
 	for (size_t i = 0; i + 1 < transitions->count; i++) {
 		int64_t at_s = transition_time(transitions, i), until_s = transition_time(transitions, i + 1);
@@ -90,10 +90,10 @@ find_exceptions(const struct transitions *transitions, struct zone *zone)
 			return damaged;
 		const int offset_s = (int32_t)read_number(transitions->types + TYPE_SIZE * transitions->indices[i], 4);
 
-		if (at_s < LISTED_FROM_S)
-			at_s = LISTED_FROM_S;
-		if (until_s > LISTED_UNTIL_S)
-			until_s = LISTED_UNTIL_S;
+		if (at_s < start_s)
+			at_s = start_s;
+		if (until_s > end_s)
+			until_s = end_s;
 		while (at_s < until_s) {
 			const struct zone_period period = zone_at(zone, at_s);
 			const int64_t next_s = period.until_s < until_s ? period.until_s : until_s;
@@ -107,7 +107,7 @@ find_exceptions(const struct transitions *transitions, struct zone *zone)
 }
 
 const char *
-zone_file_read(const void *bytes, size_t len, struct zone *zone)
+zone_file_read_period(const void *bytes, size_t len, int64_t start_s, int64_t end_s, struct zone *zone)
 {
 	const unsigned char *p = bytes;
 	char rule[ZONE_RULE_MAX + 1] = "";
@@ -145,5 +145,11 @@ zone_file_read(const void *bytes, size_t len, struct zone *zone)
 	memcpy(rule, p + 1, (size_t)(end - p) - 1);
 	if (zone_parse(rule, zone))
 		return "has an unsupported TZ rule in its last line";
-	return find_exceptions(&transitions, zone);
+	return find_exceptions(&transitions, start_s, end_s, zone);
+}
+
+const char *
+zone_file_read(const void *bytes, size_t len, struct zone *zone)
+{
+	return zone_file_read_period(bytes, len, LISTED_FROM_S, LISTED_UNTIL_S, zone);
 }

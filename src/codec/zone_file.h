@@ -14,3 +14,5 @@
  * beyond that. Returns NULL, or a static text that explains why the zone cannot be used.
  */
 const char *zone_file_read(const void *bytes, size_t len, struct zone *zone);
+/* Like zone_file_read(), but with the exceptions from start_s and before end_s, in seconds since 1970. */
+const char *zone_file_read_period(const void *bytes, size_t len, int64_t start_s, int64_t end_s, struct zone *zone);

@@ -30,15 +30,15 @@ is_valid_name(const char *name)
 	    name[len - 1] != '/';
 }
 
-const char *
-zones_read(const char *name, struct zone *zone)
+/* Returns NULL, or an error message as for zones_read(). */
+static const char *
+read_zone_file(const char *name, unsigned char bytes[FILE_MAX], size_t *len)
 {
 	static const char unknown[] =
 	    "is not a time zone known to this machine; use a name from /usr/share/zoneinfo (package tzdata), such "
 	    "as Europe/Berlin or UTC";
 
 	const char *directory = getenv("TZDIR");
-	unsigned char bytes[FILE_MAX];
 	char path[4096];
 
 	if (!is_valid_name(name))
@@ -52,12 +52,37 @@ zones_read(const char *name, struct zone *zone)
 	if (!file)
 		return errno == ENOENT || errno == ENOTDIR ? unknown : "has a zone file that cannot be opened";
 
-	const size_t len = fread(bytes, 1, sizeof bytes, file);
+	*len = fread(bytes, 1, FILE_MAX, file);
 	const bool is_directory = ferror(file) && errno == EISDIR;
 	fclose(file);
 	if (is_directory)
 		return unknown;
+	return NULL;
+}
+
+const char *
+zones_read(const char *name, struct zone *zone)
+{
+	unsigned char bytes[FILE_MAX];
+	size_t len;
+	const char *why = read_zone_file(name, bytes, &len);
+
+	if (why)
+		return why;
 	return zone_file_read(bytes, len, zone);
+}
+
+bool
+zones_had_other_rule(const char *name, int64_t at_s)
+{
+	unsigned char bytes[FILE_MAX];
+	struct zone present, former;
+	size_t len;
+
+	if (read_zone_file(name, bytes, &len) || zone_file_read(bytes, len, &present) ||
+	    zone_file_read_period(bytes, len, at_s, at_s + 1, &former))
+		return false;
+	return zone_at(&present, at_s).offset_s != zone_at(&former, at_s).offset_s;
 }
 
 bool

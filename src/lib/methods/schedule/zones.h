@@ -18,3 +18,5 @@ const char *zones_read(const char *name, struct zone *zone);
 bool zones_local(char name[ZONE_NAME_MAX + 1]);
 /* Whether this machine knows a zone of that name whose clocks differ from those of zone within a year from now_s. */
 bool zones_differ(const char *name, const struct zone *zone, int64_t now_s);
+/* Returns whether this machine knows that the zone had another UTC offset at at_s than zones_read() gives it. */
+bool zones_had_other_rule(const char *name, int64_t at_s);
