@@ -184,6 +184,16 @@ have_steady_times(const struct stored *follower, const struct stored *followed, 
 	    followed->changed_ms < needed_ms;
 }
 
+static bool
+has_success(const struct rec_cursor *table, int64_t first_ms, int64_t last_ms)
+{
+	for (const struct rec_run *row = table->runs; row < table->runs + table->run_count; row++)
+		if (row->at_ms >= first_ms && row->at_ms <= last_ms && row->trigger != RUN_MANUAL &&
+		    row->state == STATE_DONE)
+			return true;
+	return false;
+}
+
 /* Returns whether the rows and the regular tries of the followed schedule let the follower's run at at_ms start. */
 static bool
 may_start(const struct stored *follower, const struct stored *followed, int64_t at_ms)
@@ -202,6 +212,9 @@ may_start(const struct stored *follower, const struct stored *followed, int64_t 
 	}
 	const struct rec_run *needed = find_row(table, needed_ms);
 
+	if (needed && needed->reason == NO_TASK_OVERLAP &&
+	    needed_ms - followed->interval_ms > at_ms - follower->interval_ms)
+		return has_success(table, needed_ms, at_ms + follower->interval_ms - followed->interval_ms);
 	return needed && needed->state == STATE_DONE;
 }
 

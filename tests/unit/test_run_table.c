@@ -200,6 +200,85 @@ START_TEST(follower_needs_the_time_that_was_scheduled_then)
 }
 END_TEST
 
+START_TEST(follower_waits_for_a_queued_repetition)
+{
+	const int64_t at_ms = FIRST_MS;
+	const struct followed followed = { &table, &calendar, &at_ms, 1 };
+
+	set_times("@every 24h");
+	run(at_ms, RUN_REGULAR, STATE_DONE);
+	ck_assert_int_eq(find_obstacle(&followed, "@daily", at_ms), at_ms);
+}
+END_TEST
+
+START_TEST(later_success_stands_for_a_skipped_time)
+{
+	const int64_t step_ms = DAY_MS / 4;
+	const struct followed followed = { .table = &table, .calendar = &calendar };
+
+	set_times("@every 6h");
+	run(FIRST_MS - step_ms, RUN_REGULAR, STATE_DONE);
+	run_table_add_no_task(&arena, &table, FIRST_MS, NO_TASK_OVERLAP, NULL);
+	ck_assert_int_eq(find_obstacle(&followed, "@daily", FIRST_MS), FIRST_MS);
+	run(FIRST_MS + step_ms, RUN_REGULAR, STATE_DONE);
+	ck_assert_int_eq(find_obstacle(&followed, "@daily", FIRST_MS), 0);
+
+	/* These followers have a run for the skipped time alone, or one for the later time. */
+	ck_assert_int_eq(find_obstacle(&followed, "0 0,18 * * *", FIRST_MS), FIRST_MS);
+	ck_assert_int_eq(find_obstacle(&followed, "0 0,6 * * *", FIRST_MS), FIRST_MS);
+}
+END_TEST
+
+/* The backfill ran at 02:00 in Berlin. */
+START_TEST(follower_accepts_a_backfill_of_former_times)
+{
+	const int64_t former_ms = FIRST_MS + DAY_MS / 24, at_ms = FIRST_MS + DAY_MS / 2;
+	const struct followed followed = { .table = &table, .calendar = &calendar };
+
+	table.since_ms = table.at_ms = FIRST_MS + 30 * DAY_MS;
+	set_times((const char *[]){ "0 1 * * *", "0 3 * * *", "0 20 * * *" }[_i]);
+	run(former_ms, RUN_DATED, STATE_FAILED);
+	ck_assert_int_eq(find_obstacle(&followed, "0 12 * * *", at_ms), former_ms);
+	run(former_ms, RUN_DATED, STATE_DONE);
+	ck_assert_int_eq(find_obstacle(&followed, "0 12 * * *", at_ms), 0);
+	ck_assert_int_ne(find_obstacle(&followed, "0 12 * * *", at_ms + 2 * DAY_MS), 0);
+}
+END_TEST
+
+START_TEST(backfilled_total_needs_all_its_loads)
+{
+	const struct followed followed = { .table = &table, .calendar = &calendar };
+
+	set_times("@every 6h");
+	run(FIRST_MS, RUN_DATED, STATE_DONE);
+	table.since_ms = table.at_ms = FIRST_MS - 1000;
+	ck_assert_int_eq(find_obstacle(&followed, "@daily", FIRST_MS), 0);
+
+	table.since_ms = table.at_ms = FIRST_MS + 30 * DAY_MS;
+	for (int64_t at_ms = FIRST_MS - DAY_MS * 3 / 4; at_ms < FIRST_MS; at_ms += DAY_MS / 4) {
+		ck_assert_int_eq(find_obstacle(&followed, "@daily", FIRST_MS), at_ms);
+		run(at_ms, RUN_DATED, STATE_DONE);
+	}
+	ck_assert_int_eq(find_obstacle(&followed, "@daily", FIRST_MS), 0);
+}
+END_TEST
+
+START_TEST(keeps_the_variants_of_rows_without_details)
+{
+	int64_t variants[120];
+	struct rng rng;
+
+	rng_seed(&rng, 1);
+	for (int i = 0; i < 120; i++) {
+		variants[i] = (int64_t)rng_below(&rng, 3) * (INT32_MAX / 2);
+		run(FIRST_MS + i * DAY_MS, RUN_DATED, STATE_DONE);
+		table.runs[i].variant = variants[i];
+	}
+	for (int i = 0; i < 120; i++)
+		ck_assert_int_eq(run_table_find(&table, FIRST_MS + i * DAY_MS)->variant, variants[i]);
+}
+END_TEST
+
 START_TEST(latest_time_agrees_with_the_next)
 {
 	static const char *const times[] = { "30 2 * * *", "*/20 * * * *", "@every 7s", "0 0 29 2 *" };
@@ -233,6 +312,11 @@ main(void)
 	tcase_add_loop_test(tcase, follower_waits_for_old_failures, 0, 3);
 	tcase_add_test(tcase, follower_needs_a_time_that_has_no_row_yet);
 	tcase_add_test(tcase, follower_needs_the_time_that_was_scheduled_then);
+	tcase_add_test(tcase, follower_waits_for_a_queued_repetition);
+	tcase_add_test(tcase, later_success_stands_for_a_skipped_time);
+	tcase_add_loop_test(tcase, follower_accepts_a_backfill_of_former_times, 0, 3);
+	tcase_add_test(tcase, backfilled_total_needs_all_its_loads);
+	tcase_add_test(tcase, keeps_the_variants_of_rows_without_details);
 	tcase_add_loop_test(tcase, latest_time_agrees_with_the_next, 0, 4);
 	suite_add_tcase(suite, tcase);
 	SRunner *runner = srunner_create(suite);

@@ -436,7 +436,10 @@ cli_show(const char *method, json_t *request, void (*print)(const json_t *item))
 		cli_print_json(reply);
 	if (code != EXIT_OK || settings.json)
 		return code;
-	EACH_ITEM (item, json_object_get(reply, "items")) {
+
+	json_auto_t *items = json_incref(json_object_get(reply, "items")); /* print may call other methods */
+
+	EACH_ITEM (item, items) {
 		if (item_index > 0)
 			putchar('\n');
 		wrap_begin(LABEL_WIDTH);

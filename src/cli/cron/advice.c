@@ -79,19 +79,12 @@ advice_format_run(const json_t *schedule, const char *first, const char *last)
 	return join_command(words);
 }
 
-/* Records a try by its id, with the words that give a new run its options and arguments in "extra". */
+/* Adds the words that give a new run the variables and arguments in the lineage of a try. */
 static void
-on_try(void *tries, json_t *task)
+add_run_options(json_t *words, const json_t *lineage)
 {
-	const json_t *lineage = json_object_get(json_object_get(task, "task"), "lineage");
-	json_t *try = copy_members(json_object(), task, "id date scheduled_time");
-	json_t *words = ensure_array(try, "extra");
 	json_t *value;
 	const char *name;
-
-	put_value(tries, get_string_or(task, "id", ""), try);
-	if (get_bool(lineage, "ignore_follows"))
-		add_string(words, "--ignore-follows");
 
 	json_object_foreach (json_object_get(json_object_get(lineage, "corrections"), "env"), name, value) {
 		if (!json_is_string(value))
@@ -104,6 +97,54 @@ on_try(void *tries, json_t *task)
 		add_string(words, "--");
 		json_array_extend(words, json_object_get(lineage, "args"));
 	}
+}
+
+/* Records a try by its id, with the words that give a new run its options and arguments in "extra". */
+static void
+on_try(void *tries, json_t *task)
+{
+	const json_t *lineage = json_object_get(json_object_get(task, "task"), "lineage");
+	json_t *try = copy_members(json_object(), task, "id date scheduled_time");
+	json_t *words = ensure_array(try, "extra");
+
+	put_value(tries, get_string_or(task, "id", ""), try);
+	if (get_bool(lineage, "ignore_follows"))
+		add_string(words, "--ignore-follows");
+	add_run_options(words, lineage);
+}
+
+/* Fills an empty array with the options of a try. A retry is of no use, because it can have further corrections. */
+static void
+on_variant_try(void *words, json_t *task)
+{
+	const json_t *definition = json_object_get(task, "task");
+
+	if (json_array_size(words) == 0 && !get_string(definition, "retry_of"))
+		add_run_options(words, json_object_get(definition, "lineage"));
+}
+
+char *
+advice_format_variant(const json_t *schedule, const char *first, const char *last, long long variant)
+{
+	if (!variant)
+		return advice_format_run(schedule, first, last);
+
+	json_auto_t *ids = json_array();
+	json_auto_t *options = json_array();
+
+	EACH_ITEM (row, json_object_get(schedule, "last"))
+		if (get_count(row, "variant") == variant && get_string(row, "id"))
+			add_string(ids, get_string(row, "id"));
+	if (json_array_size(ids) > 0)
+		cli_try("task.get", json_pack("{sO}", "ids", ids), on_variant_try, options, NULL);
+	if (json_array_size(options) == 0)
+		return NULL;
+
+	json_auto_t *words = make_command(schedule);
+
+	add_date(words, schedule, first, last);
+	json_array_extend(words, options);
+	return join_command(words);
 }
 
 /* Consecutive times of a schedule that one command can run. */

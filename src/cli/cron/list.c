@@ -264,37 +264,57 @@ is_missing(const json_t *schedule, const json_t *run)
 	return !has_string(run, "trigger", "manual") && get_time(run, "at") > get_time(schedule, "zone_changed");
 }
 
+/* A range of times that one command can run. */
+struct missing {
+	const char *first, *last;
+	int count;
+	long long variant;
+};
+
+/* Prints the line for a range, if it has any times, and empties the range. */
+static void
+flush_missing(const json_t *schedule, struct missing *range)
+{
+	char first[CRON_TEXT], last[CRON_TEXT];
+
+	if (range->count == 0)
+		return;
+
+	char *command = advice_format_variant(schedule, range->first, range->last, range->variant);
+
+	print_out("Missing   %d time%s", range->count, plural(range->count));
+	if (command)
+		print_out(": %s\n", print_advice(command));
+	else
+		print_out(" from %s to %s; repeat that backfill with its variables and arguments\n",
+		    cron_clock(range->first, first), cron_clock(range->last, last));
+	free(command);
+	range->count = 0;
+}
+
 /*
  * Prints how many scheduled times have not succeeded, and the command that runs them. A range must not include times
- * without a row, which would run too, so each gap in the table begins another line.
+ * without a row, which would run too, or times with other variables or arguments. Each of these begins another line.
  */
 static void
 print_missing(const json_t *schedule)
 {
-	const json_t *runs = json_object_get(schedule, "last");
-	const char *first = NULL;
-	const char *last = NULL;
-	int count = 0;
+	struct missing range = { 0 };
 
-	EACH_ITEM (run, runs) {
-		const json_t *older = json_array_get(runs, run_index + 1);
-		const bool ends_range = !older || get_bool(older, "before_gap");
+	EACH_ITEM (run, json_object_get(schedule, "last")) {
+		const long long variant = get_count(run, "variant");
+		const bool is_other_work = variant != range.variant && !has_string(run, "trigger", "manual");
 
-		if (is_missing(schedule, run)) {
-			first = get_string(run, "at");
-			if (count == 0)
-				last = first;
-			count++;
-		}
-		if (count == 0 || !ends_range)
+		if (is_other_work || get_bool(run, "before_gap"))
+			flush_missing(schedule, &range);
+		if (!is_missing(schedule, run))
 			continue;
-
-		char *command = advice_format_run(schedule, first, last);
-
-		print_out("Missing   %d time%s: %s\n", count, plural(count), print_advice(command));
-		free(command);
-		count = 0;
+		if (range.count == 0)
+			range = (struct missing){ .last = get_string(run, "at"), .variant = variant };
+		range.first = get_string(run, "at");
+		range.count++;
 	}
+	flush_missing(schedule, &range);
 }
 
 /* Prints the command for the oldest run that waits for the followed schedule. A later one would make it a gap. */

@@ -215,6 +215,14 @@ print_failures(const json_t *reply)
 
 	for (size_t i = 0; i < json_array_size(others) && i < FAILURES_SHOWN; i++) {
 		const char *at = get_string_or(json_array_get(others, i), "scheduled_time", "");
+
+		if (get_count(json_array_get(others, i), "variant")) {
+			cli_message("%s: this does not make up for %s, which had its own variables or arguments; "
+				    "see: zkq cron show %s -Q %s",
+			    name, cron_clock(at, time), name, get_string(reply, "queue"));
+			continue;
+		}
+
 		char *command = advice_format_run(reply, at, NULL);
 
 		cli_message("%s: this does not make up for %s; to run that time: %s", name, cron_clock(at, time),
@@ -270,12 +278,40 @@ list_runs(json_t *reply)
 	return json_pack("[O]", reply);
 }
 
+/* Waits for the new and the unfinished runs of a range. Returns EXIT_OK only if all its times have succeeded. */
+static int
+wait_for_range(const char *name, const json_t *reply)
+{
+	const json_t *unfinished = json_object_get(reply, "unfinished_runs");
+	const long long forgotten = get_count(reply, "forgotten");
+	const long long without_id = get_count(reply, "unfinished") - (long long)json_array_size(unfinished);
+	json_auto_t *ids = json_array();
+	int code = EXIT_OK;
+
+	EACH_ITEM (run, unfinished)
+		add_string(ids, get_string(run, "id"));
+	EACH_ITEM (run, json_object_get(reply, "runs"))
+		add_string(ids, get_string(run, "id"));
+	if (json_array_size(ids) > 0)
+		code = wait_for_ids(json_incref(ids));
+
+	if (forgotten)
+		cli_message("%s: the outcome of %lld time%s is unknown; add --again to run the whole range", name,
+		    forgotten, plural(forgotten));
+	if (without_id)
+		cli_message("%s: cannot wait for %lld unfinished time%s without a task, or from before a change of the "
+			    "time zone; see 'zkq cron show %s'",
+		    name, without_id, plural(without_id), name);
+	if (code == EXIT_OK && (forgotten || without_id))
+		return EXIT_TEMPORARY;
+	return code;
+}
+
 /* Prints the ids of a backfill, or the times of a dry run, and waits for the runs if that is wanted. */
 static int
 finish_runs(const char *name, json_t *reply)
 {
 	json_auto_t *runs = list_runs(reply);
-	json_auto_t *ids = json_array();
 	const size_t count = json_array_size(runs);
 	char time[CRON_TEXT];
 
@@ -284,8 +320,6 @@ finish_runs(const char *name, json_t *reply)
 
 	EACH_ITEM (run, runs) {
 		cron_clock(get_string(run, "scheduled_time"), time);
-		if (!dry_run)
-			add_string(ids, get_string(run, "id"));
 		if (!settings.json)
 			print_out("%s\n", dry_run ? time : get_string(run, "id"));
 		if (get_string(run, "detail") && !settings.quiet && !settings.json)
@@ -302,11 +336,12 @@ finish_runs(const char *name, json_t *reply)
 			    name, name);
 	}
 
-	if (dry_run || count == 0)
+	if (dry_run)
 		return EXIT_OK;
-	cli_accepted();
+	if (count > 0)
+		cli_accepted();
 	if (wait_for)
-		return wait_for_ids(json_incref(ids));
+		return wait_for_range(name, reply);
 	return EXIT_OK;
 }
 

@@ -256,8 +256,10 @@ tries_record_cancelled(struct arena *arena, const struct queue *queue, const cha
 
 	for (const struct condition_znode *znode = queue->turns; znode; znode = znode->waiting_next)
 		if (is_being_cancelled(znode->conditions->task) && turn_parse(znode->value.text, &turn) &&
-		    strcmp(turn.schedule, name) == 0 && tries_lacks_row(table, &turn))
+		    strcmp(turn.schedule, name) == 0 && tries_lacks_row(table, &turn)) {
 			run_table_ensure_row(arena, table, turn.at_ms, STATE_CANCELLED);
+			run_table_find(table, turn.at_ms)->variant = turn.variant;
+		}
 	return table->run_count > run_count;
 }
 
@@ -378,7 +380,7 @@ tries_admit(struct tree *tree, const struct queue *queue, const char *name, cons
 		node->condition.text = arena_string(arena, node->condition.text);
 		run_table_start_try(arena, table,
 		    &(struct rec_try){ task_id_of(node->queue, node->seg, node->task.token), turn->at_ms, turn->trigger,
-			.by_user = true, .backfill = turn->backfill });
+			.by_user = true, .backfill = turn->backfill, .variant = turn->variant });
 	}
 	return admitted;
 }

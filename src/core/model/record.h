@@ -887,6 +887,7 @@ struct rec_run {
 	enum run_trigger trigger;
 	int64_t ended_ms; /* server clock; 0 = not known */
 	bool open;        /* the run has failed or was missed, and that is still a problem */
+	int64_t variant;  /* that of the try that has this outcome */
 };
 
 /* A try that may run, and whose outcome is not in the table yet. */
@@ -896,6 +897,7 @@ struct rec_try {
 	enum run_trigger trigger;
 	bool by_user;     /* a client has submitted it, so it does not count for the overlap policy */
 	int64_t backfill; /* a number that the tries of one backfill share; 0 = none */
+	int64_t variant;  /* a hash of the variables and arguments that a user has given it; 0 = none */
 };
 
 /* The leader's progress through a schedule, which it updates in the transaction that creates each task. */

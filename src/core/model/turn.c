@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * turn.c: formats and parses "<schedule>.<time>.<trigger><wait>.<backfill>.<width>".
+ * turn.c: formats and parses "<schedule>.<time>.<trigger><wait>.<backfill>.<width>[.<variant>]".
  */
 #include "core/model/turn.h"
 
@@ -16,8 +16,12 @@ static const char wait_letters[TURN_WAITS] = { [TURN_NO_WAIT] = 'n', [TURN_WAIT]
 const char *
 turn_format(struct arena *arena, const struct turn *turn)
 {
-	return arena_printf(arena, "%s.%lld.%c%c.%lld.%d", turn->schedule, (long long)turn->at_ms,
+	const char *text = arena_printf(arena, "%s.%lld.%c%c.%lld.%d", turn->schedule, (long long)turn->at_ms,
 	    trigger_letters[turn->trigger], wait_letters[turn->wait], (long long)turn->backfill, turn->width);
+
+	if (!turn->variant)
+		return text;
+	return arena_printf(arena, "%s.%lld", text, (long long)turn->variant);
 }
 
 /* Reads a dot and a number, and advances *text. */
@@ -54,7 +58,9 @@ turn_parse(const char *text, struct turn *turn)
 	if (!trigger || !wait)
 		return false;
 	text += 3;
-	if (!read_number(&text, &turn->backfill) || !read_number(&text, &width) || *text || width > BACKFILL_WIDTH_MAX)
+	if (!read_number(&text, &turn->backfill) || !read_number(&text, &width) || width > BACKFILL_WIDTH_MAX)
+		return false;
+	if (*text && (!read_number(&text, &turn->variant) || *text))
 		return false;
 	turn->trigger = (enum run_trigger)(trigger - trigger_letters);
 	turn->wait = (enum turn_wait)(wait - wait_letters);

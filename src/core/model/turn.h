@@ -22,6 +22,7 @@ struct turn {
 	enum turn_wait wait;
 	int64_t backfill; /* as in struct rec_try */
 	int width;        /* at most this many tries of the backfill run at once */
+	int64_t variant;  /* as in struct rec_try */
 };
 
 /* Returns the text, such as "nightly.1767225600000.dw.0.0", in arena. */

@@ -9,6 +9,7 @@
 
 #include "core/model/plan.h"
 
+#define DAY_SECONDS 86400
 #define LIVE_MAX (2 * BACKFILL_WIDTH_MAX) /* bounds the cursor if overlapping runs never end */
 #define OLD_INCOMPLETE_KEPT 400           /* incomplete times that are remembered beyond RUN_TIMES_KEPT */
 
@@ -194,7 +195,10 @@ put_row(struct arena *arena, struct rec_cursor *table, struct rec_run run)
 static struct rec_run
 describe_try(struct arena *arena, const struct rec_try *try)
 {
-	return (struct rec_run){ .at_ms = try->at_ms, .id = task_id_format(arena, &try->id), .trigger = try->trigger };
+	return (struct rec_run){ .at_ms = try->at_ms,
+		.id = task_id_format(arena, &try->id),
+		.trigger = try->trigger,
+		.variant = try->variant };
 }
 
 static void
@@ -371,12 +375,76 @@ run_table_hide_old_rows(struct rec_cursor *table)
 
 /* ---- following ---- */
 
+/* Returns the first time of the calendar after at_ms, or NEVER. */
+static int64_t
+next_time(const struct calendar *calendar, int64_t at_ms)
+{
+	const int64_t next_s = calendar_next(&calendar->times, &calendar->zone, at_ms / 1000);
+
+	return next_s == CALENDAR_NEVER ? NEVER : next_s * 1000;
+}
+
+/* Returns the last time of the calendar that is not after at_ms, or 0. */
+static int64_t
+latest_time(const struct calendar *calendar, int64_t at_ms)
+{
+	return calendar_latest(&calendar->times, &calendar->zone, at_ms / 1000) * 1000;
+}
+
+static int64_t
+local_day(const struct calendar *calendar, int64_t at_ms)
+{
+	return (at_ms / 1000 + zone_at(&calendar->zone, at_ms / 1000).offset_s) / DAY_SECONDS;
+}
+
+static bool
+is_only_time_of_day(const struct calendar *calendar, int64_t at_ms)
+{
+	const int64_t day = local_day(calendar, at_ms);
+	const int64_t next_ms = next_time(calendar, at_ms);
+
+	if (next_ms != NEVER && local_day(calendar, next_ms) == day)
+		return false;
+	return local_day(calendar, latest_time(calendar, at_ms - 1)) != day;
+}
+
+/*
+ * Returns the time that a follower's run at at_ms needs in place of needed_ms, which precedes the creation of the
+ * followed schedule and has no try. A backfill may have run it before the times were changed.
+ */
+static int64_t
+find_former_time(const struct followed *followed, int64_t needed_ms, int64_t at_ms)
+{
+	const struct rec_cursor *table = followed->table;
+	const int64_t day = local_day(followed->calendar, needed_ms);
+	const bool is_only_time = is_only_time_of_day(followed->calendar, needed_ms);
+	const int64_t longest_day_ms = 2000LL * DAY_SECONDS; /* a bound for any change of the clocks */
+
+	for (int i = count_before(table, at_ms + longest_day_ms) - 1; i >= 0; i--) {
+		const struct rec_run *run = &table->runs[i];
+
+		if (run->at_ms <= MAX(table->zone_changed_ms, needed_ms - longest_day_ms))
+			break;
+		if (run->trigger == RUN_MANUAL)
+			continue;
+		if (run->at_ms > needed_ms && run->at_ms <= at_ms)
+			return run->at_ms;
+		if (is_only_time && local_day(followed->calendar, run->at_ms) == day)
+			return run->at_ms;
+	}
+	return needed_ms;
+}
+
 int64_t
 followed_needed_ms(const struct followed *followed, int64_t at_ms)
 {
 	if (!followed->table)
 		return 0;
 	int64_t needed_ms = run_table_latest_time(followed->table, followed->calendar, at_ms);
+
+	if (needed_ms && needed_ms <= followed->table->since_ms && !run_table_find(followed->table, needed_ms) &&
+	    !followed_has_waiting_try(followed, needed_ms))
+		needed_ms = find_former_time(followed, needed_ms, at_ms);
 
 	/* A try for a time that a change of the times has left out gets its row only when it is admitted. */
 	for (int i = 0; i < followed->waiting_count; i++) {
@@ -406,7 +474,7 @@ find_previous_time(const struct rec_cursor *table, const struct calendar *calend
 	if (previous_ms > table->since_ms)
 		return previous_ms;
 	/* The row of a backfill from before the creation of the schedule can be any number of times ago. */
-	return calendar_latest(&calendar->times, &calendar->zone, (at_ms - 1) / 1000) * 1000;
+	return latest_time(calendar, at_ms - 1);
 }
 
 /* Returns the first time after after_ms that is failed, missed, waiting or running, but at most limit_ms. */
@@ -425,6 +493,42 @@ find_incomplete_time(const struct followed *followed, int64_t after_ms, int64_t 
 	return first_ms;
 }
 
+/* Returns the first time after after_ms that no backfill has included, but at most limit_ms. */
+static int64_t
+find_unrequested_time(const struct followed *followed, int64_t after_ms, int64_t limit_ms)
+{
+	const struct rec_cursor *table = followed->table;
+
+	/* If the rows have former times, the calendar does not show which ones are missing. */
+	for (int i = count_before(table, after_ms + 1); i < count_before(table, limit_ms + 1); i++)
+		if (next_time(followed->calendar, table->runs[i].at_ms - 1) != table->runs[i].at_ms)
+			return limit_ms;
+
+	int64_t at_ms = next_time(followed->calendar, MAX(after_ms, table->forgotten_ms));
+	while (at_ms < limit_ms && run_table_find(table, at_ms))
+		at_ms = next_time(followed->calendar, at_ms);
+	return MIN(at_ms, limit_ms);
+}
+
+/*
+ * Returns whether a later success makes up for a needed time that was skipped for overlap. previous_ms and next_ms are
+ * the adjacent times of the follower. If the schedules run in pairs, the later run has done the work of another day.
+ */
+static bool
+has_substitute(const struct followed *followed, int64_t needed_ms, int64_t previous_ms, int64_t next_ms)
+{
+	const struct rec_cursor *table = followed->table;
+
+	if (next_ms == NEVER || run_table_latest_time(table, followed->calendar, needed_ms - 1) <= previous_ms)
+		return false;
+
+	const int end = count_before(table, followed_needed_ms(followed, next_ms));
+	for (int i = count_before(table, needed_ms); i < end; i++)
+		if (table->runs[i].trigger != RUN_MANUAL && table->runs[i].state == STATE_DONE)
+			return true;
+	return false;
+}
+
 int64_t
 followed_find_obstacle(const struct followed *followed, const struct rec_cursor *table, const struct calendar *calendar,
     int64_t at_ms)
@@ -433,12 +537,21 @@ followed_find_obstacle(const struct followed *followed, const struct rec_cursor 
 
 	if (!needed_ms)
 		return NEVER;
-	const int64_t first_ms = find_incomplete_time(followed, find_previous_time(table, calendar, at_ms), needed_ms);
+	const int64_t previous_ms = find_previous_time(table, calendar, at_ms);
+	int64_t first_ms = find_incomplete_time(followed, previous_ms, needed_ms);
+
+	/* This is for backfills: the first regular run must not wait for times that precede the followed schedule. */
+	if (at_ms <= followed->table->since_ms)
+		first_ms = MIN(first_ms, find_unrequested_time(followed, previous_ms, needed_ms));
+
 	const struct rec_run *needed = run_table_find(followed->table, needed_ms);
 
 	if (first_ms < needed_ms)
 		return first_ms;
-	if (!needed || needed->state != STATE_DONE || run_table_find_live(followed->table, needed_ms))
+	if (!needed || run_table_find_live(followed->table, needed_ms) || followed_has_waiting_try(followed, needed_ms))
 		return needed_ms;
-	return 0;
+	if (needed->reason == NO_TASK_OVERLAP &&
+	    has_substitute(followed, needed_ms, previous_ms, next_time(calendar, at_ms)))
+		return 0;
+	return needed->state == STATE_DONE ? 0 : needed_ms;
 }

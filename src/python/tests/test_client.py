@@ -392,6 +392,7 @@ def test_backfill(client, name):
     second = client.set_schedule(name + "2", "30 1 22 7 *", "echo $ZKQ_DATE", shell=True, zone="Asia/Tokyo", follows=name)
     days = datetime.date(2024, 7, 22), datetime.date(2025, 7, 22)
     tasks = second.backfill(*days, max_running=2)
+    assert [task.id for task in second.backfill(*days)] == [task.id for task in tasks]
     assert len(first.backfill(*days)) == 2
     assert [task.wait().output() for task in tasks] == [b"2024-07-22\n", b"2025-07-22\n"]
     assert second.backfill(*days) == []

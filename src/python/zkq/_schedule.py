@@ -9,7 +9,7 @@ from zoneinfo import ZoneInfo
 
 from ._async import operation
 from ._definition import to_item, to_request
-from ._errors import Json, NotFound, check_item
+from ._errors import Error, Json, NotFound, check_item
 from ._task import Task
 
 if TYPE_CHECKING:
@@ -21,6 +21,10 @@ def _to_time(date: datetime.date, zone: ZoneInfo) -> datetime.datetime:
     if not isinstance(date, datetime.datetime):
         return datetime.datetime.combine(date, datetime.time(), zone)
     return date if date.tzinfo else date.replace(tzinfo=zone)
+
+
+def _parse_scheduled_time(run: Json) -> datetime.datetime:
+    return datetime.datetime.fromisoformat(run["scheduled_time"].replace("Z", "+00:00"))
 
 
 class Schedule:
@@ -103,6 +107,9 @@ class Schedule:
     ) -> list[Task]:
         """Submit the runs from first to last that have not succeeded, and return them, the oldest first.
 
+        The list includes the runs that were already waiting or running, so the range is complete once all have
+        succeeded. If no task can show the outcome of some time, Error is raised after the others were submitted.
+
         Args:
             first, last: dates or datetimes, which are both included. Without a time zone, they are in that of the
                 schedule.
@@ -114,7 +121,15 @@ class Schedule:
         step = datetime.timedelta(seconds=1) if isinstance(last, datetime.datetime) else datetime.timedelta(days=1)
         request = {"since": _to_time(first, zone), "until": _to_time(last + step, zone), "env": env}
         reply = await self._call("schedule.run", max_running=max_running, again=again, **to_request(request))
-        return [await self._client.task.aio(run["id"]) for run in reply["runs"]]
+        unfinished = reply.get("unfinished_runs", [])
+        unknown = reply.get("forgotten", 0) + reply.get("unfinished", 0) - len(unfinished)
+        if unknown:
+            raise Error(
+                f"{self.name}: submitted {len(reply['runs'])} of the runs, but the outcome of {unknown} more is "
+                f"unknown; see 'zkq cron show {self.name}', or pass again=True for times that are not remembered"
+            )
+        runs = sorted(unfinished + reply["runs"], key=_parse_scheduled_time)
+        return [await self._client.task.aio(run["id"]) for run in runs]
 
     @operation
     async def remove(self) -> None:

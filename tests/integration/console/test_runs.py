@@ -73,6 +73,19 @@ class Grid(unittest.TestCase):
             page.click(".files a")
             page.wait(lambda: report.exists() and report.read_bytes() == b"2025-11-27\n", "the report is downloaded")
 
+    def test_failed_day_keeps_its_variables(self):
+        with open_console(start, "--allow-actions") as (cluster, _, page):
+            repaired = pathlib.Path(cluster.folder, "eu")
+            zkq(cluster, "cron", "set", "etl", *daily(2), "--shell", "test -f %s/$REGION" % cluster.folder)
+            cluster.zkq("cron", "run", "-w", "--date=2025-11-01", "-e", "REGION=eu", "etl")
+            repaired.touch()
+            page.visit("/schedules?name=etl", "Not succeeded")
+            page.wait_for_text("Retry", selector=".unsuccessful")
+            self.assertFalse(page.texts(".grid button"))
+            press(page, "Retry", within=".unsuccessful")
+            confirm(page)
+            self.wait_for_grid(page, Outcome="d")
+
     def test_backfill_from_another_time_zone(self):
         """At 00:30 in Auckland, it is still the previous day in UTC and in the browser. The clocks move on the 28th."""
         week = ["2025-09-%d" % day for day in range(24, 31)]

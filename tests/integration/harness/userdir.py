@@ -44,7 +44,7 @@ class Client:
         done = subprocess.run(self.cluster.program("zkq") + list(arguments), input=text, capture_output=True, text=True,
                               errors="replace", cwd=self.directory, env={**self.cluster.environment, **(env or {})},
                               timeout=120, check=False)
-        assert done.returncode == code, "zkq %s: exit %d: %s" % (" ".join(arguments), done.returncode, done.stderr)
+        assert code in (None, done.returncode), "zkq %s: exit %d: %s" % (" ".join(arguments), done.returncode, done.stderr)
         assert not schema.output_problems(done.stdout), schema.output_problems(done.stdout)
         return done
 

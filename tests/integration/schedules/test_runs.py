@@ -4,6 +4,7 @@ import concurrent.futures
 import datetime
 import json
 import os
+import random
 import re
 import shlex
 import unittest
@@ -148,6 +149,62 @@ class Runs(unittest.TestCase):
                 self.zkq("cron", "cancel", name)
                 for run in runs:
                     self.cluster.result(run)
+
+    def test_successful_wait_means_that_the_work_is_done(self):
+        """Compares random backfills, some of which are still unfinished, with the log that their tasks write."""
+        script = 'cd "$0"; sleep 0.1; [ $ZKQ_DATE$A != 2025-11-02eu ] && echo $ZKQ_DATE "-$A$1" >>log'
+        self.zkq("cron", "set", "load", *daily(2), "--", "sh", "-c", script, self.client.directory)
+        variants = {"-": ["load"], "-eu": ["-e", "A=eu", "load"], "-x": ["load", "--", "x"]}
+        rng = random.Random(1)
+        codes = set()
+        for _ in range(12):
+            first = rng.randint(1, 4)
+            days = ["2025-11-0%d" % day for day in (first, first + 1)]
+            variant = rng.choice(sorted(variants))
+            words = ["--date=" + "..".join(days), *variants[variant]]
+            if rng.random() < 0.5:
+                self.zkq("cron", "run", "--again", *words)
+            code = self.zkq("cron", "run", "--wait", *words, code=None).returncode
+            codes.add(code)
+            if code == 0:
+                for day in days:
+                    self.assertIn([day, variant], self.logged())
+        self.assertEqual(codes, {0, 1, 65})
+
+    def test_missing_days_keep_their_variables(self):
+        script = 'cd "$0"; [ ! -e bad-$ZKQ_DATE ] && echo $ZKQ_DATE $A "$@" >>log'
+        self.zkq("cron", "set", "load", *daily(2), "--array=1", "--", "sh", "-c", script, self.client.directory)
+        bad = ["bad-2025-11-0%d" % day for day in (1, 2, 3, 5)]
+        for name in bad:
+            self.client.write(name, "")
+        backfill = ["cron", "run", "-w", "--date=2025-11-02..2025-11-04", "-e", "A=eu", "load", "--", "x"]
+        self.zkq(*backfill, code=1)
+        for day in "2025-11-01", "2025-11-05":
+            self.zkq("cron", "run", "-w", "--date=%s..%s" % (day, day), "load", code=1)
+        for name in bad:
+            os.remove(self.client.path(name))
+        self.zkq("retry", "--wait", "load@2025-11-02")
+        self.paste(self.zkq("cron", "show", "load").stdout, "--wait")
+        self.assertCountEqual(self.logged(), [["2025-11-01"], ["2025-11-05"],
+                                              *(["2025-11-0%d" % day, "eu", "x"] for day in (2, 3, 4))])
+        self.assertIn("left out 3 that had succeeded", self.zkq(*backfill).stderr)
+        self.zkq("cron", "set", "load", "--tz=Asia/Kathmandu")
+        self.assertIn("is unknown", self.zkq(*backfill, code=75).stderr)
+
+    def test_former_rules_of_a_zone(self):
+        self.set_load("--at=00:00", "--tz=America/Sao_Paulo")
+        for when in "2018-01-10", "2018-01-10T00:00", "2017-07-01..2018-07-01":
+            self.assertIn("another UTC offset", self.zkq("cron", "run", "--date=" + when, "load", code=65).stderr)
+        self.zkq("cron", "run", "-w", "--date=2018-07-10", "load")
+        self.assertEqual(self.logged()[0][0], "2018-07-10")
+
+    def test_new_script_does_not_drop_the_arguments(self):
+        self.client.write("load.sh", "#!/bin/sh\n")
+        self.zkq("cron", "set", "load", *daily(2), "--script=load.sh", "--", "x")
+        self.assertIn("lose the arguments", self.zkq("cron", "set", "load", "--script=load.sh", code=64).stderr)
+        self.zkq("cron", "set", "load", "--script=load.sh", "--", "y")
+        self.zkq("cron", "set", "load", "--", "./load.sh")
+        self.zkq("cron", "set", "load", "--script=load.sh")
 
     def test_single_time(self):
         self.zkq("cron", "set", "mart", "--at=02:30", "--tz=UTC", "--follows=missing", "true")

@@ -158,9 +158,34 @@ compare_tables(struct library *library, const struct known_schedule *schedule, c
 
 /* ---- admission ---- */
 
+static struct rec_cursor
+decode_cursor(struct arena *arena, const struct blob *blob)
+{
+	struct record record;
+	const char *why;
+
+	return blob && record_decode(arena, REC_CURSOR, blob->data, blob->len, &record, &why)
+	    ? record.cursor
+	    : (struct rec_cursor){ 0 };
+}
+
+/* Returns whether the followed schedule has skipped this time for overlap. */
+static bool
+was_skipped(struct library *library, int64_t at_ms)
+{
+	struct arena arena = { 0 };
+	const struct znode *cursor = tree_find(ensemble_tree(library->cluster->ensemble), QUEUE_PATH "/cursors/own0");
+	const struct rec_cursor table = decode_cursor(&arena, cursor ? cursor->blob : NULL);
+	const struct rec_run *row = find_row(&table, at_ms);
+	const bool skipped = row && row->reason == NO_TASK_OVERLAP;
+
+	arena_free(&arena);
+	return skipped;
+}
+
 /* The leader may not know the present times of the followed schedule yet, so any that it has had count. */
 static bool
-has_needed_success(const struct known_schedule *followed, int64_t at_ms)
+has_needed_success(struct library *library, const struct known_schedule *followed, int64_t at_ms)
 {
 	int64_t latest_ms = 0;
 
@@ -171,9 +196,14 @@ has_needed_success(const struct known_schedule *followed, int64_t at_ms)
 	EACH_ITEM (success, followed->successes) {
 		if (json_integer_value(success) == latest_ms && json_array_size(followed->intervals) > 1)
 			return true;
-		EACH_ITEM (interval, followed->intervals)
-			if (json_integer_value(success) == at_ms - at_ms % (json_integer_value(interval) * 1000))
+		EACH_ITEM (interval, followed->intervals) {
+			const int64_t needed_ms = at_ms - at_ms % (json_integer_value(interval) * 1000);
+
+			if (json_integer_value(success) == needed_ms)
 				return true;
+			if (json_integer_value(success) > needed_ms && was_skipped(library, needed_ms))
+				return true;
+		}
 	}
 	return false;
 }
@@ -186,7 +216,7 @@ check_admission(struct library *library, const struct known_task *try, const str
 
 	if (try->must_follow && get_string(try->schedule->record, "follows") && !table->forgotten_ms &&
 	    !invariant_has_jumped(library->cluster->invariant) &&
-	    !has_needed_success(&library->schedules[0], try->at_ms))
+	    !has_needed_success(library, &library->schedules[0], try->at_ms))
 		VIOLATION(library, "R6: %s starts before the run that it follows has succeeded", try->id);
 	EACH_KNOWN_TASK (library, other) {
 		const bool is_peer = try->backfill && other->backfill == try->backfill;
@@ -218,17 +248,6 @@ check_skips(struct library *library, const struct known_schedule *schedule, cons
 }
 
 /* ---- transactions ---- */
-
-static struct rec_cursor
-decode_cursor(struct arena *arena, const struct blob *blob)
-{
-	struct record record;
-	const char *why;
-
-	return blob && record_decode(arena, REC_CURSOR, blob->data, blob->len, &record, &why)
-	    ? record.cursor
-	    : (struct rec_cursor){ 0 };
-}
 
 static struct known_task *
 find_try(const struct library *library, const struct rec_try *try)

@@ -260,6 +260,8 @@ describe_run(const struct rec_run *run, const struct zone *zone)
 	put_time(row, "ended", run->ended_ms);
 	put_string(row, "detail", run->why);
 	put_string(row, "reason_code", no_task_code(run->reason));
+	if (run->variant)
+		put_int(row, "variant", run->variant);
 	return row;
 }
 
@@ -274,7 +276,8 @@ describe_row(const struct schedule_znodes *schedule, const struct rec_run *run, 
 		return describe_run(run, zone);
 
 	const struct rec_run unfinished = { .at_ms = run->at_ms,
-		.trigger = live ? live->trigger : waiting->turn.trigger };
+		.trigger = live ? live->trigger : waiting->turn.trigger,
+		.variant = live ? live->variant : waiting->turn.variant };
 	json_t *row = describe_run(&unfinished, zone);
 
 	put_id(row, "id", live ? &live->id : &waiting->id);

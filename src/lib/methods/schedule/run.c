@@ -18,12 +18,15 @@
 #include <sys/param.h>
 
 #include "codec/hash.h"
+#include "core/util/alloc.h"
 #include "lib/methods/job/lineage.h"
 #include "lib/methods/job/submit.h"
 #include "lib/methods/schedule/merge.h"
 #include "lib/methods/schedule/record.h"
 #include "lib/methods/schedule/table.h"
+#include "lib/methods/schedule/zones.h"
 #include "lib/reader/budget.h"
+#include "lib/reader/describe.h"
 #include "lib/reader/get.h"
 
 #define DAY_SECONDS 86400
@@ -45,6 +48,38 @@ struct runs {
 	const char *keys[RUN_TIMES_KEPT + 1]; /* in a backfill, the idempotency key for each of these times */
 	int count;
 };
+
+/* Returns a new object with the variables that env sets. env may be NULL. */
+static json_t *
+copy_set_variables(json_t *env)
+{
+	json_t *copy = json_object();
+	json_t *value;
+	const char *name;
+
+	json_object_foreach (env, name, value)
+		if (json_is_string(value))
+			json_object_set(copy, name, value);
+	return copy;
+}
+
+/* Returns the variant of the tries that a request submits; see struct rec_try. */
+static int64_t
+compute_variant(const json_t *request)
+{
+	json_auto_t *words = json_array();
+	const json_t *env = add_value(words, copy_set_variables(json_object_get(request, "env")));
+
+	if (json_object_size(env) == 0 && !get_element(request, "args", 0))
+		return 0;
+	json_array_extend(words, json_object_get(request, "args"));
+
+	char *text = xcheck(json_dumps(words, JSON_COMPACT | JSON_SORT_KEYS));
+	const uint64_t hash = text_hash(text, strlen(text));
+
+	free(text);
+	return (int64_t)(hash % INT32_MAX) + 1;
+}
 
 /* ---- choosing the times ---- */
 
@@ -163,14 +198,13 @@ check_scheduled(struct runs *runs, int64_t at_ms)
 static const struct rec_run *
 find_retried_failure(const struct runs *runs)
 {
-	const json_t *request = runs->call->request;
 	const struct rec_cursor *table = &runs->schedule.table;
 	const struct rec_run *latest =
 	    run_table_find(table, run_table_latest_time(table, &runs->schedule.calendar, runs->now_ms));
 
-	if (json_object_size(json_object_get(request, "env")) || get_element(request, "args", 0))
-		return NULL;
 	if (!latest || latest->reason || !latest->open)
+		return NULL;
+	if (runs->turn.variant || latest->variant)
 		return NULL;
 	return local_day(runs, latest->at_ms) == local_day(runs, runs->now_ms) ? latest : NULL;
 }
@@ -203,6 +237,8 @@ choose_present_time(struct runs *runs)
 		json_t *failure = add_value(ensure_array(reply, "other_failures"), json_object());
 
 		put_zoned_time(failure, "scheduled_time", run->at_ms, &runs->schedule.calendar.zone);
+		if (run->variant)
+			put_int(failure, "variant", run->variant);
 	}
 }
 
@@ -299,30 +335,112 @@ is_unknown(const struct runs *runs, const struct rec_run *run, int64_t at_ms)
 	return at_ms <= table->forgotten_ms || run_table_excludes(table, at_ms) || day_has_former_time(runs, at_ms);
 }
 
-/* Returns the member of the reply that counts this time as left out of a backfill, or NULL if it is to run. */
-static const char *
+/* Returns the id of an unfinished try of this time with the variables and arguments of the request, or NULL. */
+static const struct task_id *
+find_same_try(const struct runs *runs, int64_t at_ms)
+{
+	const struct rec_cursor *table = &runs->schedule.table;
+
+	for (int i = 0; i < runs->waiting.count; i++) {
+		const struct turn *turn = &runs->waiting.list[i].turn;
+
+		if (turn->at_ms == at_ms && turn->variant == runs->turn.variant &&
+		    strcmp(turn->schedule, runs->name) == 0)
+			return &runs->waiting.list[i].id;
+	}
+	for (int i = 0; i < table->live_count; i++)
+		if (table->live[i].at_ms == at_ms && table->live[i].variant == runs->turn.variant)
+			return &table->live[i].id;
+	return NULL;
+}
+
+/* The reason why a backfill does not run a time. */
+enum exclusion {
+	EXCLUDED_NOT,
+	EXCLUDED_SUCCEEDED,
+	EXCLUDED_FORGOTTEN,
+	EXCLUDED_UNFINISHED,
+	EXCLUDED_OTHER_VARIANT, /* it has succeeded or is unfinished, but with other variables or arguments */
+};
+
+static enum exclusion
 find_exclusion(const struct runs *runs, int64_t at_ms)
 {
 	const struct rec_cursor *table = &runs->schedule.table;
 	const struct rec_run *run = run_table_find(table, at_ms);
+	/* A time after the cursor is about to get its regular run. */
+	const bool expects_regular_run = run ? run->reason == NO_TASK_WAITING : at_ms > table->at_ms;
 
 	if (replaces_tries(runs, at_ms))
-		return NULL;
-	if (run_table_find_live(table, at_ms) || waiting_tries_find(&runs->waiting, runs->name, at_ms))
-		return "unfinished";
-	if (run && run->reason == NO_TASK_WAITING)
-		return "unfinished";
-
-	/* A time after the cursor is about to get its regular run. */
-	if (!run && at_ms > table->at_ms)
-		return "unfinished";
+		return EXCLUDED_NOT;
+	if (find_same_try(runs, at_ms) || (expects_regular_run && !runs->turn.variant))
+		return EXCLUDED_UNFINISHED;
 	if (get_bool(runs->call->request, "again"))
-		return NULL;
+		return EXCLUDED_NOT;
+	if (expects_regular_run || run_table_find_live(table, at_ms) ||
+	    waiting_tries_find(&runs->waiting, runs->name, at_ms))
+		return EXCLUDED_OTHER_VARIANT;
 	if (is_unknown(runs, run, at_ms))
-		return "forgotten";
+		return EXCLUDED_FORGOTTEN;
 	if (run && run->state == STATE_DONE)
-		return "succeeded";
-	return choose_wait(runs, at_ms) == TURN_WAIT_IF_KNOWN ? "forgotten" : NULL;
+		return run->variant == runs->turn.variant ? EXCLUDED_SUCCEEDED : EXCLUDED_OTHER_VARIANT;
+	return choose_wait(runs, at_ms) == TURN_WAIT_IF_KNOWN ? EXCLUDED_FORGOTTEN : EXCLUDED_NOT;
+}
+
+/* Adds an unfinished time to the reply, with the try that the caller can wait for if there is one. */
+static void
+report_unfinished(struct runs *runs, int64_t at_ms)
+{
+	const struct task_id *id = find_same_try(runs, at_ms);
+
+	add_int(runs->call->reply, "unfinished", 1);
+	/* A try from before a change of the zone may be for another date. */
+	if (!id || at_ms <= runs->schedule.table.zone_changed_ms)
+		return;
+
+	json_t *item = add_value(ensure_array(runs->call->reply, "unfinished_runs"), json_object());
+
+	put_id(item, "id", id);
+	put_zoned_time(item, "scheduled_time", at_ms, &runs->schedule.calendar.zone);
+}
+
+/* Only the user knows whether other variables mean other work, so the time is neither left out nor repeated. */
+static int
+reject_other_variant(struct runs *runs, int64_t at_ms)
+{
+	return call_fail(runs->call, ZKQ_EINVAL,
+	    "%s: %s already has a run with other variables or arguments; "
+	    "add --again to run the whole range, or give a range without such times",
+	    runs->name, format_run_time(&runs->call->arena, &runs->schedule.calendar.zone, at_ms));
+}
+
+/* Removes the times that a backfill leaves out, and counts them in the reply. */
+static int
+exclude_times(struct runs *runs)
+{
+	int count = 0;
+
+	for (int i = 0; i < runs->count; i++) {
+		switch (find_exclusion(runs, runs->times[i])) {
+		case EXCLUDED_NOT:
+			runs->keys[count] = runs->keys[i];
+			runs->times[count++] = runs->times[i];
+			break;
+		case EXCLUDED_SUCCEEDED:
+			add_int(runs->call->reply, "succeeded", 1);
+			break;
+		case EXCLUDED_FORGOTTEN:
+			add_int(runs->call->reply, "forgotten", 1);
+			break;
+		case EXCLUDED_UNFINISHED:
+			report_unfinished(runs, runs->times[i]);
+			break;
+		case EXCLUDED_OTHER_VARIANT:
+			return reject_other_variant(runs, runs->times[i]);
+		}
+	}
+	runs->count = count;
+	return ZKQ_OK;
 }
 
 static int
@@ -360,6 +478,9 @@ find_unused_key(struct runs *runs, int64_t at_ms, const char **key)
 
 	for (int number = 1;; number++) {
 		*key = arena_printf(&call->arena, "backfill %d of %s for %lld", number, runs->name, (long long)at_ms);
+		if (runs->turn.variant)
+			*key = arena_printf(&call->arena, "%s with %lld", *key, (long long)runs->turn.variant);
+
 		const struct zk_reply *znode =
 		    call_exists(call, node_of_hash(NODE_KEY, runs->queue, text_hash(*key, strlen(*key))));
 		const int error = call_await(call);
@@ -419,7 +540,6 @@ choose_range(struct runs *runs)
 	struct zkq_call *call = runs->call;
 	const int64_t since_ms = get_time(call->request, "since");
 	const int64_t until_ms = get_time(call->request, "until");
-	int count = 0;
 
 	if (until_ms <= since_ms || !since_ms)
 		return call_fail(call, ZKQ_EINVAL,
@@ -437,21 +557,12 @@ choose_range(struct runs *runs)
 		return call_fail(call, ZKQ_EINVAL, "%s: the range has no past scheduled time; see 'zkq cron show %s'",
 		    runs->name, runs->name);
 
-	const int error = read_backfill_state(runs);
+	int error = read_backfill_state(runs);
+	if (error == ZKQ_OK)
+		error = exclude_times(runs);
 	if (error != ZKQ_OK)
 		return error;
-	for (int i = 0; i < runs->count; i++) {
-		const char *excluded = find_exclusion(runs, runs->times[i]);
 
-		if (excluded) {
-			add_int(call->reply, excluded, 1);
-			continue;
-		}
-		runs->keys[count] = runs->keys[i];
-		runs->times[count++] = runs->times[i];
-	}
-
-	runs->count = count;
 	runs->turn.backfill = runs->now_ms;
 	runs->turn.width = (int)get_int(call->request, "max_running", 1);
 	return check_room(runs);
@@ -461,6 +572,35 @@ static bool
 has_range(const json_t *request)
 {
 	return get_time(request, "since") || get_time(request, "until");
+}
+
+/* A schedule does not store the former rules of its zone, so a run of their period would get a wrong time or date. */
+static int
+check_zone_rule(struct runs *runs, int64_t at_ms)
+{
+	const char *zone = runs->schedule.record.zone;
+
+	if (!zone || !zones_had_other_rule(zone, at_ms / 1000))
+		return ZKQ_OK;
+	return call_fail(runs->call, ZKQ_EINVAL,
+	    "%s: around %s, %s had another UTC offset than its present rules give; "
+	    "run such dates with a second schedule in a zone with a fixed offset, such as UTC",
+	    runs->name, schedule_date(&runs->call->arena, &runs->schedule.calendar.zone, at_ms), zone);
+}
+
+static int
+check_requested_times(struct runs *runs)
+{
+	static const char *const members[] = { "since", "until", "day", "scheduled_time", NULL };
+	int error = ZKQ_OK;
+
+	for (int i = 0; members[i] && error == ZKQ_OK; i++) {
+		const int64_t at_ms = get_time(runs->call->request, members[i]);
+
+		if (at_ms && at_ms <= runs->now_ms)
+			error = check_zone_rule(runs, at_ms);
+	}
+	return error;
 }
 
 static int
@@ -480,20 +620,6 @@ choose_times(struct runs *runs)
 }
 
 /* ---- replacing ---- */
-
-/* Returns a new object with the variables that env sets. env may be NULL. */
-static json_t *
-copy_set_variables(json_t *env)
-{
-	json_t *copy = json_object();
-	json_t *value;
-	const char *name;
-
-	json_object_foreach (env, name, value)
-		if (json_is_string(value))
-			json_object_set(copy, name, value);
-	return copy;
-}
 
 /* Returns whether a try has the variables and arguments of the request. */
 static bool
@@ -735,10 +861,12 @@ submit_range(struct runs *runs)
 
 		call_progress(call);
 		error = submit_try(runs, i, item);
-		if (get_bool(item, "existed"))
+		if (get_bool(item, "existed")) {
 			add_int(call->reply, "unfinished", 1);
-		else
+			json_array_append(ensure_array(call->reply, "unfinished_runs"), item);
+		} else {
 			json_array_append(items, item);
+		}
 		if (error != ZKQ_OK && i > 0)
 			put_format(call->error, "hint",
 			    "%d of %d runs were submitted; repeat the backfill from %s to submit the others", i,
@@ -765,12 +893,17 @@ submit_runs(struct zkq_call *call, const char *queue, const char *name)
 		.call = call, .queue = queue, .name = name, .is_dated = dates > 0, .turn.trigger = RUN_DATED
 	};
 	strcpy(runs->turn.schedule, name);
+	runs->turn.variant = compute_variant(request);
 
 	int error = load_schedules(runs);
 
 	runs->now_ms = ensemble_clock_now(call->handle);
 	if (error == ZKQ_OK)
+		error = check_requested_times(runs);
+	if (error == ZKQ_OK)
 		error = choose_times(runs);
+	for (int i = 0; i < runs->count && error == ZKQ_OK; i++)
+		error = check_zone_rule(runs, runs->times[i]);
 	if (error == ZKQ_OK)
 		error = choose_replaced(runs);
 	if (error == ZKQ_OK && is_range)

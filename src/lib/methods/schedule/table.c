@@ -216,8 +216,8 @@ describe_wait(struct arena *arena, const struct loaded_schedule *follower, const
 
 	if (!needed_ms)
 		return arena_printf(arena, "waits for the schedule %s", name);
-	if (!obstacle_ms && !followed_has_waiting_try(followed, needed_ms))
+	if (!obstacle_ms)
 		return NULL;
 	return arena_printf(arena, "waits for the run of %s for %s", name,
-	    format_run_time(arena, &followed->calendar->zone, obstacle_ms ? obstacle_ms : needed_ms));
+	    format_run_time(arena, &followed->calendar->zone, obstacle_ms));
 }
