@@ -101,11 +101,9 @@ history_extend(const struct manifest_entry *given, const char *mark)
 {
 	char base[HISTORY_MARK_LEN + 1] = NO_BASE;
 
-	if (given && given->history)
-		return xasprintf("%s%s", given->history, mark);
-	if (given && !(given->flags & ENTRY_EXTERNAL))
+	if (given && (given->history || !(given->flags & ENTRY_EXTERNAL)))
 		mark_version(given, base);
-	return xasprintf("%s%s", base, mark);
+	return xasprintf("%s%s%s", given ? history_of(given) : "", base, mark);
 }
 
 bool
@@ -117,10 +115,20 @@ history_has_base(const struct manifest_entry *entry)
 bool
 history_is_based_on(const struct manifest_entry *entry, const struct manifest_entry *version)
 {
+	const size_t len = strlen(history_of(entry));
 	char mark[HISTORY_MARK_LEN + 1];
 
 	mark_version(version, mark);
-	return has_prefix(history_of(entry), mark);
+	for (size_t at = 0; at < len; at += 2 * HISTORY_MARK_LEN)
+		if (has_prefix(entry->history + at, mark))
+			return true;
+	return false;
+}
+
+bool
+history_begins_with(const struct manifest_entry *entry, const char *mark)
+{
+	return strlen(history_of(entry)) > HISTORY_MARK_LEN && has_prefix(entry->history + HISTORY_MARK_LEN, mark);
 }
 
 const char *

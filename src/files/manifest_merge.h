@@ -3,8 +3,8 @@
  * manifest_merge.h: combines the trees that several tasks have returned, which are called sources.
  *
  * An entry has a history if a task has changed its path. Writing the same contents again is a change, too: the file is
- * then a result, whether or not the user has sent an earlier one. The history begins with a mark for its base, the
- * version that the user has sent, and has a further mark for each of those tasks.
+ * then a result, whether or not the user has sent an earlier one. The history has two marks for each of those tasks:
+ * one for the version that it was given, and one for the task. The first version is the base, which the user has sent.
  *
  * An entry supersedes another if its history continues the other's, as when its task has received that version, or the
  * other task has left the path alone.
@@ -40,8 +40,10 @@ void history_mark_task(const char *id, char mark[HISTORY_MARK_LEN + 1]);
 char *history_extend(const struct manifest_entry *given, const char *mark);
 /* Returns whether an entry is a change of a file in the sender's directory, as opposed to a new file. */
 bool history_has_base(const struct manifest_entry *entry);
-/* Returns whether the base of such an entry has the type, and the contents or target, of a version. */
+/* Returns whether a task in the history was given the type, and the contents or target, of this version. */
 bool history_is_based_on(const struct manifest_entry *entry, const struct manifest_entry *version);
+/* Returns whether the task with this mark was the first to change an entry. */
+bool history_begins_with(const struct manifest_entry *entry, const char *mark);
 /* Returns the borrowed mark of the last task that has changed an entry, or "". */
 const char *history_get_last_mark(const struct manifest_entry *entry);
 

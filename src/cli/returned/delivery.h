@@ -21,7 +21,7 @@ struct change {
 	const struct manifest_entry *entry;
 	const struct manifest_entry *earlier; /* as in struct versions; set by the caller */
 	const char *earlier_id;               /* of the task that has returned it; likewise */
-	const struct timespec *submitted;     /* if an earlier try has made the entry, its start; likewise */
+	const struct timespec *submitted;     /* the start of an earlier command that has made the entry; likewise */
 	bool is_decided;                      /* the caller has set the decision */
 	enum decision decision;
 
@@ -53,9 +53,8 @@ struct delivery {
 	/* Otherwise: */
 	struct manifest sent;
 	const json_t *excludes, *shared; /* the arrays of --exclude and --share, or NULL */
-	bool has_own_bases;   /* no other job has given it files, whose changes may have been written back already */
-	bool has_predecessor; /* the task has waited for others, or received their files */
-	bool lacks_output;    /* not all of its output has reached the user */
+	bool has_predecessor;            /* the task has waited for others, or received their files */
+	bool lacks_output;               /* not all of its output has reached the user */
 
 	/* Returns whether this process has created a directory. */
 	bool (*has_created)(const char *path);

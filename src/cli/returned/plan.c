@@ -273,8 +273,10 @@ is_outdated(const struct delivery *delivery, const struct change *change, const 
 {
 	if (local->type == ENTRY_DELETED || local->type == ENTRY_DIRECTORY)
 		return false;
-	if (delivery->has_own_bases && history_has_base(change->entry))
-		return !history_is_based_on(change->entry, local);
+	if (history_is_based_on(change->entry, local))
+		return false;
+	if (history_has_base(change->entry))
+		return true;
 	return change->submitted && compare_times(change->seen.st_ctim, *change->submitted) > 0;
 }
 
@@ -283,7 +285,8 @@ static bool
 is_received_deletion(const struct delivery *delivery, const struct versions *versions)
 {
 	return delivery->has_predecessor && versions->returned->type == ENTRY_DELETED &&
-	    versions->local->type != ENTRY_DIRECTORY && history_is_based_on(versions->returned, versions->local);
+	    versions->local->type != ENTRY_DIRECTORY && history_has_base(versions->returned) &&
+	    history_is_based_on(versions->returned, versions->local);
 }
 
 static bool

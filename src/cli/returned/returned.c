@@ -43,7 +43,7 @@ static struct {
 	json_t *ids;                  /* of its sources */
 	struct kept_member *kept;     /* by mark */
 	bool receives_from_outside;   /* a task receives files from one that is not part of its job */
-	bool has_foreign_sender;      /* such a task was not submitted from this directory */
+	struct timespec sender_start; /* the earliest of those; zeros = one was not submitted from this directory */
 	bool has_refused;             /* refuse_foreign() has reported the current task or job */
 	json_t *files;                /* see find_files() */
 	json_t *sent;                 /* the subset of files that belongs to the current task or job */
@@ -110,9 +110,11 @@ add_senders(const json_t *task, const char *field)
 	EACH_ITEM (item, json_object_get(task, field)) {
 		const char *text = json_is_string(item) ? json_string_value(item) : "";
 		char *id = xstrndup(text, strcspn(text, "/["));
+		const struct timespec start = permit_get_start(id);
 
+		if (!state.receives_from_outside || compare_times(start, state.sender_start) < 0)
+			state.sender_start = start;
 		state.receives_from_outside = true;
-		state.has_foreign_sender |= permit_get_start(id).tv_sec == 0;
 		free(id);
 	}
 }
@@ -191,6 +193,18 @@ mark_kept_entries(struct delivery *delivery)
 	}
 }
 
+/* Finds the entries that may come from another job. The user may have fetched and edited them since. */
+static void
+mark_received_entries(struct delivery *delivery)
+{
+	char mark[HISTORY_MARK_LEN + 1];
+
+	history_mark_task(get_string_or(delivery->ended, "id", ""), mark);
+	EACH_CHANGE (change, delivery)
+		if (change->entry->history && !history_begins_with(change->entry, mark))
+			change->submitted = &state.sender_start;
+}
+
 /* ---- writing back ---- */
 
 /* Compares an entry with that of an earlier member. The local directory shows whether their modes conflict. */
@@ -215,6 +229,8 @@ static void
 prepare_changes(struct delivery *delivery)
 {
 	mark_kept_entries(delivery);
+	if (state.receives_from_outside)
+		mark_received_entries(delivery);
 	EACH_CHANGE (change, delivery) {
 		if (change->entry->type != ENTRY_DELETED && exclusion_skips(delivery, change->entry->path)) {
 			change->decision = DECISION_SKIP;
@@ -310,8 +326,7 @@ returned_write_back(const json_t *ended, const json_t *expected, const struct wr
 		.shared = json_object_get(expected, "share"),
 		.ended = ended,
 		.has_succeeded = true,
-		.is_from_here = !state.has_foreign_sender,
-		.has_own_bases = !state.receives_from_outside,
+		.is_from_here = !state.receives_from_outside || state.sender_start.tv_sec != 0,
 		.has_predecessor = get_bool(expected, "has_predecessor"),
 		.lacks_output = options->lacks_output };
 
@@ -355,7 +370,6 @@ returned_finish(const char *queue)
 
 	state.deleted = 0;
 	state.receives_from_outside = false;
-	state.has_foreign_sender = false;
 	state.has_refused = false;
 	json_object_clear(state.sent);
 }

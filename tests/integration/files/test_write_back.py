@@ -3,6 +3,7 @@
 import contextlib
 import glob
 import hashlib
+import itertools
 import json
 import os
 import pathlib
@@ -529,3 +530,15 @@ stages:
             client.zkq("run", "--send=in", "--exclude=build", "--exclude=__pycache__", "--return=" + pattern,
                        "--return=build/app", *command)
             self.assertEqual(read_files(client.directory), {"build/app": "in/a"})
+
+    def test_received_version_replaces_no_edit(self):
+        """For each way in which a file can pass through two tasks, with and without an edit between them."""
+        for exists, fetches, sends, appends, edits in itertools.product([False, True], repeat=5):
+            with self.subTest(exists=exists, fetches=fetches, sends=sends, appends=appends, edits=edits):
+                client = self.new_client("other", *["f"] * exists)
+                client.zkq("run" if fetches else "submit", "--send=.", "--return=.", "--shell", "printf 1 >>f")
+                if edits:
+                    client.write("f", "edited")
+                client.zkq("run", *["--send=."] * sends, "--receive=last", "--return=.",
+                           "--shell", "printf 2 >>f" if appends else "true", code=125 if edits else 0)
+                self.assertEqual(client.read("f"), "edited" if edits else "f" * exists + "1" + "2" * appends)
