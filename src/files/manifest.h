@@ -82,7 +82,8 @@ struct manifest_entry {
 	unsigned flags;
 	mode_t mode; /* at most 0777 */
 	struct timespec mtime;
-	uint64_t size; /* 0 unless it is a file */
+	struct timespec ctime; /* only on a worker, of a file that it has given to a task */
+	uint64_t size;         /* 0 unless it is a file */
 	/*
 	 * Of a file, or "" until it has been read. It is the SHA-256 of the contents. Above MANIFEST_PIECE_MAX, it is
 	 * the SHA-256 of the SHA-256 of each block of that size, so that packing hashes each byte only once.

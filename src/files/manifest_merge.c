@@ -139,14 +139,29 @@ history_get_last_mark(const struct manifest_entry *entry)
 	return len < HISTORY_MARK_LEN ? "" : entry->history + len - HISTORY_MARK_LEN;
 }
 
+/* Returns whether other is only a rewritten base from which entry was made. The marks do not show a new mode. */
+static bool
+is_made_from(const struct manifest_entry *entry, const struct manifest_entry *other)
+{
+	char mark[HISTORY_MARK_LEN + 1];
+
+	mark_version(other, mark);
+	if (!has_prefix(history_of(other), mark) || !has_prefix(history_of(entry), mark))
+		return false;
+	return entry->type == ENTRY_DELETED || entry->mode == other->mode;
+}
+
 enum entry_order
 manifest_merge_order(const struct manifest_entry *entry, const struct manifest_entry *other)
 {
 	const char *own = history_of(entry), *others = history_of(other);
+	const bool is_cache = entry->type == ENTRY_FILE && !manifest_may_hold_data(entry);
 
-	if (!has_prefix(own, others) && !has_prefix(others, own) && !manifest_same(entry, other))
+	if (has_prefix(own, others) || has_prefix(others, own) || manifest_same(entry, other) || is_cache)
+		return strlen(own) < strlen(others) ? ORDER_OLDER : ORDER_NEWER;
+	if (is_made_from(entry, other) == is_made_from(other, entry))
 		return ORDER_CONFLICT;
-	return strlen(own) < strlen(others) ? ORDER_OLDER : ORDER_NEWER;
+	return is_made_from(entry, other) ? ORDER_NEWER : ORDER_OLDER;
 }
 
 const struct manifest_entry *

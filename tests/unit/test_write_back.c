@@ -63,7 +63,7 @@ check_versions(const struct versions *versions)
 	if (sent && task_changed && !is_as_sent && !versions->is_untouched && !manifest_same(returned, local))
 		ck_assert(decision == DECISION_CONFLICT || (versions->is_outdated && decision == DECISION_PRESENT));
 	/* A file that the task has written again with the same contents is part of its result. */
-	const bool is_rewritten = !task_changed && sent && sent->mtime.tv_nsec != returned->mtime.tv_nsec;
+	const bool is_rewritten = !task_changed && sent && sent->type != ENTRY_DIRECTORY;
 	if (is_rewritten && !is_as_sent)
 		ck_assert_int_ne(decision, DECISION_KEEP);
 	else if (!task_changed && !versions->earlier && !versions->is_outdated)

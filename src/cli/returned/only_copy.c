@@ -21,7 +21,8 @@ void
 only_copy_protect(struct delivery *delivery)
 {
 	EACH_CHANGE (change, delivery) {
-		const bool has_contents = change->local.type == ENTRY_FILE && change->seen.st_size > 0;
+		const bool has_contents = change->local.type == ENTRY_FILE && change->seen.st_size > 0 &&
+		    manifest_may_hold_data(change->entry);
 		const bool was_given = change->earlier || history_has_base(change->entry) ||
 		    manifest_find(&delivery->sent, change->entry->path);
 

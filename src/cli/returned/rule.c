@@ -74,10 +74,7 @@ rule_is_unchanged(const struct versions *versions)
 	if (!sent)
 		return is_own_input(versions);
 	/* The worker's file system may have changed the mode, or the result may be that of an earlier try. */
-	if (!returned->history)
-		return true;
-	/* The change has been written back already, and then been sent. */
-	return manifest_same(sent, returned) && (sent->type == ENTRY_DIRECTORY || has_same_time(sent, returned));
+	return !returned->history || (sent->type == ENTRY_DIRECTORY && manifest_same(sent, returned));
 }
 
 static enum decision

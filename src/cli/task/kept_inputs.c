@@ -12,6 +12,7 @@
 #include "cli/files/files_stored.h"
 #include "cli/returned/fetch.h"
 #include "cli/returned/path_list.h"
+#include "files/manifest_merge.h"
 
 static void
 on_member(void *members, json_t *member)
@@ -59,7 +60,7 @@ check_member(const json_t *member, const json_t *sent_paths)
 	int code = fetch_returned(member, &returned, false);
 
 	EACH_ENTRY (entry, &returned) {
-		const bool is_input = !entry->history && entry->type != ENTRY_DIRECTORY;
+		const bool is_input = (!entry->history || history_has_base(entry)) && manifest_may_hold_data(entry);
 
 		if (code == 0 && is_input && !json_object_get(sent_paths, entry->path))
 			code = cli_fail(EXIT_NO, "Changed", TASK_ID(member), true,

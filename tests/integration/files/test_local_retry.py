@@ -31,6 +31,7 @@ EDITS = {
     "clean": 'if grep -q NA $f; then sed -i /NA/d $f; fi',
     "touch": 'touch $f',
     "convert": 'mkdir -p out; sort $f >out/$n.txt',
+    "copy": 'mkdir -p out; cp -p $f out/$n.copy.txt',
     "beside": 'sort -r $f >$f.txt',
     "cache": 'mkdir -p cache; echo $n >cache/last',
 }
@@ -254,7 +255,7 @@ class Round:
             return None
         if not {".", "in"} & set(self.patterns) and self.case["removal"] != "rotate":
             return "an input is removed whose directory is not returned"
-        written = {"convert": "out/x", "bundle": "out/x", "archive": "done/x", "rotate": "done/x",
+        written = {"convert": "out/x", "copy": "out/x", "bundle": "out/x", "archive": "done/x", "rotate": "done/x",
                    "collect": "done/x", "cache": "cache/x", "hide": "cache/x"}
         written["beside"] = self.items[0] + ".txt"
         if not all(self.is_requested(written[one]) for one in [*self.edits, self.case["removal"]] if one in written):

@@ -517,7 +517,8 @@ stages:
 
     def test_regenerated_file_is_a_result(self):
         client = self.new_client("out/a")
-        task = client.zkq("submit", "-w", "--send=.", "--return=out", "--shell", "printf out/a >out/a").stdout.strip()
+        task = client.zkq("submit", "-w", "--send=.", "--return=out",
+                          "--shell", "cp -a out new; sleep 0.02; cp -a new/a out").stdout.strip()
         client.write("out/a", "another result")
         self.assertEqual(client.zkq("run", "--send=.", "--receive", task, "cat", "out/a").stdout, "out/a")
         client.zkq("get", "--force", task)

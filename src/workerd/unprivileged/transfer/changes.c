@@ -59,13 +59,20 @@ changes_describe(struct manifest *placed)
 		if (entry->type == ENTRY_DELETED || lstat(entry->path, &file) != 0)
 			continue;
 		entry->mtime = file.st_mtim;
+		entry->ctime = file.st_ctim;
 		if (entry->type != ENTRY_LINK)
 			entry->mode = file.st_mode & ACCESSPERMS;
 		entry->inode = entry->type == ENTRY_FILE && file.st_nlink > 1 ? file.st_ino : 0;
 	}
 }
 
-/* The file has the text of the manifest, a NUL, and the inode of each entry. */
+/* The members of an entry that are not part of its text. */
+struct identity {
+	ino_t inode;
+	struct timespec ctime;
+};
+
+/* The file has the text of the manifest, a NUL, and the identity of each entry. */
 bool
 changes_save_given(struct manifest *placed, int fd, struct manifest_report *report)
 {
@@ -73,11 +80,14 @@ changes_save_given(struct manifest *placed, int fd, struct manifest_report *repo
 
 	changes_describe(placed);
 	char *data = manifest_format(placed, &text_len);
-	const size_t size = text_len + 1 + placed->count * sizeof(ino_t);
+	const size_t size = text_len + 1 + placed->count * sizeof(struct identity);
 
 	data = xrealloc(data, size);
-	for (size_t i = 0; i < placed->count; i++)
-		memcpy(data + text_len + 1 + i * sizeof(ino_t), &placed->entries[i].inode, sizeof(ino_t));
+	for (size_t i = 0; i < placed->count; i++) {
+		const struct identity identity = { placed->entries[i].inode, placed->entries[i].ctime };
+
+		memcpy(data + text_len + 1 + i * sizeof identity, &identity, sizeof identity);
+	}
 	errno = ENOSPC; /* the cause of a short write */
 	if (pwrite(fd, data, size, 0) != (ssize_t)size || ftruncate(fd, (off_t)size) != 0)
 		manifest_fail(report, MANIFEST_FAILED, "cannot write the list of its files: %s", strerror(errno));
@@ -90,10 +100,16 @@ parse_given(struct manifest *given, const char *data, size_t size, struct manife
 {
 	const size_t text_len = strnlen(data, size);
 
-	if (!manifest_parse(given, data, text_len, report) || size != text_len + 1 + given->count * sizeof(ino_t))
+	if (!manifest_parse(given, data, text_len, report) ||
+	    size != text_len + 1 + given->count * sizeof(struct identity))
 		return false;
-	for (size_t i = 0; i < given->count; i++)
-		memcpy(&given->entries[i].inode, data + text_len + 1 + i * sizeof(ino_t), sizeof(ino_t));
+	for (size_t i = 0; i < given->count; i++) {
+		struct identity identity;
+
+		memcpy(&identity, data + text_len + 1 + i * sizeof identity, sizeof identity);
+		given->entries[i].inode = identity.inode;
+		given->entries[i].ctime = identity.ctime;
+	}
 	return true;
 }
 
@@ -238,6 +254,23 @@ add_deletions(struct manifest *tree, const struct manifest *given, char *const *
 	manifest_sort(tree, report);
 }
 
+/* Returns whether the task has written a file again that has its old contents. cp -p and tar also keep the mtime. */
+static bool
+is_rewritten(const struct manifest_entry *entry, const struct manifest_entry *old)
+{
+	struct stat file;
+
+	/* The times of a directory change with its entries, even with temporary ones. */
+	if (entry->type == ENTRY_DIRECTORY || entry->type == ENTRY_DELETED)
+		return false;
+	if (!is_same_time(entry->mtime, old->mtime) || lstat(entry->path, &file) != 0)
+		return true;
+	/* Other tasks change the ctime of a shared file when they link it. */
+	if (old->inode)
+		return file.st_ino != old->inode;
+	return !is_same_time(file.st_ctim, old->ctime);
+}
+
 /* Sets the history and the flags of an entry. old is what the task was given there, or NULL. */
 static void
 compare_entry(struct manifest_entry *entry, const struct manifest_entry *old, const char *mark, contents_fn *on_data,
@@ -257,10 +290,7 @@ compare_entry(struct manifest_entry *entry, const struct manifest_entry *old, co
 	}
 	if (old)
 		entry->flags |= old->flags & ENTRY_EXTERNAL;
-	/* The time of a directory changes with its entries, even with temporary ones. */
-	const bool is_rewritten = !has_old_time && entry->type != ENTRY_DIRECTORY && entry->type != ENTRY_DELETED;
-
-	if (!old || !manifest_same(entry, old) || is_rewritten) {
+	if (!old || !manifest_same(entry, old) || is_rewritten(entry, old)) {
 		entry->history = history_extend(old, mark);
 		return;
 	}
