@@ -75,7 +75,8 @@ print_problem(const struct delivery *delivery, const struct change *change)
 		cli_message("%s: the link %s -> %s %s; create it with ln -s if you want it", TASK_ID(delivery->ended),
 		    entry->path, entry->link, text);
 	else if (change->decision >= DECISION_THROUGH_LINK && entry->type == ENTRY_FILE && entry->size == 0)
-		cli_message("%s: %s, which the task has emptied, %s", TASK_ID(delivery->ended), entry->path, text);
+		cli_message("%s: %s, which the task has emptied, %s; if it is an old output, remove it before the run",
+		    TASK_ID(delivery->ended), entry->path, text);
 	else
 		cli_message("%s: %s%s %s", TASK_ID(delivery->ended), entry->path,
 		    entry->type == ENTRY_DELETED ? ", which the task has deleted," : "", text);

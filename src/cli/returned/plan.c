@@ -140,6 +140,20 @@ is_within_named(const struct delivery *delivery, const char *path)
 	return false;
 }
 
+/* Returns whether the path matches a pattern that selects only a part of the directory. */
+static bool
+is_requested_output(const struct delivery *delivery, const char *path)
+{
+	EACH_ITEM (item, delivery->patterns) {
+		const char *pattern = json_is_string(item) ? json_string_value(item) : ".";
+
+		if (!return_pattern_names(pattern, "") && strcmp(pattern, "*") != 0 &&
+		    return_pattern_covers(pattern, path))
+			return true;
+	}
+	return false;
+}
+
 /* ---- local files ---- */
 
 /* A link that was sent, and that the task has replaced by a directory, is replaced here too. */
@@ -323,6 +337,20 @@ decide(const struct delivery *delivery, const struct change *change, const struc
 	return decision;
 }
 
+static bool
+needs_comparison(const struct delivery *delivery, const struct versions *versions)
+{
+	const char *path = versions->returned->path;
+	struct stat file;
+
+	if (delivery->is_download)
+		return versions->returned->type != ENTRY_DELETED;
+	if (!rule_is_unchanged(versions))
+		return true;
+	return fstatat(delivery->directory_fd, path, &file, AT_SYMLINK_NOFOLLOW) != 0 && errno == ENOENT &&
+	    !local_inputs_find_directory(path);
+}
+
 /* Applies the rule. Returns false with errno if the local file cannot be read. */
 static bool
 compare(const struct delivery *delivery, struct change *change)
@@ -335,13 +363,14 @@ compare(const struct delivery *delivery, struct change *change)
 		.local = &local,
 		.is_shared = is_shared(delivery, path),
 		.is_named = is_exact_pattern(delivery, path),
+		.is_requested = is_requested_output(delivery, path),
 		.is_from_here = delivery->is_from_here };
 
 	if (!delivery->is_download && history_has_base(change->entry) && local_inputs_find_directory(path)) {
 		change->decision = DECISION_ELSEWHERE;
 		return true;
 	}
-	if (delivery->is_download ? change->entry->type == ENTRY_DELETED : rule_is_unchanged(&versions))
+	if (!needs_comparison(delivery, &versions))
 		return true;
 	const int parent = delivery_open(delivery, path, SIZE_MAX, &change->place);
 	if (parent < 0)

@@ -120,6 +120,15 @@ needs_new_time(const struct manifest_entry *sent, const struct manifest_entry *r
 	return sent->type == ENTRY_FILE && has_same_time(sent, local) && !has_same_time(sent, returned);
 }
 
+/* A stored definition has the old outputs, which make leaves alone, although the user may have removed them since. */
+static bool
+is_missing_output(const struct versions *versions)
+{
+	const bool was_absent = versions->local->type == ENTRY_DELETED && versions->is_untouched;
+
+	return was_absent && versions->is_requested && get_own_sent(versions);
+}
+
 enum decision
 rule_write_back(const struct versions *versions)
 {
@@ -127,7 +136,7 @@ rule_write_back(const struct versions *versions)
 	const struct manifest_entry *sent = get_own_sent(versions);
 
 	if (rule_is_unchanged(versions))
-		return DECISION_KEEP;
+		return is_missing_output(versions) ? DECISION_WRITE : DECISION_KEEP;
 	if (returned->type == ENTRY_DELETED)
 		return decide_deletion(versions);
 	if (versions->earlier && versions->is_untouched && has_compatible_type(returned, local) &&
@@ -164,7 +173,7 @@ rule_download(const struct versions *versions, bool force)
 	if (!returned->history && is_same_except(returned, local, S_IXUSR | EXECUTE_BY_OTHERS))
 		return DECISION_PRESENT;
 	if (!returned->history && !versions->is_named)
-		return is_own_input(versions) ? DECISION_KEEP : DECISION_INPUT;
+		return is_own_input(versions) && !versions->is_requested ? DECISION_KEEP : DECISION_INPUT;
 	return force ? DECISION_WRITE : DECISION_EXISTS;
 }
 

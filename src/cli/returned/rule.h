@@ -45,10 +45,11 @@ struct versions {
 	bool is_outdated;  /* the local file has changed since the returned one, or its base, was submitted */
 	bool is_shared;    /* the task has got the sent file without its write permissions */
 	bool is_named;     /* a pattern is exactly the path */
+	bool is_requested; /* a pattern other than "." and "*" covers the path, so it may be an up-to-date output */
 	bool is_from_here; /* every file that the task was given with its own path has come from this directory */
 };
 
-/* Returns whether the decision is DECISION_KEEP whatever the local file is, so that it need not be read. */
+/* Returns whether the decision is DECISION_KEEP for any local file that exists, so that this need not be read. */
 bool rule_is_unchanged(const struct versions *versions);
 /* Decides for zkq run and --follow. */
 enum decision rule_write_back(const struct versions *versions);

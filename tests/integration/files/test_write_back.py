@@ -543,3 +543,12 @@ stages:
                 client.zkq("run", *["--send=."] * sends, "--receive=last", "--return=.",
                            "--shell", "printf 2 >>f" if appends else "true", code=125 if edits else 0)
                 self.assertEqual(client.read("f"), "edited" if edits else "f" * exists + "1" + "2" * appends)
+
+    def test_output_that_was_up_to_date_is_not_left_out(self):
+        client = self.new_client("out/a", "source")
+        client.zkq("run", "--send=.", "--return=out", "--shell", "test $OK; touch out/b", code=1)
+        os.unlink(client.path("out/a"))
+        client.zkq("retry", "--follow", "-eOK=1", "last")
+        self.assertEqual(client.read("out/a"), "out/a")
+        client.write("out/a", "another build")
+        self.assertIn("out/a differs", client.zkq("get", "--force", "last", code=1).stderr)
