@@ -20,7 +20,7 @@ MIB = 1 << 20
 
 
 def make_planner(count, may_batch=True, key="f", calls_max=_batch.BATCH_CALLS_MAX):
-    planner, function = _batch.Planner(may_batch, calls_max), _batch.Function("f", key, b"", None, None, 0)
+    planner, function = _batch.Planner(may_batch, calls_max), _batch.Function("f", key, b"", None, None, None, 0)
     planner.capacity = 2
     packed = _payload.Pickled(1, (), ()), None
     planner.held += (_batch.Call(function, lambda: packed, (), key, number) for number in range(count))

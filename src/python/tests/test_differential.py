@@ -90,6 +90,10 @@ DATA = {
         "from multiprocessing import parent_process\nMEAN = 0\ndef center(x): return x - MEAN\n"
         "def fit(mean):\n    global MEAN\n    MEAN = mean + 1\n    return lambda x: center(x)", "home.MEAN = 50",
         compare="[value(100) if callable(value) else value for value in values]", places=("main", "notebook")),
+    "read by the initializer": Data(
+        "CONFIG, Model.rate",
+        "CONFIG = {'rate': 1}\nclass Model: rate = 1\ndef prepare(): CONFIG['scale'] = 2 * Model.rate",
+        "home.CONFIG['rate'] = home.Model.rate = 5", options="initializer=home.prepare", places=("main", "notebook")),
 }
 PLACES = "main", "notebook", "module", "package"
 # The number of calls, the options of the executor, and those of map(), or None for submit().

@@ -510,6 +510,22 @@ def test_absolute_path_of_a_sent_file_is_refused(script, tmp_path, directory, da
     assert output.count("data/a.txt' in $ZKQ_SCRATCH") == 3 and output.endswith("\na\nFileNotFoundError\n"), errors
 
 
+def test_initializer_has_the_variables_of_each_submission(script):
+    source = """
+        import zkq
+        RATE = 1
+        def score():
+            return 10 * RATE
+        with zkq.Executor(1, initializer=lambda: print(RATE)) as executor:
+            futures = []
+            for RATE in 2, 3:
+                futures += [executor.submit(score) for _ in range(20)]
+        assert [future.result() for future in futures] == [20] * 20 + [30] * 20
+        assert len({future.task.id for future in futures}) < 40
+        """
+    assert script(source).communicate() == ("", "")
+
+
 def test_outcomes_do_not_change_the_classes_of_the_script(script):
     source = """
         import zkq

@@ -52,6 +52,7 @@ class Function(NamedTuple):
     name: str
     key: Hashable  # calls with the same key are expected to take similar times
     context: bytes  # what the process inherits from the client
+    setup: Pickled | None  # the initializer
     mapped: Pickled | None  # None after submit(), whose function is pickled with its arguments
     chunksize: int | None
     submitted: float  # by time.monotonic()
@@ -127,11 +128,10 @@ class Settings:
     """The options of an executor, and the tasks that follow from them."""
 
     def __init__(
-        self, task: Json, pythons: list[str], max_workers: int | None, calls_max: int | None, setup: Pickled | None,
-        exclude: list[str],
+        self, task: Json, pythons: list[str], max_workers: int | None, calls_max: int | None, exclude: list[str],
     ) -> None:
         self.calls_max = min(calls_max or BATCH_CALLS_MAX, BATCH_CALLS_MAX)  # of an automatic batch
-        self.task, self.max_workers, self.setup, self._pythons = dict(task), max_workers, setup, pythons
+        self.task, self.max_workers, self._pythons = dict(task), max_workers, pythons
         self.task.update({name: to_seconds(name, task[name]) for name in DURATION_FIELDS & task.keys()})
         self.may_repeat = task.get("mode") != "at-most-once" and task.get("on_lost", "requeue") == "requeue"
         # A batch reports an overrun through an output stream that does not go to a file.
@@ -199,7 +199,7 @@ class Settings:
             "script": get_script(),
             "sent": list(first.bundle.places) if first.bundle else [],
             "is_chunk": bool(first.function.chunksize),
-            "setup": refer(self.setup),
+            "setup": refer(first.function.setup),
             "calls": [(refer(call.function.mapped), refer(call.arguments), call.keywords) for call in batch.calls],
             "cwd": self._cwd,
             "returns": self.returns,
@@ -325,7 +325,8 @@ class Planner:
             else:
                 estimate = self._estimates.get(call.function.key)
                 seconds -= estimate.call_s if estimate else math.inf
-                fits = seconds >= 0 and call.function.context == function.context
+                is_alike = call.function.context == function.context and call.function.setup is function.setup
+                fits = seconds >= 0 and is_alike
             if calls and (not fits or call.alone or len(calls) == count):
                 break
             for part in call.get_parts():

@@ -28,7 +28,7 @@ from ._environment import find_changed, warn_of_changes
 from ._errors import Error
 from ._future import Future, Outcomes, Results
 from ._modules import Bundle, FileOptions, Snapshot, import_cloudpickle
-from ._payload import BLOB_MIN, Blob, Pickled, compress_within, get_data, pickle_objects
+from ._payload import BLOB_MIN, Blob, Pickled, Setup, compress_within, get_data, pickle_objects
 from ._tracker import Tracker
 from ._transfer import Sender
 
@@ -92,11 +92,12 @@ class Executor(concurrent.futures.Executor):
         send, share = ([os.path.abspath(path) for path in fields.pop(name, [])] for name in ("send", "share"))
         exclude = fields.pop("exclude", [])
         self._file_options = FileOptions(send, fields.pop("files", {}), os.getcwd(), exclude, share)
+        self._setup = Setup(functools.partial(initializer, *initargs)) if initializer else None
         modules: set[str] = set()
-        setup = pickle_objects([functools.partial(initializer, *initargs)], modules) if initializer else None
+        self._get_setup(modules)
         self._snapshot = Snapshot(modules, self._file_options)  # reports a missing file early
         pythons = [os.fspath(python)] if python else [sys.executable, "python%d.%d" % sys.version_info[:2], "python3"]
-        self._settings = Settings(make_task(fields), pythons, max_workers, max_tasks_per_child, setup, exclude)
+        self._settings = Settings(make_task(fields), pythons, max_workers, max_tasks_per_child, exclude)
         self._client = client or _get_default_client()
         self._queue = self._client._get_queue(queue)
         example = {**self._settings.task, "argv": self._settings.make_command("")}
@@ -122,8 +123,9 @@ class Executor(concurrent.futures.Executor):
         The call is pickled immediately. TooLarge is raised if it needs a file store, and the cluster has none.
         """
         future: Future[T] = Future()
-        function = Function(*_identify(fn), self._get_context(), None, None, time.monotonic())
-        pack = functools.partial(self._pack, [fn, *args, *kwargs.values()], set(), [])
+        modules: set[str] = set()
+        function = Function(*_identify(fn), self._get_context(), self._get_setup(modules), None, None, time.monotonic())
+        pack = functools.partial(self._pack, [fn, *args, *kwargs.values()], modules, [])
         self._add(future, [Call(function, pack, tuple(kwargs), future, 0)])
         return future
 
@@ -147,9 +149,9 @@ class Executor(concurrent.futures.Executor):
         self._check_open()
         deadline = math.inf if timeout is None else time.monotonic() + timeout
         modules: set[str] = set()
-        mapped = pickle_objects([fn], modules)
+        mapped, setup = pickle_objects([fn], modules), self._get_setup(modules)
         bundles = [self._pack_files(modules)]
-        function = Function(*_identify(fn), self._get_context(), mapped, chunksize, time.monotonic())
+        function = Function(*_identify(fn), self._get_context(), setup, mapped, chunksize, time.monotonic())
         outcomes, items, step = Outcomes(), enumerate(zip(*iterables)), chunksize or 1
 
         def add(count: int | None) -> None:
@@ -199,6 +201,14 @@ class Executor(concurrent.futures.Executor):
                 weakref.finalize(self, _close_abandoned, self._tracker)
             self._tracker.add(owner, calls)
 
+    def _get_setup(self, modules: set[str]) -> Pickled | None:
+        """Return the present state of the initializer, and add the modules that it refers to."""
+        if not self._setup:
+            return None
+        pickled = self._setup.get_pickled()
+        modules.update(self._setup.modules)
+        return pickled
+
     def _get_context(self) -> bytes:
         """Return what a call inherits from the present state of this thread."""
         environment = getattr(os.environ, "_data", os.environ)  # much faster to compare
@@ -235,7 +245,7 @@ class Executor(concurrent.futures.Executor):
 
     def _copy_arguments(self, calls: list[Call]) -> None:
         """Pickle the first calls, and raise the errors of zkq. Others belong to their call, as in a process pool."""
-        setup, size = self._settings.setup, 0
+        setup, size = calls[0].function.setup, 0
         seen: set[bytes | Blob] = set()
         for call in calls:
             parts = call.get_parts() + (setup.parts + setup.buffers if setup else ())

@@ -11,7 +11,7 @@ import sys
 import types
 import weakref
 import zlib
-from typing import Any, Iterable, NamedTuple, Sequence
+from typing import Any, Callable, Iterable, NamedTuple, Sequence
 
 from . import _runner
 from ._modules import find_imports
@@ -62,9 +62,10 @@ def get_data(part: bytes | Blob) -> bytes:
     return part if isinstance(part, bytes) else part.data
 
 
-def pickle_objects(objects: Sequence[Any], modules: set[str]) -> Pickled:
+def pickle_objects(objects: Sequence[Any], modules: set[str], definitions: list[Any] | None = None) -> Pickled:
     """Copy the present state of the objects, and add the modules that they refer to.
 
+    The functions and classes that were pickled by value are appended to definitions.
     A further object has the global variables and the classes that were pickled by value, and the attributes that the
     runner must set: the definitions in __main__, where pickle looks for them, and the state of the members of enums.
     """
@@ -80,6 +81,7 @@ def pickle_objects(objects: Sequence[Any], modules: set[str]) -> Pickled:
 
     pickler = _get_pickler_class()(chunks, _runner.PROTOCOL, keep_in_band)
     pickler.modules, pickler.classes, pickler.attributes = modules, [], []
+    pickler.definitions = [] if definitions is None else definitions
     objects = [*objects, (pickler.globals_ref, pickler.classes, pickler.attributes)]
     # Each object begins a new frame, so its bytes do not depend on the length of the arguments before it.
     for value in objects:
@@ -88,6 +90,31 @@ def pickle_objects(objects: Sequence[Any], modules: set[str]) -> Pickled:
                   for part in _join(chunks.parts))
         chunks.parts.clear()
     return Pickled(len(objects), tuple(parts), tuple(buffers))
+
+
+class Setup:
+    """An initializer with its arguments.
+
+    On the worker, its global variables replace those of a call, so they must be as recent as the call. The arguments
+    can be large, and are pickled again only if those variables have changed.
+    """
+
+    def __init__(self, initializer: Callable[[], object]) -> None:
+        self._initializer = initializer
+        self.modules: set[str] = set()  # those that it refers to
+        self._copy = self._make_copy()
+
+    def _make_copy(self) -> tuple[Pickled, list[Any], Pickled]:
+        definitions: list[Any] = []
+        pickled = pickle_objects([self._initializer], self.modules, definitions)
+        return pickled, definitions, pickle_objects([definitions], set())
+
+    def get_pickled(self) -> Pickled:
+        """Return the same object for as long as nothing has changed."""
+        _, definitions, state = self._copy
+        if definitions and pickle_objects([definitions], set()) != state:
+            self._copy = self._make_copy()
+        return self._copy[0]
 
 
 def _join(chunks: list[Any]) -> list[Any]:
@@ -119,6 +146,8 @@ def _get_pickler_class() -> Any:
                 return reduced
             if callable(value) and value.__module__ == "__main__" and find_member("__main__", value.__name__) is value:
                 self.attributes.append((sys.modules["__main__"], {value.__name__: value}))
+            if isinstance(value, (type, types.FunctionType)):
+                self.definitions.append(value)
             if isinstance(value, type):
                 self.classes.append(value)
                 _sent_classes.add(value)
