@@ -499,6 +499,9 @@ def test_absolute_path_of_a_sent_file_is_refused(script, tmp_path, directory, da
         FILE, HELD_OUT = os.path.join(DATA, "a.txt"), {DATA / "a.txt"}
         calls = [lambda _: open(FILE).read(),
                  lambda _: [path for path in DATA.glob("*") if path not in HELD_OUT],
+                 lambda _: os.path.isfile(FILE),
+                 lambda path: (path / "a.txt").exists(),
+                 lambda path: list(path.parent.rglob("*.txt")),
                  lambda path: list(os.walk(path))]
         with zkq.Executor(send=DATA, python=python) as executor:
             for call in calls:
@@ -507,7 +510,7 @@ def test_absolute_path_of_a_sent_file_is_refused(script, tmp_path, directory, da
             print(type(executor.submit(lambda: (DATA / "out").write_text("")).exception()).__name__)
         """
     output, errors = script(source, directory, data).communicate()
-    assert output.count("data/a.txt' in $ZKQ_SCRATCH") == 3 and output.endswith("\na\nFileNotFoundError\n"), errors
+    assert output.count("' in $ZKQ_SCRATCH") == 6 and output.endswith("\na\nFileNotFoundError\n"), errors
 
 
 def test_initializer_has_the_variables_of_each_submission(script):

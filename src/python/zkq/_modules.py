@@ -92,15 +92,30 @@ class Bundle:
                 return copy
         return None
 
+    def _is_near_input(self, path: str) -> bool:
+        """Libraries look for optional files elsewhere, for example in the home directory."""
+        script = get_script()
+        tops = [*self.places, *([os.path.dirname(script)] if script else [])]
+        return any(Path(path).is_relative_to(top) for top in tops)
+
+    def _describe_copy(self, path: str) -> str | None:
+        """Describe the sent file that is at or below this absolute path."""
+        for one in [path, *(top for top in self.places if Path(top).is_relative_to(path))]:
+            if copy := self._find_copy(one):
+                return (f"the call has looked for {one}, which the worker has as {copy!r} in $ZKQ_SCRATCH, "
+                        "its default directory; pass that relative path")
+        return None
+
     def find_unsent(self, patterns: Iterable[str], exclude: list[str]) -> str | None:
         """Describe a local path that a call has looked for in vain. The patterns come from _runner.PathObserver."""
         for pattern in patterns:
             for root in self._roots:
                 for path in glob.iglob(os.path.join(glob.escape(root), pattern), recursive=True):
                     name, path = os.path.relpath(path, root), os.path.normpath(path)
-                    if os.path.isabs(pattern) and (copy := self._find_copy(path)):
-                        return (f"the call has looked for {path}, which the worker has as {copy!r} in $ZKQ_SCRATCH, "
-                                "its default directory; pass that relative path")
+                    if os.path.isabs(pattern) and (description := self._describe_copy(path)):
+                        return description
+                    if os.path.isabs(pattern) and not self._is_near_input(path):
+                        continue
                     is_sent = name in self._sent and not os.path.isabs(pattern) or path == get_script()
                     if not is_sent and not is_excluded([*exclude, "__pycache__"], name):
                         top = next((one for one in reversed(Path(name).parents) if str(one) not in self._sent), name)

@@ -325,6 +325,12 @@ class PoolGuard:
         return NotImplemented
 
 
+def find_absent_top(path: str) -> str:
+    """Return the shortest part of a path that does not exist."""
+    parent = os.path.dirname(path)
+    return path if not parent or os.path.exists(parent) else find_absent_top(parent)
+
+
 class PathObserver:
     """Collects glob patterns for what the calls look for among the sent files. The client knows what is missing."""
 
@@ -334,11 +340,38 @@ class PathObserver:
         self._scratch = glob.escape(scratch)
         # A module may look above its directory. The main script has the client's path, which may not exist here.
         self._near = os.path.dirname(self._scratch)
-        absent = [path for path in sent if not os.path.exists(path)]
-        if script and not os.path.exists(script):
-            absent.append(os.path.dirname(script))
+        absent = {find_absent_top(path) for path in [*sent, *filter(None, [script])] if not os.path.exists(path)}
+        if script and script in absent:
+            absent.add(os.path.dirname(script))
         self._absent = tuple(glob.escape(path) + "/" for path in absent)
+        self._script = script
         sys.addaudithook(self._on_event)
+        if self._absent:
+            self._observe_tests()
+
+    def _observe_tests(self) -> None:
+        """Wrap the tests for existence, which raise no audit event."""
+        import pathlib
+
+        for name in "exists", "isdir", "isfile":
+            test = self._wrap_test(getattr(os.path, name))
+            setattr(os.path, name, test)
+            setattr(sys.modules["genericpath"], name, test)  # where pickle finds it
+        for name in "exists", "is_dir", "is_file":
+            setattr(pathlib.Path, name, self._wrap_test(getattr(pathlib.Path, name)))
+
+    def _wrap_test(self, test: Callable[..., bool]) -> Callable[..., bool]:
+        @functools.wraps(test)
+        def observe(path: Any, **options: Any) -> bool:
+            found = test(path, **options)
+            if not found and isinstance(path, (str, os.PathLike)):
+                name = os.path.normpath(os.fsdecode(path))
+                # Libraries look for the source of the script's functions.
+                if name != self._script and (glob.escape(name) + "/").startswith(self._absent):
+                    self.patterns.add(glob.escape(name))
+            return found
+
+        return observe
 
     def _on_event(self, event: str, args: Any) -> None:
         if event == GLOB_EVENT:
