@@ -3,6 +3,7 @@
 import asyncio
 import concurrent.futures
 import contextlib
+import http.server
 import socket
 import subprocess
 import threading
@@ -300,3 +301,21 @@ def test_reader_may_stop_waiting_during_a_delivery():
 
     call._wake = Wake()
     call.put({})
+
+
+@pytest.mark.parametrize("status, kind", [(502, zkq.Unreachable), (404, zkq.ConfigError)])
+def test_error_of_a_gateway_as_json(status, kind):
+    class Gateway(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            self.rfile.read(int(self.headers["Content-Length"]))
+            self.send_response(status)
+            self.send_header("Content-Type", "application/json")
+            self.end_headers()
+            self.wfile.write(b'{"message":"no route"}')
+
+    with http.server.HTTPServer(("127.0.0.1", 0), Gateway) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        with zkq.Client(f"http://127.0.0.1:{server.server_port}", auth="key") as client:
+            with pytest.raises(kind, match="not from zkq"):
+                client.call("worker.list")
+        server.shutdown()

@@ -19,7 +19,7 @@ import ssl
 import threading
 import time
 import urllib.parse
-from typing import Any, Iterator, cast
+from typing import Any, Iterable, Iterator, cast
 
 from ._async import run_blocking
 from ._errors import ConfigError, Json, Timeout
@@ -260,6 +260,13 @@ class _ResponseReader(io.RawIOBase):
                 self._transport.probe(self._timeout)
 
 
+def _is_reply(body: bytes) -> bool:
+    try:
+        return "schema" in json.loads(body)
+    except (TypeError, ValueError):
+        return False
+
+
 def _read_messages(response: http.client.HTTPResponse) -> Iterator[tuple[bytes, Json, bytes]]:
     """Yield the kind, the object and the data of each message of MESSAGES_TYPE. The caller stops at the reply."""
     for line in response:
@@ -338,13 +345,18 @@ class _HttpCall(Call):
         if response.headers.get_content_type() == MESSAGES_TYPE:
             self._receive_files(response)
             return
-        if response.headers.get_content_type() not in ("application/json", "application/x-ndjson"):
+        is_from_zkq = response.headers.get_content_type() in ("application/json", "application/x-ndjson")
+        lines: Iterable[bytes] = response
+        if is_from_zkq and response.status >= 300:  # a gateway may report its errors as JSON, too
+            body = response.read()
+            lines, is_from_zkq = [body], _is_reply(body)
+        if not is_from_zkq:
             status = f"the response is not from zkq: {response.status} {response.reason}"
             if response.status >= 500:  # from a proxy, which may have passed the request on
                 raise http.client.HTTPException(status)
             self.fail(PROXY_ERRORS.get(response.status, "Config"), f"{self._transport.url}: {status}")
             return
-        for line in response:
+        for line in lines:
             if not line.isspace():
                 message = json.loads(line)
                 if "schema" in message and message.get("error", {}).get("code") == "Cancelled":
