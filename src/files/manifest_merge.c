@@ -139,18 +139,6 @@ history_get_last_mark(const struct manifest_entry *entry)
 	return len < HISTORY_MARK_LEN ? "" : entry->history + len - HISTORY_MARK_LEN;
 }
 
-/* Returns whether other is only a rewritten base from which entry was made. The marks do not show a new mode. */
-static bool
-is_made_from(const struct manifest_entry *entry, const struct manifest_entry *other)
-{
-	char mark[HISTORY_MARK_LEN + 1];
-
-	mark_version(other, mark);
-	if (!has_prefix(history_of(other), mark) || !has_prefix(history_of(entry), mark))
-		return false;
-	return entry->type == ENTRY_DELETED || entry->mode == other->mode;
-}
-
 enum entry_order
 manifest_merge_order(const struct manifest_entry *entry, const struct manifest_entry *other)
 {
@@ -159,9 +147,7 @@ manifest_merge_order(const struct manifest_entry *entry, const struct manifest_e
 
 	if (has_prefix(own, others) || has_prefix(others, own) || manifest_same(entry, other) || is_cache)
 		return strlen(own) < strlen(others) ? ORDER_OLDER : ORDER_NEWER;
-	if (is_made_from(entry, other) == is_made_from(other, entry))
-		return ORDER_CONFLICT;
-	return is_made_from(entry, other) ? ORDER_NEWER : ORDER_OLDER;
+	return ORDER_CONFLICT;
 }
 
 const struct manifest_entry *

@@ -7,7 +7,7 @@
  * one for the version that it was given, and one for the task. The first version is the base, which the user has sent.
  *
  * An entry supersedes another if its history continues the other's, as when its task has received that version, or the
- * other task has left the contents alone.
+ * other task has left the path alone.
  * Two entries conflict if they differ and neither supersedes the other. If neither has a history, the user has sent
  * two versions, as in a correction, and the one that was submitted later wins.
  *

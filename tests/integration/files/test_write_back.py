@@ -552,3 +552,14 @@ stages:
         self.assertEqual(client.read("out/a"), "out/a")
         client.write("out/a", "another build")
         self.assertIn("out/a differs", client.zkq("get", "--force", "last", code=1).stderr)
+
+    def test_no_member_overrides_what_another_has_written(self):
+        """Whatever the sent version is, status 0 requires the version of each member that has written the file."""
+        actions = {"true": None, "rm out/f": "", "printf out/f >out/f": "out/f", "printf new >out/f": "new"}
+        for first, second in itertools.combinations(actions, 2):
+            with self.subTest(first=first, second=second):
+                client = self.new_client("out/f")
+                wanted = {actions[first], actions[second]} - {None}
+                script = "if [ {} = 1 ]; then %s; else %s; fi" % (first, second)
+                client.zkq("run", "--array=1-2", "--send=.", "--return=out", "--shell", script, code=125 * (len(wanted) > 1))
+                self.assertIn(read_files(client.directory).get("out/f", ""), wanted)

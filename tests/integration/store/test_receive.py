@@ -115,7 +115,8 @@ class Receive(unittest.TestCase):
         client = self.client
         client.write("f", "sent\n")
         for script, expected in [("echo same >f", "same"), ("test {} = 1 || echo two >f", "two"), ("echo {} >f", None),
-                                 ("test {} = 2 && touch f || rm f", "none"), ("test {} = 1 && rm f || echo two >f", None),
+                                 ("test {} = 2 || rm f", "none"), ("test {} = 2 && touch f || rm f", None),
+                                 ("test {} = 1 && rm f || echo two >f", None),
                                  ("test {} = 1 && touch d || { mkdir d; touch d/x; }", None)]:
             parts = client.submit("--array=1-2", "--send=f", "--return=.", "--shell", script)
             merge = client.submit("--receive=%s,%s[2]" % (parts, parts), "--send=f", "--shell", "cat f || echo none")
