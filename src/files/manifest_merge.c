@@ -99,11 +99,15 @@ mark_version(const struct manifest_entry *version, char mark[HISTORY_MARK_LEN + 
 char *
 history_extend(const struct manifest_entry *given, const char *mark)
 {
-	char base[HISTORY_MARK_LEN + 1] = NO_BASE;
+	char version[HISTORY_MARK_LEN + 1];
 
-	if (given && (given->history || !(given->flags & ENTRY_EXTERNAL)))
-		mark_version(given, base);
-	return xasprintf("%s%s%s", given ? history_of(given) : "", base, mark);
+	if (!given)
+		return xasprintf(NO_BASE "%s", mark);
+	mark_version(given, version);
+	/* A file from another directory is no base, but later tasks still need to know its version. */
+	if (!given->history && given->flags & ENTRY_EXTERNAL)
+		return xasprintf(NO_BASE "%s%s%s", mark, version, mark);
+	return xasprintf("%s%s%s", history_of(given), version, mark);
 }
 
 bool
@@ -123,6 +127,15 @@ history_is_based_on(const struct manifest_entry *entry, const struct manifest_en
 		if (has_prefix(entry->history + at, mark))
 			return true;
 	return false;
+}
+
+bool
+history_is_rewrite(const struct manifest_entry *entry)
+{
+	char mark[HISTORY_MARK_LEN + 1];
+
+	mark_version(entry, mark);
+	return has_prefix(history_of(entry), mark);
 }
 
 bool

@@ -42,6 +42,8 @@ char *history_extend(const struct manifest_entry *given, const char *mark);
 bool history_has_base(const struct manifest_entry *entry);
 /* Returns whether a task in the history was given the type, and the contents or target, of this version. */
 bool history_is_based_on(const struct manifest_entry *entry, const struct manifest_entry *version);
+/* Returns whether an entry has a base with the same contents or target. */
+bool history_is_rewrite(const struct manifest_entry *entry);
 /* Returns whether the task with this mark was the first to change an entry. */
 bool history_begins_with(const struct manifest_entry *entry, const char *mark);
 /* Returns the borrowed mark of the last task that has changed an entry, or "". */

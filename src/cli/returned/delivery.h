@@ -22,6 +22,7 @@ struct change {
 	const struct manifest_entry *earlier; /* as in struct versions; set by the caller */
 	const char *earlier_id;               /* of the task that has returned it; likewise */
 	const struct timespec *submitted;     /* the start of an earlier command that has made the entry; likewise */
+	bool is_corrected;                    /* that command may have sent other files than this one; likewise */
 	bool is_decided;                      /* the caller has set the decision */
 	enum decision decision;
 

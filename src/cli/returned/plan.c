@@ -285,7 +285,10 @@ is_shared(const struct delivery *delivery, const char *path)
 static bool
 is_outdated(const struct delivery *delivery, const struct change *change, const struct manifest_entry *local)
 {
-	if (local->type == ENTRY_DELETED || local->type == ENTRY_DIRECTORY)
+	/* Removing the file may have been the correction. */
+	if (local->type == ENTRY_DELETED)
+		return change->is_corrected && history_has_base(change->entry);
+	if (local->type == ENTRY_DIRECTORY)
 		return false;
 	if (history_is_based_on(change->entry, local))
 		return false;

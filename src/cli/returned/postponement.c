@@ -6,6 +6,7 @@
 
 #include "cli/returned/postponement.h"
 
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -63,8 +64,10 @@ postponement_is_needed(const struct delivery *delivery)
 		const struct versions versions = { .sent = manifest_find(&delivery->sent, entry->path),
 			.returned = entry,
 			.is_from_here = delivery->is_from_here };
+		const bool may_restore =
+		    versions.sent && faccessat(AT_FDCWD, entry->path, F_OK, AT_SYMLINK_NOFOLLOW) != 0;
 
-		if (change->decision == DECISION_SKIP || rule_is_unchanged(&versions))
+		if (change->decision == DECISION_SKIP || (rule_is_unchanged(&versions) && !may_restore))
 			continue;
 		if (history_has_base(entry) || writes_to_input(entry->path))
 			return true;

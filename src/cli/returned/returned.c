@@ -186,7 +186,10 @@ mark_kept_entries(struct delivery *delivery)
 
 		if (!maker)
 			continue;
-		delivery->changes[entry - delivery->returned.entries].submitted = &maker->submitted;
+		struct change *change = &delivery->changes[entry - delivery->returned.entries];
+
+		change->submitted = &maker->submitted;
+		change->is_corrected = maker->is_corrected;
 		/* The correction may be older than this file, which must not hide it from make. */
 		if (maker->is_corrected && entry->history && compare_times(entry->mtime, maker->submitted) > 0)
 			entry->mtime = maker->submitted;

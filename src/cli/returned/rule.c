@@ -8,6 +8,8 @@
 
 #include <sys/stat.h>
 
+#include "files/manifest_merge.h"
+
 #define READ_BY_OTHERS (S_IRGRP | S_IROTH)
 #define WRITE_BY_ALL (S_IWUSR | S_IWGRP | S_IWOTH)
 #define EXECUTE_BY_OTHERS (S_IXGRP | S_IXOTH)
@@ -174,6 +176,9 @@ rule_download(const struct versions *versions, bool force)
 		return DECISION_PRESENT;
 	if (!returned->history && !versions->is_named)
 		return is_own_input(versions) && !versions->is_requested ? DECISION_KEEP : DECISION_INPUT;
+	/* This may be an output that has come out as before, or an input on which the task has only run chmod. */
+	if (history_is_rewrite(returned) && !versions->is_named && !history_is_based_on(returned, local))
+		return DECISION_INPUT;
 	return force ? DECISION_WRITE : DECISION_EXISTS;
 }
 

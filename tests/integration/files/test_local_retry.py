@@ -30,6 +30,7 @@ EDITS = {
     "replace": 'sed -i "s/^/>/" $f',
     "clean": 'if grep -q NA $f; then sed -i /NA/d $f; fi',
     "touch": 'touch $f',
+    "chmod": '[ ! -e settings ] || chmod 644 settings',
     "convert": 'mkdir -p out; sort $f >out/$n.txt',
     "copy": 'mkdir -p out; cp -p $f out/$n.copy.txt',
     "beside": 'sort -r $f >$f.txt',
@@ -117,6 +118,7 @@ class Round:
         self.excluded = ["cache"] + ["out"] * (case["excludes_out"] and any(one.startswith("out") for one in self.patterns))
         self.late_edits = {}                # of files that a successful member has read or written: name, text
         self.has_cleaned = False            # the user has removed the outputs before a retry
+        self.has_kept_results = False       # although a correction has changed their members
         self.has_outdated_result = False    # the user has chosen to go on with an old version of the input
 
     def zkq(self, *arguments):
@@ -217,6 +219,10 @@ class Round:
             if "use --rerun-changed in place of" in done.stderr and (failure["cause"] == "stray" or self.has_cleaned):
                 self.trial.note("a removed file prevents keeping results")
                 done = self.zkq(*shlex.split(proposal[1].replace("--keep-results", "--rerun-changed")))
+            if "was made from another version" in done.stderr and ("chmod" in self.edits or self.late_edits):
+                self.trial.note("a kept stage has touched a corrected file")
+                done = self.zkq("retry", "--rerun-changed", "--follow" if follows else "--wait", "last")
+            self.has_kept_results |= failure["keeps"]
         self.has_outdated_result |= bool(self.late_edits) and (not rereads or bool(proposal) and failure["keeps"])
         return done
 
@@ -247,6 +253,8 @@ class Round:
             return "the user and the task have changed the same file"
         if self.has_outdated_result:
             return "the user has gone on with a result from an older input"
+        if self.has_kept_results and (self.has_cleaned or "chmod" in self.edits and self.form == "pipeline"):
+            return "the user has kept a result that has touched a removed or corrected file"
         if not self.case["removal"]:
             return None
         if self.form == "pipeline":

@@ -379,10 +379,9 @@ class WriteBack(unittest.TestCase):
     def test_kept_stage_does_not_replace_a_correction(self):
         """The stage that runs again passes on what the kept one has made of the old file."""
         client = self.new_client("data", "settings")
-        client.write("p.yaml", """send: .
-stages:
-  first: {shell: echo more >>data, return: .}
-  second: {receive: first, shell: grep fixed settings >report, return: .}
+        client.write("p.yaml", """stages:
+  first: {send: ., shell: echo more >>data, return: .}
+  second: {receive: first, send: settings, shell: grep fixed settings >report, return: .}
 """)
         client.zkq("run", "p.yaml", code=1)
         client.write("settings", "fixed")
@@ -515,14 +514,14 @@ stages:
         self.assertIn("would pass on in/b", client.zkq("retry", "--reread", "--keep-results", "last", code=1).stderr)
         client.zkq("retry", "--reread", "--rerun-changed", "--wait", "last")
 
-    def test_regenerated_file_is_a_result(self):
+    def test_regenerated_file_is_not_taken_for_the_local_one(self):
         client = self.new_client("out/a")
         task = client.zkq("submit", "-w", "--send=.", "--return=out",
                           "--shell", "cp -a out new; sleep 0.02; cp -a new/a out").stdout.strip()
         client.write("out/a", "another result")
-        self.assertEqual(client.zkq("run", "--send=.", "--receive", task, "cat", "out/a").stdout, "out/a")
-        client.zkq("get", "--force", task)
-        self.assertEqual(read_files(client.directory), {"out/a": "out/a"})
+        self.assertIn("another version", client.zkq("run", "--send=.", "--receive", task, "true", code=125).stderr)
+        self.assertIn("out/a differs", client.zkq("get", "--force", task, code=1).stderr)
+        self.assertEqual(read_files(client.directory), {"out/a": "another result"})
 
     def test_bytecode_and_directories_do_not_prevent_a_deletion(self):
         command = ["--shell", "mkdir __pycache__ build; touch __pycache__/a.pyc; mv in/a build/app"]

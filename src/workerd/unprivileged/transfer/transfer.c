@@ -22,6 +22,7 @@
 #include "base/exit_codes.h"
 #include "core/model/limits.h"
 #include "core/util/alloc.h"
+#include "files/manifest_merge.h"
 #include "files/manifest_tar.h"
 #include "io/descriptors.h"
 #include "io/directory.h"
@@ -179,6 +180,21 @@ yields_to_sent(const struct manifest_entry *entry, const struct manifest *sent)
 	return own && !manifest_same(own, entry);
 }
 
+/* Returns whether a task has changed one version of a file, and the user has sent another. Either may be meant. */
+static bool
+conflicts_with_sent(const struct manifest_entry *entry, const struct manifest *sent)
+{
+	const bool was_sent = history_has_base(entry) || (entry->history && entry->flags & ENTRY_EXTERNAL);
+	const struct manifest_entry *own = manifest_find(sent, entry->path);
+
+	if (!was_sent || !own || history_is_based_on(entry, own))
+		return false;
+	struct manifest_entry contents = *own;
+
+	contents.mode = entry->mode;
+	return !manifest_same(entry, &contents);
+}
+
 /* Writes a tree that another task has returned, and appends the entries that it has used to received. */
 static void
 unpack_received(const struct transfer_object *object, int directory_fd, const struct manifest *sent,
@@ -188,6 +204,11 @@ unpack_received(const struct transfer_object *object, int directory_fd, const st
 
 	receive_tree(object, &manifest, report);
 	EACH_ENTRY (entry, &manifest) {
+		if (conflicts_with_sent(entry, sent))
+			manifest_fail(report, MANIFEST_INVALID,
+			    "the received %.200s was made from another version than the sent one; run its task again, "
+			    "as with 'zkq retry --rerun-changed', or do not send the file",
+			    entry->path);
 		if (report->status != MANIFEST_OK)
 			break;
 		if (!yields_to_sent(entry, sent)) {
