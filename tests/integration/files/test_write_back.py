@@ -562,3 +562,22 @@ class WriteBack(unittest.TestCase):
                 script = "if [ {} = 1 ]; then %s; else %s; fi" % (first, second)
                 client.zkq("run", "--array=1-2", "--send=.", "--return=out", "--shell", script, code=125 * (len(wanted) > 1))
                 self.assertIn(read_files(client.directory).get("out/f", ""), wanted)
+
+    def test_retry_does_not_mix_versions_of_a_source(self):
+        client = self.new_client()
+        client.write("p.yaml", "stages: {a: {array: 1-2, send: in, shell: 'sed -n {}p in >d{}', return: 'd{}'}}")
+        for option in "--receive", "--receive-each":
+            client.write("in", "old\nbad\n")
+            source = client.zkq("submit", "-w", "p.yaml").stdout.strip()
+            job = client.zkq("submit", "-w", "--array=1-2", option, source, "--return=o{}",
+                             "--shell", "grep -v bad d{} >o{}", code=1).stdout.strip()
+            client.write("in", "new\nbad\n")
+            source = client.zkq("retry", "-w", "--from=a", source).stdout.strip()
+            self.assertIn("--keep-results", client.zkq("retry", job, code=1).stderr)
+            job = client.zkq("retry", "-w", "--rerun-changed", job, code=1).stdout.strip()
+            # The source is now the same as for the kept member.
+            client.zkq("retry", "--dry-run", job)
+            client.write("in", "last\nlast\n")
+            client.zkq("retry", "-w", "--from=a", source)
+            client.zkq("retry", "-f", "--rerun-changed", job)
+            self.assertEqual(client.read("o1") + client.read("o2"), "last\nlast\n")

@@ -16,7 +16,9 @@
 #include "core/util/alloc.h"
 #include "lib/methods/job/lineage.h"
 #include "lib/methods/retry/correction.h"
+#include "lib/methods/retry/order.h"
 
+#define SOURCE_FIELDS "receive receive_each"
 #define INDEXES_SHOWN 60    /* bytes of a list of changed members */
 #define KEPT_BYTES_MAX 1024 /* a longer list of kept members is recorded as their whole stage */
 
@@ -105,6 +107,24 @@ changed_apply_correction(struct rebuild *rebuild)
 		error = compare_digests(rebuild, &old);
 	free(old.members);
 	return error;
+}
+
+int
+changed_compare_sources(struct rebuild *rebuild)
+{
+	EACH_ITEM (stage, rebuild_stages(rebuild)) {
+		json_auto_t *old = copy_members(json_object(), json_object_get(stage, "task"), SOURCE_FIELDS);
+		json_auto_t *new = xcheck(json_deep_copy(old));
+		const int error = order_follow_retries(rebuild->set, new, SOURCE_FIELDS);
+
+		if (error != ZKQ_OK)
+			return error;
+		if (json_equal(old, new))
+			continue;
+		EACH_NUMBER (number, get_string(stage, "numbers"))
+			rebuild->changed[number] |= 1 << DIGEST_TASK;
+	}
+	return ZKQ_OK;
 }
 
 /* ---- kept results ---- */

@@ -224,6 +224,8 @@ build_job(struct rebuild *rebuild)
 	if (error == ZKQ_OK)
 		error = rebuild_check_missing(rebuild);
 	if (error == ZKQ_OK)
+		error = changed_compare_sources(rebuild);
+	if (error == ZKQ_OK)
 		error = actions_choose(rebuild);
 	if (error == ZKQ_OK)
 		error = changed_check_kept(rebuild);
