@@ -94,6 +94,12 @@ DATA = {
         "CONFIG, Model.rate",
         "CONFIG = {'rate': 1}\nclass Model: rate = 1\ndef prepare(): CONFIG['scale'] = 2 * Model.rate",
         "home.CONFIG['rate'] = home.Model.rate = 5", options="initializer=home.prepare", places=("main", "notebook")),
+    "helper of the initializer": Data(
+        "load(item) or MODEL", "MODEL = None\ndef load(size):\n    global MODEL\n    MODEL = 10 * size\n"
+        "def prepare(): load(7)", options="initializer=home.prepare"),
+    "function as an argument": Data(
+        "PARAMS.update(rate=item) or extra(), extra is model", "PARAMS = {}\ndef model(): return PARAMS.get('rate')",
+        argument="home.model"),
 }
 PLACES = "main", "notebook", "module", "package"
 # The number of calls, the options of the executor, and those of map(), or None for submit().

@@ -89,6 +89,11 @@ class Call:
     def finished(self) -> bool:
         return self.owner is None
 
+    @property
+    def mapped(self) -> Pickled | None:
+        """The function, unless it is pickled with the arguments."""
+        return None if self.arguments and self.arguments.has_function else self.function.mapped
+
     def get_parts(self) -> tuple[bytes | Blob, ...]:
         """Return the data of an unfinished call, and pickle it if necessary."""
         if self.pack and not self.arguments:
@@ -96,7 +101,7 @@ class Call:
                 self.arguments, self.bundle = self.pack()
             except (Exception, SystemExit) as error:
                 self.pack, self.error = None, error
-        return tuple(part for one in (self.arguments, self.function.mapped) if one for part in one.parts + one.buffers)
+        return tuple(part for one in (self.arguments, self.mapped) if one for part in one.parts + one.buffers)
 
 
 class State(enum.Enum):
@@ -200,7 +205,7 @@ class Settings:
             "sent": list(first.bundle.places) if first.bundle else [],
             "is_chunk": bool(first.function.chunksize),
             "setup": refer(first.function.setup),
-            "calls": [(refer(call.function.mapped), refer(call.arguments), call.keywords) for call in batch.calls],
+            "calls": [(refer(call.mapped), refer(call.arguments), call.keywords) for call in batch.calls],
             "cwd": self._cwd,
             "returns": self.returns,
             "earlier_attempts": first.attempts,

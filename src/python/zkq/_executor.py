@@ -149,13 +149,15 @@ class Executor(concurrent.futures.Executor):
         self._check_open()
         deadline = math.inf if timeout is None else time.monotonic() + timeout
         modules: set[str] = set()
-        mapped, setup = pickle_objects([fn], modules), self._get_setup(modules)
+        definitions: list[Any] = []
+        mapped, setup = pickle_objects([fn], modules, definitions), self._get_setup(modules)
         bundles = [self._pack_files(modules)]
         function = Function(*_identify(fn), self._get_context(), setup, mapped, chunksize, time.monotonic())
         outcomes, items, step = Outcomes(), enumerate(zip(*iterables)), chunksize or 1
+        pack = functools.partial(self._pack, modules=modules, bundles=bundles, mapped=fn if definitions else None)
 
         def add(count: int | None) -> None:
-            calls = [Call(function, functools.partial(self._pack, args, modules, bundles), (), outcomes, index)
+            calls = [Call(function, functools.partial(pack, args), (), outcomes, index)
                      for index, args in itertools.islice(items, count and count - count % step)]
             outcomes.tasks += [None] * len(calls)
             if calls:
@@ -225,10 +227,19 @@ class Executor(concurrent.futures.Executor):
         self._context = context = previous if context == previous else context  # so that the calls share one object
         return context
 
-    def _pack(self, objects: Sequence[Any], modules: set[str], bundles: list[Bundle]) -> tuple[Pickled, Bundle]:
-        """Pickle a call. The calls of a map() share modules and bundles, so that they check the files only once."""
+    def _pack(
+        self, objects: Sequence[Any], modules: set[str], bundles: list[Bundle], mapped: object = None
+    ) -> tuple[Pickled, Bundle]:
+        """Pickle a call. The calls of a map() share modules and bundles, so that they check the files only once.
+
+        mapped is the function of map() if it has code of the script. Items that have such code too must be in one
+        pickle with it, or each would get its own copy of the global variables.
+        """
         count = len(modules)
-        pickled = pickle_objects(objects, modules)
+        definitions: list[Any] = []
+        pickled = pickle_objects(objects, modules, definitions)
+        if mapped is not None and definitions:
+            pickled = pickle_objects([mapped, *objects], modules)._replace(has_function=True)
         if not bundles or len(modules) > count:
             bundles.append(self._pack_files(modules))
         return pickled, bundles[-1]
@@ -256,7 +267,8 @@ class Executor(concurrent.futures.Executor):
                 self._require_store(f"{call.function.name}() with its global variables and arguments", parts)
             size += BLOB_MIN + sum(len(get_data(part)) for part in set(parts) - seen)
             seen.update(parts)
-            if size > COPIED_BYTES_MAX:
+            # The variables of a function may change as soon as map() returns.
+            if size > COPIED_BYTES_MAX and not (call.arguments and call.arguments.has_function):
                 return
 
     def _require_store(self, subject: str, parts: Sequence[bytes | Blob] = ()) -> None:

@@ -55,6 +55,7 @@ class Pickled(NamedTuple):
     objects: int
     parts: tuple[bytes | Blob, ...]
     buffers: tuple[Blob, ...]
+    has_function: bool = False  # these are items of map() together with its function
 
 
 def get_data(part: bytes | Blob) -> bytes:
@@ -148,6 +149,8 @@ def _get_pickler_class() -> Any:
                 self.attributes.append((sys.modules["__main__"], {value.__name__: value}))
             if isinstance(value, (type, types.FunctionType)):
                 self.definitions.append(value)
+            if isinstance(value, types.FunctionType):
+                self.globals_ref[id(value.__globals__)][_runner.NAMESPACE_KEY] = id(value.__globals__)
             if isinstance(value, type):
                 self.classes.append(value)
                 _sent_classes.add(value)

@@ -44,6 +44,7 @@ Failure = Tuple[Optional[bytes], str, str]
 
 CALLS_FILE, VALUES_FILE = "zkq-calls", "zkq-values"
 LOCAL_FILE = "zkq-local"  # describes the local modules of the client; see Snapshot in _modules.py
+NAMESPACE_KEY = "__zkq_namespace__"  # a global variable that identifies the client's dictionary of them
 HEADER = struct.Struct("<QQ")  # the sizes of the report and the value
 PLAN_SIZE = struct.Struct("<Q")
 RESULT_MAX = 4096  # the limit of $ZKQ_RESULT_FILE
@@ -402,6 +403,19 @@ class PathObserver:
             self.patterns.add(pattern)
 
 
+class CallUnpickler(pickle.Unpickler):
+    """Gives functions the existing dictionary of their global variables, if namespaces has one."""
+
+    namespaces: dict[int, dict[str, Any]]
+
+    def find_class(self, module: str, name: str) -> Any:
+        found = super().find_class(module, name)
+        if name != "_make_function" or not module.startswith("cloudpickle."):
+            return found
+        namespaces = self.namespaces  # a reference to self would keep all loaded objects until a garbage collection
+        return lambda code, own, *rest: found(code, namespaces.get(own.get(NAMESPACE_KEY), own), *rest)
+
+
 class Input:
     """The plan and the pickles of the batch."""
 
@@ -414,6 +428,7 @@ class Input:
             self._data = memoryview(mmap.mmap(self._fd, 0, access=mmap.ACCESS_READ))
         end = len(self._data) - PLAN_SIZE.size
         self.plan: dict[str, Any] = pickle.loads(self._data[end - PLAN_SIZE.unpack(self._data[end:])[0] : end])
+        self.namespaces: dict[int, dict[str, Any]] = {}  # those of the initializer, which the calls share
         self._pools = PoolGuard()
 
     def _copy_buffer(self, start: int, end: int) -> Any:
@@ -428,7 +443,8 @@ class Input:
         count, parts, buffers = pickled
         try:
             stream = b"".join(part if isinstance(part, bytes) else self._data[part[0] : part[1]] for part in parts)
-            unpickler = pickle.Unpickler(io.BytesIO(stream), buffers=(self._copy_buffer(*span) for span in buffers))
+            unpickler = CallUnpickler(io.BytesIO(stream), buffers=(self._copy_buffer(*span) for span in buffers))
+            unpickler.namespaces = self.namespaces
             *objects, (namespaces, classes, attributes) = [unpickler.load() for _ in range(count)]
             for owner, values in attributes:
                 vars(owner).update(values)
@@ -518,14 +534,16 @@ class Caller:
     def _initialize(self) -> None:
         (initializer,), namespaces, classes = self._source.load(self._setup)
         initializer()
-        self._setup, self._globals, self._directory = None, namespaces, os.getcwd()
+        self._setup, self._source.namespaces, self._directory = None, namespaces, os.getcwd()
+        self._globals = {key: dict(namespace) for key, namespace in namespaces.items()}
         self._attributes = [(kind, name, value) for kind in classes for name, value in vars(kind).items()]
 
     def _load(self, pickled: Any) -> list[Any]:
         objects, namespaces, _ = self._source.load(pickled)
         # What is pickled by value comes with the client's variables, which the initializer may have changed here.
-        for key, namespace in namespaces.items():
-            namespace.update(self._globals.get(key, {}))
+        for key in namespaces.keys() & self._globals.keys():
+            self._source.namespaces[key].update(self._globals[key])
+            self._mapped = None, []  # its variables have been replaced
         for kind, name, value in self._attributes:
             if vars(kind).get(name) is not value and not callable(vars(kind).get(name)):
                 type.__setattr__(kind, name, value)
