@@ -557,7 +557,8 @@ def test_output_of_a_child_that_outlasts_its_batch(plain):
 
 
 def test_invalid_options(cluster):
-    for kind, options in (zkq.Invalid, {"cpu": 1}), (TypeError, {"cpus": print}), (TypeError, {"input": "a"}):
+    for kind, options in (zkq.Invalid, {"cpu": 1}), (TypeError, {"cpus": print}), (TypeError, {"input": "a"}), \
+            (ValueError, {"send": "../data"}):
         with pytest.raises(kind):
             zkq.Executor(**options)
     with pytest.raises(TypeError, match="does not accept files_base64"):

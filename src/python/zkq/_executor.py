@@ -89,6 +89,10 @@ class Executor(concurrent.futures.Executor):
         for stream in "stdout", "stderr":
             if not re.search(r"\{id\}|%j|^/dev/null$", str(fields.get(stream, os.devnull)).replace("%%", "_")):
                 raise ValueError(f"{stream}: all calls would overwrite the same file; put {{id}} into its name")
+        for path in [*fields.get("send", []), *fields.get("share", [])]:
+            if os.path.normpath(path).split("/")[0] == "..":
+                raise ValueError(f"{path}: calls would not find this path, because the worker has it as "
+                                 f"{os.path.basename(os.path.abspath(path))!r}; send its absolute path, and use that name")
         send, share = ([os.path.abspath(path) for path in fields.pop(name, [])] for name in ("send", "share"))
         exclude = fields.pop("exclude", [])
         self._file_options = FileOptions(send, fields.pop("files", {}), os.getcwd(), exclude, share)

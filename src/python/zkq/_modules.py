@@ -63,8 +63,9 @@ class FileOptions(NamedTuple):
     share: list[str]  # absolute paths
 
     def list_places(self) -> dict[str, str]:
-        """Return the name on the worker for each path of send and share."""
-        return {path: name_of(path, self.directory) for path in self.send + self.share}
+        """Return the name on the worker for each path of send and share, also with its links resolved."""
+        places = {path: name_of(path, self.directory) for path in self.send + self.share}
+        return {**{os.path.realpath(path): name for path, name in places.items()}, **places}
 
 
 class Bundle:

@@ -345,7 +345,6 @@ class PathObserver:
         if script and script in absent:
             absent.add(os.path.dirname(script))
         self._absent = tuple(glob.escape(path) + "/" for path in absent)
-        self._script = script
         sys.addaudithook(self._on_event)
         if self._absent:
             self._observe_tests()
@@ -358,17 +357,18 @@ class PathObserver:
             test = self._wrap_test(getattr(os.path, name))
             setattr(os.path, name, test)
             setattr(sys.modules["genericpath"], name, test)  # where pickle finds it
+        os.access = self._wrap_test(os.access)
         for name in "exists", "is_dir", "is_file":
             setattr(pathlib.Path, name, self._wrap_test(getattr(pathlib.Path, name)))
 
     def _wrap_test(self, test: Callable[..., bool]) -> Callable[..., bool]:
         @functools.wraps(test)
-        def observe(path: Any, **options: Any) -> bool:
-            found = test(path, **options)
+        def observe(path: Any, *args: Any, **options: Any) -> bool:
+            found = test(path, *args, **options)
             if not found and isinstance(path, (str, os.PathLike)):
                 name = os.path.normpath(os.fsdecode(path))
-                # Libraries look for the source of the script's functions.
-                if name != self._script and (glob.escape(name) + "/").startswith(self._absent):
+                # Libraries look for the source of the functions that were pickled by value.
+                if not name.endswith(".py") and (glob.escape(name) + "/").startswith(self._absent):
                     self.patterns.add(glob.escape(name))
             return found
 
