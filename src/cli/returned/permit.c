@@ -27,6 +27,7 @@ static json_t *notes[PERMIT_KINDS]; /* of each file that has been read */
 static json_t *given; /* on the command line */
 static json_t *named; /* these, and those of the loaded notes */
 static json_t *declared;
+static struct timespec oldest_source; /* of permit_add_source(); zeros = none */
 
 void
 permit_name(const json_t *patterns)
@@ -190,7 +191,10 @@ permit_save_try(const char *id, bool has_own_items)
 	json_auto_t *key = json_string(id);
 	json_auto_t *note = json_pack("{sb sI sI}", "items", has_own_items, "s", (json_int_t)start.tv_sec, "ns",
 	    (json_int_t)start.tv_nsec);
+	const struct timespec oldest = oldest_source.tv_sec ? oldest_source : start;
 
+	put_int(note, "oldest_s", oldest.tv_sec);
+	put_int(note, "oldest_ns", oldest.tv_nsec);
 	put_value(note, "inputs", local_inputs_export());
 	write_permit(PERMIT_TASK, key, note);
 }
@@ -225,6 +229,25 @@ permit_get_start(const char *id)
 	json_auto_t *note = read_try(id);
 
 	return (struct timespec){ .tv_sec = get_count(note, "s"), .tv_nsec = get_count(note, "ns") };
+}
+
+struct timespec
+permit_get_oldest_start(const char *id)
+{
+	char *whole = xstrndup(id, strcspn(id, "/["));
+	json_auto_t *note = read_try(whole);
+
+	free(whole);
+	return (struct timespec){ .tv_sec = get_count(note, "oldest_s"), .tv_nsec = get_count(note, "oldest_ns") };
+}
+
+void
+permit_add_source(const char *id)
+{
+	const struct timespec start = permit_get_oldest_start(id);
+
+	if (start.tv_sec != 0 && (oldest_source.tv_sec == 0 || compare_times(start, oldest_source) < 0))
+		oldest_source = start;
 }
 
 void

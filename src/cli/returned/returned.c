@@ -108,14 +108,12 @@ static void
 add_senders(const json_t *task, const char *field)
 {
 	EACH_ITEM (item, json_object_get(task, field)) {
-		const char *text = json_is_string(item) ? json_string_value(item) : "";
-		char *id = xstrndup(text, strcspn(text, "/["));
-		const struct timespec start = permit_get_start(id);
+		const struct timespec start =
+		    permit_get_oldest_start(json_is_string(item) ? json_string_value(item) : "");
 
 		if (!state.receives_from_outside || compare_times(start, state.sender_start) < 0)
 			state.sender_start = start;
 		state.receives_from_outside = true;
-		free(id);
 	}
 }
 
@@ -203,9 +201,18 @@ mark_received_entries(struct delivery *delivery)
 	char mark[HISTORY_MARK_LEN + 1];
 
 	history_mark_task(get_string_or(delivery->ended, "id", ""), mark);
-	EACH_CHANGE (change, delivery)
-		if (change->entry->history && !history_begins_with(change->entry, mark))
-			change->submitted = &state.sender_start;
+	EACH_CHANGE (change, delivery) {
+		const struct manifest_entry *entry = change->entry;
+
+		if (!entry->history || history_begins_with(entry, mark))
+			continue;
+		/* Without a note, as for a scheduled run, only the time of the file shows since when it exists. */
+		const bool uses_own_time = state.sender_start.tv_sec == 0 && entry->flags & ENTRY_UNCHANGED;
+		const struct timespec *start = uses_own_time ? &entry->mtime : &state.sender_start;
+
+		if (!change->submitted || compare_times(*start, *change->submitted) < 0)
+			change->submitted = start;
+	}
 }
 
 /* ---- writing back ---- */

@@ -581,3 +581,19 @@ class WriteBack(unittest.TestCase):
             client.zkq("retry", "-w", "--from=a", source)
             client.zkq("retry", "-f", "--rerun-changed", job)
             self.assertEqual(client.read("o1") + client.read("o2"), "last\nlast\n")
+
+    def test_edit_survives_a_chain_of_receivers(self):
+        for form in [], ["--array=1"]:
+            client = self.new_client()
+            client.zkq("run", "--return=.", "touch", "f")
+            client.write("f", "edited")
+            client.zkq("submit", *form, "--receive=last", "--return=.", "--shell", "echo more >>f")
+            client.zkq("run", "--receive=last", "--return=.", "true", code=125)
+            self.assertEqual(client.read("f"), "edited")
+
+    def test_source_from_elsewhere_replaces_its_earlier_result(self):
+        client, other = self.new_client(), self.new_client()
+        for day in "12":
+            source = other.submit("--return=f", "--shell", "printf %s >f" % day)
+            client.zkq("run", "--receive", source, "--return=.", "true")
+            self.assertEqual(client.read("f"), day)
