@@ -246,11 +246,15 @@ manifest_find(const struct manifest *manifest, const char *path)
 /* ---- combining and comparing ---- */
 
 bool
+manifest_is_bytecode(const struct manifest_entry *entry)
+{
+	return fnmatch("*__pycache__/*.pyc", entry->path, 0) == 0;
+}
+
+bool
 manifest_may_hold_data(const struct manifest_entry *entry)
 {
-	if (entry->type == ENTRY_DIRECTORY || entry->type == ENTRY_DELETED)
-		return false;
-	return fnmatch("*__pycache__/*.pyc", entry->path, 0) != 0;
+	return entry->type != ENTRY_DIRECTORY && entry->type != ENTRY_DELETED && !manifest_is_bytecode(entry);
 }
 
 bool

@@ -174,7 +174,9 @@ bool manifest_sort(struct manifest *manifest, struct manifest_report *report);
 struct manifest_entry *manifest_find(const struct manifest *manifest, const char *path);
 /* Returns whether two entries have the same type, mode, and contents or target. NULL equals only a deletion. */
 bool manifest_same(const struct manifest_entry *entry, const struct manifest_entry *other);
-/* Returns whether an entry is a file or a link, other than the bytecode that Python writes on each import. */
+/* Returns whether the path is that of the bytecode that Python writes on an import. */
+bool manifest_is_bytecode(const struct manifest_entry *entry);
+/* Returns whether an entry is a file or a link, other than such bytecode. */
 bool manifest_may_hold_data(const struct manifest_entry *entry);
 /* Changes manifest as unpacking newer over it would. No deletion remains. */
 void manifest_overlay(struct manifest *manifest, const struct manifest *newer);

@@ -156,9 +156,9 @@ enum entry_order
 manifest_merge_order(const struct manifest_entry *entry, const struct manifest_entry *other)
 {
 	const char *own = history_of(entry), *others = history_of(other);
-	const bool is_cache = entry->type == ENTRY_FILE && !manifest_may_hold_data(entry);
 
-	if (has_prefix(own, others) || has_prefix(others, own) || manifest_same(entry, other) || is_cache)
+	if (has_prefix(own, others) || has_prefix(others, own) || manifest_same(entry, other) ||
+	    manifest_is_bytecode(entry))
 		return strlen(own) < strlen(others) ? ORDER_OLDER : ORDER_NEWER;
 	return ORDER_CONFLICT;
 }

@@ -17,16 +17,20 @@ is_recorded(const char *checksum)
 	return permit_is_marked(PERMIT_RESULT, key);
 }
 
+bool
+only_copy_has_data(const struct change *change)
+{
+	return change->local.type == ENTRY_FILE && change->seen.st_size > 0 && !manifest_is_bytecode(change->entry);
+}
+
 void
 only_copy_protect(struct delivery *delivery)
 {
 	EACH_CHANGE (change, delivery) {
-		const bool has_contents = change->local.type == ENTRY_FILE && change->seen.st_size > 0 &&
-		    manifest_may_hold_data(change->entry);
-		const bool was_given = change->earlier || history_has_base(change->entry) ||
+		const bool was_given = change->earlier || history_is_based_on(change->entry, &change->local) ||
 		    manifest_find(&delivery->sent, change->entry->path);
 
-		if (change->decision != DECISION_WRITE || !has_contents || was_given)
+		if (change->decision != DECISION_WRITE || !only_copy_has_data(change) || was_given)
 			continue;
 		if (delivery->deletes_input || is_recorded(change->local.checksum))
 			change->decision = DECISION_UNSEEN;
@@ -36,10 +40,12 @@ only_copy_protect(struct delivery *delivery)
 void
 only_copy_record(const struct delivery *delivery)
 {
-	if (!delivery->deletes_input)
-		return;
 	EACH_CHANGE (change, delivery) {
 		if (!change->is_done || change->entry->type != ENTRY_FILE)
+			continue;
+		const bool continues_one = only_copy_has_data(change) && is_recorded(change->local.checksum);
+
+		if (!delivery->deletes_input && !continues_one)
 			continue;
 		json_auto_t *key = json_string(change->entry->checksum);
 

@@ -9,6 +9,8 @@
 
 #include "cli/returned/delivery.h"
 
+/* Returns whether the local file of a change has contents that could be lost. */
+bool only_copy_has_data(const struct change *change);
 /* Refuses such replacements in a delivery whose decisions and deletes_input have been set. */
 void only_copy_protect(struct delivery *delivery);
 /* Remembers the results of an applied delivery that need the protection, also for later commands. */

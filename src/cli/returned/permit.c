@@ -124,8 +124,8 @@ write_note(enum permit_kind kind, const json_t *key, const json_t *note)
 static void
 write_permit(enum permit_kind kind, const json_t *key, json_t *permit)
 {
-	/* Only a schedule can come from several directories, so a submission need not read the notes. */
-	json_auto_t *note = kind == PERMIT_SCHEDULE ? read_note(kind, key) : json_object();
+	/* A task comes from only one directory, so its submission need not read the notes. */
+	json_auto_t *note = kind != PERMIT_TASK ? read_note(kind, key) : json_object();
 	char directory[DECLARED_HASH_SIZE];
 
 	if (!hash_directory(directory))

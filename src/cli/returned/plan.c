@@ -705,7 +705,7 @@ delivery_plan(struct delivery *delivery)
 	limit_hard_links(delivery);
 	if (!delivery->is_download) {
 		EACH_CHANGE (change, delivery)
-			delivery->deletes_input |= change_is_deletion(change);
+			delivery->deletes_input |= change_is_deletion(change) && only_copy_has_data(change);
 		only_copy_protect(delivery);
 		/* A link that stays changes where others lead. */
 		while (protect_only_copies(delivery))

@@ -502,8 +502,9 @@ class WriteBack(unittest.TestCase):
         self.assertEqual(read_files(client.directory), {"in/a": "in/a", "all": "all"})
         client.zkq("run", "--send=all", *words)
         self.assertEqual(read_files(client.directory), {"all": "allin/a"})
+        client.zkq("run", "--receive=last", "--return=all", "--shell", "printf + >>all")
         self.assertIn("all was not sent", client.zkq("run", "--send=in", "--return=.", "touch", "all", code=125).stderr)
-        self.assertEqual(read_files(client.directory), {"all": "allin/a"})
+        self.assertEqual(read_files(client.directory), {"all": "allin/a+"})
 
     def test_kept_stage_does_not_restore_a_removed_file(self):
         client = self.new_client("in/a", "in/b")

@@ -187,7 +187,7 @@ conflicts_with_sent(const struct manifest_entry *entry, const struct manifest *s
 	const bool was_sent = history_has_base(entry) || (entry->history && entry->flags & ENTRY_EXTERNAL);
 	const struct manifest_entry *own = manifest_find(sent, entry->path);
 
-	if (!was_sent || !own || history_is_based_on(entry, own))
+	if (!was_sent || !own || manifest_is_bytecode(entry) || history_is_based_on(entry, own))
 		return false;
 	struct manifest_entry contents = *own;
 
