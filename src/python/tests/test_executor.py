@@ -529,6 +529,22 @@ def test_initializer_has_the_variables_of_each_submission(script):
     assert script(source).communicate() == ("", "")
 
 
+def test_plain_items_do_not_pickle_the_function_again(script):
+    source = """
+        import collections, dataclasses, zkq
+        class Large:
+            def __reduce__(self):
+                print("pickled")
+                return int, ()
+        @dataclasses.dataclass
+        class Item:
+            size: int
+        DATA, Pair = Large(), collections.namedtuple("Pair", "size")
+        print(*zkq.Executor().map(lambda item: DATA + Item(item.size).size, [Item(1), Pair(2)]))
+        """
+    assert script(source).communicate() == ("pickled\n1 2\n", "")
+
+
 def test_outcomes_do_not_change_the_classes_of_the_script(script):
     source = """
         import zkq

@@ -28,7 +28,7 @@ from ._environment import find_changed, warn_of_changes
 from ._errors import Error
 from ._future import Future, Outcomes, Results
 from ._modules import Bundle, FileOptions, Snapshot, import_cloudpickle
-from ._payload import BLOB_MIN, Blob, Pickled, Setup, compress_within, get_data, pickle_objects
+from ._payload import BLOB_MIN, Blob, Pickled, Setup, compress_within, get_data, pickle_objects, shares_variables
 from ._tracker import Tracker
 from ._transfer import Sender
 
@@ -158,7 +158,7 @@ class Executor(concurrent.futures.Executor):
         bundles = [self._pack_files(modules)]
         function = Function(*_identify(fn), self._get_context(), setup, mapped, chunksize, time.monotonic())
         outcomes, items, step = Outcomes(), enumerate(zip(*iterables)), chunksize or 1
-        pack = functools.partial(self._pack, modules=modules, bundles=bundles, mapped=fn if definitions else None)
+        pack = functools.partial(self._pack, modules=modules, bundles=bundles, mapped=(fn, definitions))
 
         def add(count: int | None) -> None:
             calls = [Call(function, functools.partial(pack, args), (), outcomes, index)
@@ -232,18 +232,19 @@ class Executor(concurrent.futures.Executor):
         return context
 
     def _pack(
-        self, objects: Sequence[Any], modules: set[str], bundles: list[Bundle], mapped: object = None
+        self, objects: Sequence[Any], modules: set[str], bundles: list[Bundle],
+        mapped: tuple[object, list[Any]] | None = None,
     ) -> tuple[Pickled, Bundle]:
         """Pickle a call. The calls of a map() share modules and bundles, so that they check the files only once.
 
-        mapped is the function of map() if it has code of the script. Items that have such code too must be in one
-        pickle with it, or each would get its own copy of the global variables.
+        mapped is the function of map() with its definitions. Items whose code uses the same global variables must be in
+        one pickle with it, or each would get its own copy of them.
         """
         count = len(modules)
         definitions: list[Any] = []
         pickled = pickle_objects(objects, modules, definitions)
-        if mapped is not None and definitions:
-            pickled = pickle_objects([mapped, *objects], modules)._replace(has_function=True)
+        if mapped and definitions and shares_variables(definitions, mapped[1]):
+            pickled = pickle_objects([mapped[0], *objects], modules)._replace(has_function=True)
         if not bundles or len(modules) > count:
             bundles.append(self._pack_files(modules))
         return pickled, bundles[-1]

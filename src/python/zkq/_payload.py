@@ -2,6 +2,8 @@
 """Pickles the calls of an Executor so that large data, which many calls may share, is kept and sent only once."""
 from __future__ import annotations
 
+import builtins
+import dis
 import enum
 import functools
 import hashlib
@@ -91,6 +93,30 @@ def pickle_objects(objects: Sequence[Any], modules: set[str], definitions: list[
                   for part in _join(chunks.parts))
         chunks.parts.clear()
     return Pickled(len(objects), tuple(parts), tuple(buffers))
+
+
+@functools.lru_cache(maxsize=1024)
+def _list_global_names(code: types.CodeType) -> set[str]:
+    names = {one.argval for one in dis.get_instructions(code) if one.opname.endswith("_GLOBAL")}
+    return names.union(*(_list_global_names(one) for one in code.co_consts if isinstance(one, types.CodeType)))
+
+
+def shares_variables(definitions: list[Any], others: list[Any]) -> bool:
+    """Return whether code would notice that the definitions are not in one pickle with the others.
+
+    Classes keep their identity, so a plain dataclass, enum or named tuple shares nothing.
+    """
+    namespaces = {id(one.__globals__) for one in others if isinstance(one, types.FunctionType)}
+    for function in definitions:
+        if not isinstance(function, types.FunctionType) or id(function.__globals__) not in namespaces:
+            continue
+        if "." not in function.__qualname__ and function in others:
+            return True
+        for name in _list_global_names(function.__code__):
+            value = function.__globals__.get(name, vars(builtins).get(name))
+            if value is not NotImplemented and not isinstance(value, (type, types.BuiltinFunctionType, types.ModuleType)):
+                return True
+    return False
 
 
 class Setup:
