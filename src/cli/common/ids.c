@@ -353,6 +353,45 @@ find_by_time(struct lookup *lookup)
 	    lookup->word, get_string(schedule, "name"), get_string(schedule, "queue"));
 }
 
+/* Returns whether the row of the task's time has the success of another try. Old rows have no id. */
+static bool
+has_other_success(const json_t *row, const json_t *task)
+{
+	if (get_time(row, "at") != get_time(task, "scheduled_time") || !has_string(row, "state", "done"))
+		return false;
+	if (get_string(row, "id"))
+		return !has_string(task, "id", get_string(row, "id"));
+	return !has_string(task, "state", "done");
+}
+
+/* Failures are kept longer than successes, so the latest try that is left may be outdated. Returns the exit code. */
+static int
+check_expired_success(const struct lookup *lookup)
+{
+	const json_t *task = lookup->task;
+	const char *name = get_string(task, "schedule");
+	json_t *reply;
+
+	if (!name || !task_has_ended(task) || was_withdrawn(task) || get_string(task, "job_id"))
+		return EXIT_OK;
+
+	json_t *request = copy_members(json_pack("{ss si}", "name", name, "history", ALL_ROWS), task, "queue");
+	const int error = cli_try("schedule.list", request, NULL, NULL, &reply);
+
+	if (error == ZKQ_ENOENT)
+		return EXIT_OK;
+	if (error != ZKQ_OK)
+		return cli_report(reply);
+
+	EACH_ITEM (row, json_object_get(get_element(reply, "items", 0), "last"))
+		if (has_other_success(row, task))
+			return cli_fail(EXIT_NO, "NotFound", NULL, true,
+			    "%s: the run has succeeded, but its result has expired; "
+			    "to use an earlier try, give its id: %s (%s)",
+			    lookup->word, get_string(task, "id"), get_string(task, "state"));
+	return EXIT_OK;
+}
+
 /* has_filter: the command line selects states, which may be those of the members of a running job. */
 static bool
 is_suitable_run(const json_t *task, const json_t *states, bool has_filter)
@@ -560,6 +599,8 @@ resolve_name(const char *word, const char *members, const char *states, const js
 		return lookup.code;
 	}
 
+	if (lookup.code == EXIT_OK && (!states || asks_for_time(&lookup)) && !get_string(selector, "submitter"))
+		lookup.code = check_expired_success(&lookup);
 	if (ids_run_states && *members != '[')
 		prefer_run(&lookup, json_object_get(request, "states") != NULL);
 
