@@ -120,14 +120,22 @@ run_table_latest_time(const struct rec_cursor *table, const struct calendar *cal
 	return latest_ms;
 }
 
+bool
+run_table_expects_regular_run(const struct rec_cursor *table, int64_t at_ms)
+{
+	const struct rec_run *run = run_table_find(table, at_ms);
+
+	return run ? run->reason == NO_TASK_WAITING : at_ms > table->at_ms;
+}
+
 static bool
 is_miss(enum no_task_reason reason)
 {
 	return reason == NO_TASK_LATE || reason == NO_TASK_QUEUE_FULL || reason == NO_TASK_INVALID;
 }
 
-static bool
-is_failed_or_missed(const struct rec_run *run)
+bool
+run_is_failed_or_missed(const struct rec_run *run)
 {
 	return is_miss(run->reason) || task_state_is_failure(run->state);
 }
@@ -138,7 +146,7 @@ is_incomplete(const struct rec_cursor *table, const struct rec_run *run)
 {
 	if (run->trigger == RUN_MANUAL)
 		return false;
-	return is_failed_or_missed(run) || run->reason == NO_TASK_WAITING || run_table_find_live(table, run->at_ms);
+	return run_is_failed_or_missed(run) || run->reason == NO_TASK_WAITING || run_table_find_live(table, run->at_ms);
 }
 
 static bool
@@ -280,7 +288,7 @@ run_table_end_try(struct arena *arena, struct rec_cursor *table, const char *tok
 	struct rec_run run = describe_try(arena, &try);
 
 	remove_live(table, (int)(live - table->live));
-	if (state != STATE_DONE && !failed && old && is_failed_or_missed(old))
+	if (state != STATE_DONE && !failed && old && run_is_failed_or_missed(old))
 		return;
 	run.state = state;
 	run.ended_ms = ended_ms;

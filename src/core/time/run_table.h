@@ -28,6 +28,10 @@ bool run_table_has_forgotten(const struct rec_cursor *table, int64_t at_ms);
 bool run_table_excludes(const struct rec_cursor *table, int64_t at_ms);
 /* Returns the latest scheduled time that is not after at_ms, or 0. The rows show the times before a change. */
 int64_t run_table_latest_time(const struct rec_cursor *table, const struct calendar *calendar, int64_t at_ms);
+/* Returns whether the regular run of a past time is still to come. */
+bool run_table_expects_regular_run(const struct rec_cursor *table, int64_t at_ms);
+/* Returns whether a row is failed or missed, even if that is no longer a problem. */
+bool run_is_failed_or_missed(const struct rec_run *run);
 /* Returns the number of listed times that are known not to have succeeded, and that neither wait nor run. */
 int run_table_count_gaps(const struct rec_cursor *table);
 

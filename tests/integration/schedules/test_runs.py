@@ -157,19 +157,72 @@ class Runs(unittest.TestCase):
         variants = {"-": ["load"], "-eu": ["-e", "A=eu", "load"], "-x": ["load", "--", "x"]}
         rng = random.Random(1)
         codes = set()
-        for _ in range(12):
-            first = rng.randint(1, 4)
-            days = ["2025-11-0%d" % day for day in (first, first + 1)]
-            variant = rng.choice(sorted(variants))
-            words = ["--date=" + "..".join(days), *variants[variant]]
+        accepted = set()
+
+        def run(days, variant, *options):
+            words = ["--date=" + "..".join(days), *options, *variants[variant]]
+            code = self.zkq("cron", "run", *words, code=None).returncode
+            if code in (0, 1):
+                accepted.update((day, variant) for day in days)
+            return code
+
+        for _ in range(20):
+            first = rng.randint(1, 3)
+            days = ["2025-11-0%d" % day for day in range(first, first + rng.randint(1, 2))]
             if rng.random() < 0.5:
-                self.zkq("cron", "run", "--again", *words)
-            code = self.zkq("cron", "run", "--wait", *words, code=None).returncode
+                run(days, rng.choice(sorted(variants)), "--again")
+            variant = rng.choice(sorted(variants))
+            code = run(days, variant, "--wait", *rng.choice([[], ["--again"]]))
             codes.add(code)
+            done = {row["at"][:10] for row in self.schedule("load")["last"] if row["state"] == "done"}
+            missing = accepted - set(map(tuple, self.logged()))
+            self.assertFalse([work for work in missing if work[0] in done])
             if code == 0:
-                for day in days:
-                    self.assertIn([day, variant], self.logged())
-        self.assertEqual(codes, {0, 1, 65})
+                self.assertFalse([work for work in missing if work[0] in days])
+            self.cluster.wait(lambda: not any(row.get("live") for row in self.schedule("load")["last"]),
+                              30, "the end of the runs")
+        self.assertEqual(codes, {0, 1, 65, 125})
+
+    def test_other_variant_never_hides_a_failure(self):
+        def run(region, *options, code=0):
+            return self.zkq("cron", "run", "-w", "--date=2025-11-01", "-e", "A=" + region, *options, "load", code=code)
+
+        self.zkq("cron", "set", "load", *daily(2), "--shell", '[ $A = us ] || [ "$FIX" = yes ]')
+        old = run("asia", code=1).stdout.strip()
+        self.zkq(*re.search(r"'zkq (dismiss .*?)'", run("eu", code=125).stderr)[1].split())
+        run("eu", code=1)
+        self.assertIn("would hide", self.zkq("retry", old, code=1).stderr)
+        retry = re.search(r"'zkq (retry .*?)'", run("us", "--replace", code=125).stderr)[1].split()
+        self.zkq(*retry, "-w", "-e", "FIX=no", code=1)
+        run("eu", "-e", "FIX=no", code=1)
+        self.zkq("retry", "-w", "--schedule=load", "-e", "FIX=yes")
+        run("us")
+
+    def test_advice_replaces_a_corrected_retry(self):
+        self.zkq("cron", "set", "load", *daily(2), "--shell", '[ "$FIX" ] && sleep 300')
+        failed = self.zkq("cron", "run", "-w", "--date=2025-11-01", "load", code=1).stdout.strip()
+        self.zkq("retry", "-e", "FIX=yes", failed)
+        self.paste(self.zkq("cron", "set", "load", "--shell", '[ "$FIX" ]').stderr, "--wait")
+
+    def test_only_one_of_concurrent_variants_is_accepted(self):
+        def run(number):
+            date = "2025-11-01" + "..2025-11-02" * (number % 2)
+            return self.zkq("cron", "run", "--date=" + date, "-e", "A=%d" % number, "load", code=None).returncode
+
+        self.zkq("cron", "set", "load", *daily(2), "false")
+        with concurrent.futures.ThreadPoolExecutor(6) as pool:
+            self.assertEqual(sorted(pool.map(run, range(6))), [0] + [65] * 5)
+
+    def test_name_never_stands_for_the_failure_before_an_expired_success(self):
+        self.set_load(*daily(2))
+        self.client.write("bad-2025-11-01", "")
+        self.zkq("cron", "run", "-w", "--date=2025-11-01", "load", code=3)
+        os.remove(self.client.path("bad-2025-11-01"))
+        success = self.zkq("cron", "run", "-w", "--date=2025-11-01", "load").stdout.strip()
+        self.zkq("cron", "run", "-w", "--date=2025-10-31", "load")  # starts after the leader has recorded the success
+        self.cluster.client.delete(self.cluster.result_path(success))
+        for name in "load", "load@2025-11-01", "load@2025-11-01T" + self.schedule("load")["last"][0]["at"][11:16]:
+            self.assertIn("its result has expired", self.zkq("show", name, code=1).stderr)
 
     def test_missing_days_keep_their_variables(self):
         script = 'cd "$0"; [ ! -e bad-$ZKQ_DATE ] && echo $ZKQ_DATE $A "$@" >>log'
@@ -437,14 +490,14 @@ class Runs(unittest.TestCase):
         zkq = self.zkq
         self.set_load(*daily(2))
         define("sleep 300")
-        regions = "east", "west", "north"
-        for region in regions:
-            zkq("cron", "run", "--date=2025-11-01", "--ignore-follows", "-e", "R=" + region, "mart")
+        regions = {"2025-10-30": "east", "2025-10-31": "west", "2025-11-01": "north"}
+        for day, region in regions.items():
+            zkq("cron", "run", "--date=" + day, "--ignore-follows", "-e", "R=" + region, "mart")
         zkq("cron", "run", "--date=2025-11-02..2025-11-02", "--ignore-follows", "mart")
         self.assertIn("other variables", zkq("cron", "run", "--date=2025-11-01", "--replace", "mart", code=65).stderr)
         later = zkq("cron", "cancel", "mart").stderr
         zkq("wait", *self.paste(define("echo $ZKQ_DATE $R >>" + self.client.path("log")) + later))
-        self.assertCountEqual(self.logged(), [["2025-11-02"], *(["2025-11-01", region] for region in regions)])
+        self.assertCountEqual(self.logged(), [["2025-11-02"], *map(list, regions.items())])
         self.assertNotIn("ambiguous", zkq("retry", "mart@2025-11-02", code=1).stderr)
 
         withdrawn = zkq("cron", "run", "--date=2025-11-03..2025-11-03", "mart").stdout.strip()

@@ -29,11 +29,24 @@ check_undated_run(struct library *library, struct known_task *try, const json_t 
 	VIOLATION(library, "%s has no date, but repeats a time that has not failed", try->id);
 }
 
+/* Returns the call of act_run() that has submitted a try, or NULL. */
+static const struct operation *
+find_call(const struct library *library, const json_t *definition)
+{
+	const json_t *corrections = json_object_get(json_object_get(definition, "lineage"), "corrections");
+	const char *name;
+	json_t *value;
+
+	json_object_foreach (json_object_get(corrections, "env"), name, value)
+		if (json_is_null(value))
+			return operation_of_label(library, name);
+	return NULL;
+}
+
 void
 runs_on_created(struct library *library, struct known_task *try, const struct known_task *old, const json_t *definition)
 {
-	const struct operation *call =
-	    operation_of_label(library, get_string(json_object_get(definition, "env"), "CALL"));
+	const struct operation *call = find_call(library, definition);
 
 	try->at_ms = get_time(definition, "scheduled_time");
 	try->is_dated = old ? old->is_dated : call != NULL;
@@ -342,8 +355,11 @@ act_run(struct library *library, struct program *program, struct rng *rng)
 	const int64_t interval_ms =
 	    1000 * json_integer_value(json_array_get(schedule->intervals, json_array_size(schedule->intervals) - 1));
 	const int64_t at_ms = ensemble_time_ms(library->cluster->ensemble) - 1000 * pick(rng, 1, PAST_MAX_S);
-	json_t *request = make_json("{'name':'own%d','env':{'CALL':'L%d'}}", number, library->operation_count);
+	/* The label is an unset variable, which is no part of the variant. Tries of different variants never meet. */
+	json_t *request = make_json("{'name':'own%d','env':{'L%d':null}}", number, library->operation_count);
 
+	if (odds(rng, 15))
+		put_string(json_object_get(request, "env"), "REGION", "eu");
 	if (odds(rng, 50)) {
 		put_time(request, "scheduled_time", at_ms - at_ms % interval_ms);
 	} else {

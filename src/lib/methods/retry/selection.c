@@ -10,9 +10,11 @@
 #include "lib/methods/retry/selection.h"
 
 #include <assert.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "core/util/alloc.h"
+#include "core/util/array.h"
 #include "core/util/date.h"
 #include "lib/methods/schedule/table.h"
 #include "lib/reader/members.h"
@@ -176,7 +178,8 @@ follow_chain(struct retry_set *set, struct retry_task **job)
 /* A schedule that has been loaded for this call, in its arena. */
 struct cached_schedule {
 	struct loaded_schedule schedule;
-	UT_hash_handle hh; /* by "QUEUE/NAME" */
+	struct waiting_tries waiting; /* includes the tries that this call is to repeat */
+	UT_hash_handle hh;            /* by "QUEUE/NAME" */
 };
 
 /* For a run that has no stored turn. Scheduled times are whole seconds, and the times of manual runs never are. */
@@ -224,7 +227,7 @@ is_superseded(const struct rec_cursor *table, const struct retry_task *task, int
 
 static int
 load_schedule_once(struct zkq_call *call, struct cached_schedule **cache, const char *queue, const char *name,
-    const struct loaded_schedule **schedule)
+    struct cached_schedule **found)
 {
 	const char *key = arena_printf(&call->arena, "%s/%s", queue, name);
 	struct cached_schedule *entry;
@@ -234,34 +237,66 @@ load_schedule_once(struct zkq_call *call, struct cached_schedule **cache, const 
 	if (!entry) {
 		entry = arena_alloc(&call->arena, sizeof *entry);
 		HASH_ADD_KEYPTR(hh, *cache, key, strlen(key), entry);
-		error = schedule_load(call, queue, name, &entry->schedule);
+		entry->waiting = (struct waiting_tries){ 0 };
+		error = waiting_tries_read(call, queue, &entry->waiting);
+		if (error == ZKQ_OK)
+			error = schedule_load(call, queue, name, &entry->schedule);
 	}
-	*schedule = &entry->schedule;
+	*found = entry;
 	return error;
 }
 
+/* Deselects and answers a try that is superseded, or whose retry would hide the failure of another variant. */
 static int
-drop_superseded_runs(struct retry_set *set)
+check_run(struct retry_set *set, struct retry_task *task, const struct turn *turn, struct cached_schedule *entry)
+{
+	struct waiting_tries *waiting = &entry->waiting;
+	struct variant_conflict conflict;
+
+	/* A user who gives the id of a superseded run means it. */
+	if (!json_object_get(set->call->request, "ids") && is_superseded(&entry->schedule.table, task, turn->at_ms)) {
+		task->selected = false;
+		task->details = json_pack("{sb}", "superseded", true);
+		retry_set_answer(set, task, ZKQ_OK, NULL);
+		return ZKQ_OK;
+	}
+
+	const int error = find_variant_conflict(set->call, task->id.queue, &entry->schedule, waiting, turn, &conflict);
+	if (error != ZKQ_OK)
+		return error;
+	if (conflict.message) {
+		task->selected = false;
+		retry_set_answer(set, task, ZKQ_EINVAL, conflict.message);
+		return ZKQ_OK;
+	}
+
+	struct waiting_try *retry = array_add(&waiting->list, &waiting->count, &waiting->room, sizeof *retry);
+
+	*retry = (struct waiting_try){ .id = task->id, .turn = *turn };
+	return ZKQ_OK;
+}
+
+static int
+check_runs(struct retry_set *set)
 {
 	struct cached_schedule *cache = NULL;
 	int error = ZKQ_OK;
 
 	EACH_RETRY_TASK (set, task) {
-		const struct loaded_schedule *schedule;
+		struct cached_schedule *entry;
 		struct turn turn;
 
 		if (!task->selected || !retry_make_turn(task, &turn))
 			continue;
-		error = load_schedule_once(set->call, &cache, task->id.queue, turn.schedule, &schedule);
+		error = load_schedule_once(set->call, &cache, task->id.queue, turn.schedule, &entry);
+		if (error == ZKQ_OK && entry->schedule.is_valid)
+			error = check_run(set, task, &turn, entry);
 		if (error != ZKQ_OK)
 			break;
-
-		if (schedule->is_valid && is_superseded(&schedule->table, task, turn.at_ms)) {
-			task->selected = false;
-			task->details = json_pack("{sb}", "superseded", true);
-			retry_set_answer(set, task, ZKQ_OK, NULL);
-		}
 	}
+
+	for (struct cached_schedule *entry = cache; entry; entry = entry->hh.next)
+		free(entry->waiting.list);
 	HASH_CLEAR(hh, cache);
 	return error;
 }
@@ -326,8 +361,7 @@ retry_select(struct retry_set *set, json_t *named)
 	error = retry_set_read(set);
 	if (error == ZKQ_OK)
 		error = select_named(set, named);
-	/* A user who gives the id of a superseded run means it. */
-	if (error == ZKQ_OK && !json_object_get(request, "ids"))
-		error = drop_superseded_runs(set);
+	if (error == ZKQ_OK)
+		error = check_runs(set);
 	return error;
 }

@@ -45,7 +45,7 @@ struct runs {
 	struct waiting_tries waiting;
 	struct turn turn;                     /* the fields that all tries share */
 	int64_t times[RUN_TIMES_KEPT + 1];    /* ascending */
-	const char *keys[RUN_TIMES_KEPT + 1]; /* in a backfill, the idempotency key for each of these times */
+	const char *keys[RUN_TIMES_KEPT + 1]; /* with a date, the idempotency key for each of these times */
 	int count;
 };
 
@@ -79,6 +79,46 @@ compute_variant(const json_t *request)
 
 	free(text);
 	return (int64_t)(hash % INT32_MAX) + 1;
+}
+
+/* Returns whether a try has the variables and arguments of the request. */
+static bool
+has_same_options(const json_t *request, const json_t *task)
+{
+	const json_t *lineage = json_object_get(json_object_get(task, "task"), "lineage");
+	const json_t *old_args = json_object_get(lineage, "args");
+	const json_t *new_args = json_object_get(request, "args");
+	json_auto_t *old_env = copy_set_variables(json_object_get(json_object_get(lineage, "corrections"), "env"));
+	json_auto_t *new_env = copy_set_variables(json_object_get(request, "env"));
+
+	if ((json_array_size(old_args) || json_array_size(new_args)) && !json_equal(old_args, new_args))
+		return false;
+	return json_equal(old_env, new_env);
+}
+
+struct comparison {
+	const json_t *request;
+	bool is_same;
+};
+
+static void
+on_compared_try(void *context, int index, json_t *task)
+{
+	struct comparison *comparison = context;
+
+	comparison->is_same = json_object_get(task, "task") && has_same_options(comparison->request, task);
+}
+
+/* Fails with the message unless the try with this id has the variables and arguments of the request. */
+static int
+require_same_options(struct zkq_call *call, const char *id, const char *message)
+{
+	struct comparison comparison = { .request = call->request };
+	const int error = get_tasks(call, &id, 1, on_compared_try, &comparison);
+
+	if (error != ZKQ_OK || comparison.is_same)
+		return error;
+	return call_fail(call, ZKQ_EINVAL, "%s", message);
 }
 
 /* ---- choosing the times ---- */
@@ -242,40 +282,6 @@ choose_present_time(struct runs *runs)
 	}
 }
 
-static int
-choose_given_time(struct runs *runs, int64_t given_ms)
-{
-	if (given_ms > runs->now_ms)
-		return reject_future(runs, given_ms);
-	runs->times[runs->count++] = given_ms / 1000 * 1000;
-	return check_scheduled(runs, runs->times[0]);
-}
-
-/* Chooses the only scheduled time of the day that begins at day_ms. */
-static int
-choose_time_of_day(struct runs *runs, int64_t day_ms)
-{
-	int64_t end_ms = day_ms + SHORTEST_DAY_MS;
-
-	while (local_day(runs, end_ms) == local_day(runs, day_ms))
-		end_ms += CLOCK_STEP_MS;
-
-	find_times(runs, day_ms, end_ms);
-	if (day_ms > runs->now_ms || (runs->count == 1 && runs->times[0] > runs->now_ms))
-		return reject_future(runs, runs->count ? runs->times[0] : day_ms);
-
-	const char *date = schedule_date(&runs->call->arena, &runs->schedule.calendar.zone, day_ms);
-	if (runs->count == 0)
-		return call_fail(runs->call, ZKQ_EINVAL,
-		    "%s has no run on that day; to list its times, add --dry-run and give a range of days", runs->name);
-	if (runs->count > 1)
-		return call_fail(runs->call, ZKQ_EINVAL,
-		    "%s has several runs on that day; add the time of day, as in '%s', or give the range %s..%s",
-		    runs->name, format_run_time(&runs->call->arena, &runs->schedule.calendar.zone, runs->times[0]),
-		    date, date);
-	return ZKQ_OK;
-}
-
 static bool
 needs_forgotten_run(const struct runs *runs, int64_t at_ms)
 {
@@ -360,7 +366,7 @@ enum exclusion {
 	EXCLUDED_SUCCEEDED,
 	EXCLUDED_FORGOTTEN,
 	EXCLUDED_UNFINISHED,
-	EXCLUDED_OTHER_VARIANT, /* it has succeeded or is unfinished, but with other variables or arguments */
+	EXCLUDED_OTHER_VARIANT, /* it has succeeded, but with other variables or arguments */
 };
 
 static enum exclusion
@@ -368,18 +374,13 @@ find_exclusion(const struct runs *runs, int64_t at_ms)
 {
 	const struct rec_cursor *table = &runs->schedule.table;
 	const struct rec_run *run = run_table_find(table, at_ms);
-	/* A time after the cursor is about to get its regular run. */
-	const bool expects_regular_run = run ? run->reason == NO_TASK_WAITING : at_ms > table->at_ms;
 
 	if (replaces_tries(runs, at_ms))
 		return EXCLUDED_NOT;
-	if (find_same_try(runs, at_ms) || (expects_regular_run && !runs->turn.variant))
+	if (find_same_try(runs, at_ms) || run_table_expects_regular_run(table, at_ms))
 		return EXCLUDED_UNFINISHED;
 	if (get_bool(runs->call->request, "again"))
 		return EXCLUDED_NOT;
-	if (expects_regular_run || run_table_find_live(table, at_ms) ||
-	    waiting_tries_find(&runs->waiting, runs->name, at_ms))
-		return EXCLUDED_OTHER_VARIANT;
 	if (is_unknown(runs, run, at_ms))
 		return EXCLUDED_FORGOTTEN;
 	if (run && run->state == STATE_DONE)
@@ -470,7 +471,7 @@ check_room(struct runs *runs)
 	    needed, runs->queue, room);
 }
 
-/* Finds the first idempotency key of a time that no backfill has used. Concurrent backfills find the same one. */
+/* Finds the first idempotency key of a time that no request has used. Concurrent requests find the same one. */
 static int
 find_unused_key(struct runs *runs, int64_t at_ms, const char **key)
 {
@@ -478,8 +479,6 @@ find_unused_key(struct runs *runs, int64_t at_ms, const char **key)
 
 	for (int number = 1;; number++) {
 		*key = arena_printf(&call->arena, "backfill %d of %s for %lld", number, runs->name, (long long)at_ms);
-		if (runs->turn.variant)
-			*key = arena_printf(&call->arena, "%s with %lld", *key, (long long)runs->turn.variant);
 
 		const struct zk_reply *znode =
 		    call_exists(call, node_of_hash(NODE_KEY, runs->queue, text_hash(*key, strlen(*key))));
@@ -518,9 +517,30 @@ load_schedules(struct runs *runs)
 	return error;
 }
 
-/* Reads the tries and the table after the keys, so that another backfill's try is either seen or has the same key. */
 static int
-read_backfill_state(struct runs *runs)
+check_variant(struct runs *runs, int64_t at_ms)
+{
+	struct zkq_call *call = runs->call;
+	struct variant_conflict conflict;
+	struct turn turn = runs->turn;
+
+	turn.at_ms = at_ms;
+	const int error = find_variant_conflict(call, runs->queue, &runs->schedule, &runs->waiting, &turn, &conflict);
+	if (error != ZKQ_OK || !conflict.message)
+		return error;
+
+	/* A retry with corrected variables keeps its variant, but a request with these variables does its work. */
+	if (conflict.id && (!conflict.is_unfinished || replaces_tries(runs, at_ms)))
+		return require_same_options(call, conflict.id, conflict.message);
+	return call_fail(call, ZKQ_EINVAL, "%s", conflict.message);
+}
+
+/*
+ * Finds the keys of the chosen times, and fails if another variant stands in the way. It reads the tries and the table
+ * after the keys, so that the try of a concurrent request is either seen or has the same key.
+ */
+static int
+prepare_times(struct runs *runs)
 {
 	if (!get_bool(runs->call->request, "dry_run")) {
 		for (int i = 0; i < runs->count; i++) {
@@ -531,7 +551,50 @@ read_backfill_state(struct runs *runs)
 				return error;
 		}
 	}
-	return load_schedules(runs);
+
+	int error = load_schedules(runs);
+
+	for (int i = 0; i < runs->count && error == ZKQ_OK; i++)
+		error = check_variant(runs, runs->times[i]);
+	return error;
+}
+
+static int
+choose_given_time(struct runs *runs, int64_t given_ms)
+{
+	if (given_ms > runs->now_ms)
+		return reject_future(runs, given_ms);
+	runs->times[runs->count++] = given_ms / 1000 * 1000;
+
+	const int error = check_scheduled(runs, runs->times[0]);
+	if (error != ZKQ_OK)
+		return error;
+	return prepare_times(runs);
+}
+
+/* Chooses the only scheduled time of the day that begins at day_ms. */
+static int
+choose_time_of_day(struct runs *runs, int64_t day_ms)
+{
+	int64_t end_ms = day_ms + SHORTEST_DAY_MS;
+
+	while (local_day(runs, end_ms) == local_day(runs, day_ms))
+		end_ms += CLOCK_STEP_MS;
+
+	find_times(runs, day_ms, end_ms);
+	if (day_ms > runs->now_ms || (runs->count == 1 && runs->times[0] > runs->now_ms))
+		return reject_future(runs, runs->count ? runs->times[0] : day_ms);
+
+	const char *date = schedule_date(&runs->call->arena, &runs->schedule.calendar.zone, day_ms);
+	if (runs->count == 0)
+		return call_fail(runs->call, ZKQ_EINVAL,
+		    "%s has no run on that day; to list its times, add --dry-run and give a range of days", runs->name);
+	if (runs->count > 1)
+		return call_fail(runs->call, ZKQ_EINVAL,
+		    "%s has several runs on that day; add the time of day, as in '%s', or give the range %s..%s",
+		    runs->name, format_run_time(&runs->call->arena, &runs->schedule.calendar.zone, runs->times[0]),
+		    date, date);
+	return prepare_times(runs);
 }
 
 static int
@@ -557,7 +620,7 @@ choose_range(struct runs *runs)
 		return call_fail(call, ZKQ_EINVAL, "%s: the range has no past scheduled time; see 'zkq cron show %s'",
 		    runs->name, runs->name);
 
-	int error = read_backfill_state(runs);
+	int error = prepare_times(runs);
 	if (error == ZKQ_OK)
 		error = exclude_times(runs);
 	if (error != ZKQ_OK)
@@ -620,21 +683,6 @@ choose_times(struct runs *runs)
 }
 
 /* ---- replacing ---- */
-
-/* Returns whether a try has the variables and arguments of the request. */
-static bool
-has_same_options(const json_t *request, const json_t *task)
-{
-	const json_t *lineage = json_object_get(json_object_get(task, "task"), "lineage");
-	const json_t *old_args = json_object_get(lineage, "args");
-	const json_t *new_args = json_object_get(request, "args");
-	json_auto_t *old_env = copy_set_variables(json_object_get(json_object_get(lineage, "corrections"), "env"));
-	json_auto_t *new_env = copy_set_variables(json_object_get(request, "env"));
-
-	if ((json_array_size(old_args) || json_array_size(new_args)) && !json_equal(old_args, new_args))
-		return false;
-	return json_equal(old_env, new_env);
-}
 
 /* The unfinished tries of the times that are to be replaced. */
 struct old_tries {
@@ -828,6 +876,20 @@ describe_new_wait(struct runs *runs, int64_t at_ms)
 	return wait;
 }
 
+/* A concurrent request has submitted the try with this id. It can stand for ours only if it does the same work. */
+static int
+check_concurrent_try(struct runs *runs, const char *id)
+{
+	struct zkq_call *call = runs->call;
+	const char *message = arena_printf(&call->arena,
+	    "%s: another command has just submitted a run for %s; let it end first: zkq wait %s", runs->name,
+	    format_run_time(&call->arena, &runs->schedule.calendar.zone, runs->turn.at_ms), id);
+
+	if (contains_string(json_object_get(call->reply, "replaced"), id))
+		return call_fail(call, ZKQ_EINVAL, "%s", message);
+	return require_same_options(call, id, message);
+}
+
 static int
 submit_try(struct runs *runs, int index, json_t *item)
 {
@@ -844,9 +906,15 @@ submit_try(struct runs *runs, int index, json_t *item)
 	if (runs->turn.wait == TURN_WAIT)
 		put_string(item, "detail", describe_new_wait(runs, at_ms));
 	put_zoned_time(item, "scheduled_time", at_ms / 1000 * 1000, zone);
+
+	int error;
 	if (runs->schedule.record.job)
-		return submit_job(runs, key, times, item);
-	return submit_task(runs, key, times, item);
+		error = submit_job(runs, key, times, item);
+	else
+		error = submit_task(runs, key, times, item);
+	if (error == ZKQ_OK && get_bool(item, "existed"))
+		return check_concurrent_try(runs, get_string(item, "id"));
+	return error;
 }
 
 static int

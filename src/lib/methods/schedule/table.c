@@ -181,6 +181,101 @@ list_unfinished(const struct rec_cursor *table, const struct waiting_tries *trie
 	}
 }
 
+/* ---- variants ---- */
+
+/* Returns the id of an unfinished try with the time of the turn and another variant, or NULL. */
+static const struct task_id *
+find_other_try(const struct rec_cursor *table, const struct waiting_tries *tries, const struct turn *turn)
+{
+	for (int i = 0; i < table->live_count; i++)
+		if (table->live[i].at_ms == turn->at_ms && table->live[i].variant != turn->variant)
+			return &table->live[i].id;
+
+	for (int i = 0; i < tries->count; i++) {
+		const struct turn *other = &tries->list[i].turn;
+
+		if (other->at_ms == turn->at_ms && other->variant != turn->variant &&
+		    strcmp(other->schedule, turn->schedule) == 0)
+			return &tries->list[i].id;
+	}
+	return NULL;
+}
+
+enum failure_state {
+	FAILURE_NONE,
+	FAILURE_WITH_RESULT,
+	FAILURE_WITHOUT_RESULT
+};
+
+/* A dismissed failure counts as none. "open" does not show that, because a later success clears it too. */
+static int
+read_failure_state(struct zkq_call *call, const struct rec_run *run, enum failure_state *state)
+{
+	struct task_id id;
+
+	*state = run_is_failed_or_missed(run) ? FAILURE_WITHOUT_RESULT : FAILURE_NONE;
+	if (*state == FAILURE_NONE || !run->id || !id_parse(run->id, &id))
+		return ZKQ_OK;
+
+	const struct zk_reply *label = call_exists(call, node_label(&id, LABEL_DISMISSED));
+	const struct zk_reply *result = call_exists(call, node_result(&id));
+	const int error = call_await(call);
+
+	if (error != ZKQ_OK)
+		return error;
+	if (label->rc == RC_OK)
+		*state = FAILURE_NONE;
+	else if (result->rc != RC_NONODE)
+		*state = FAILURE_WITH_RESULT;
+	return ZKQ_OK;
+}
+
+int
+find_variant_conflict(struct zkq_call *call, const char *queue, const struct loaded_schedule *schedule,
+    const struct waiting_tries *tries, const struct turn *turn, struct variant_conflict *conflict)
+{
+	struct arena *arena = &call->arena;
+	const struct task_id *other = find_other_try(&schedule->table, tries, turn);
+	const struct rec_run *run = run_table_find(&schedule->table, turn->at_ms);
+	const char *time = format_run_time(arena, &schedule->calendar.zone, turn->at_ms);
+	enum failure_state failure = FAILURE_NONE;
+	int error = ZKQ_OK;
+
+	*conflict = (struct variant_conflict){ 0 };
+	if (turn->trigger == RUN_MANUAL)
+		return ZKQ_OK;
+	if (run && run->variant != turn->variant)
+		error = read_failure_state(call, run, &failure);
+	if (error != ZKQ_OK)
+		return error;
+
+	if (other) {
+		conflict->id = task_id_format(arena, other);
+		conflict->is_unfinished = true;
+		conflict->message = arena_printf(arena,
+		    "%s: %s has an unfinished run with other variables or arguments; let it end first: zkq wait %s",
+		    turn->schedule, time, conflict->id);
+	} else if (failure == FAILURE_WITH_RESULT) {
+		conflict->id = run->id;
+		conflict->message = arena_printf(arena,
+		    "%s: %s has failed with other variables or arguments, which this run would hide; first repeat "
+		    "it with 'zkq retry %s', which accepts -e, or give it up with 'zkq dismiss %s'",
+		    turn->schedule, time, run->id, run->id);
+	} else if (failure == FAILURE_WITHOUT_RESULT && !run->variant) {
+		/* Any other variant is lost with its result, so nobody could repeat or dismiss it. */
+		conflict->message = arena_printf(arena,
+		    "%s: the run for %s without variables or arguments has failed or was missed, which this run "
+		    "would hide; run it first: zkq cron run %s -Q %s --date %s",
+		    turn->schedule, time, turn->schedule, queue, start_rule_time(arena, turn->at_ms));
+	} else if (turn->variant && run_table_expects_regular_run(&schedule->table, turn->at_ms)) {
+		conflict->message = arena_printf(arena,
+		    "%s: the regular run for %s is still to come, and must end before one with variables or "
+		    "arguments; see: zkq cron show %s -Q %s",
+		    turn->schedule, time, turn->schedule, queue);
+	}
+	return ZKQ_OK;
+}
+
 /* ---- following ---- */
 
 struct followed
