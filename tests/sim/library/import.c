@@ -191,7 +191,8 @@ struct copy *
 import_new(struct library *library, struct rng *rng)
 {
 	struct copy *copy = xcalloc(1, sizeof *copy);
-	const char *key_file = odds(rng, 50) ? "digest:admin:copy\n" : "";
+	/* The export of a tree with access keys cannot be imported without one. */
+	const char *key_file = odds(rng, 50) || library->rotation ? "digest:admin:copy\n" : "";
 
 	copy->export_us = pick(rng, 10, 30) * SECOND_US;
 	copy->lines = json_array();
