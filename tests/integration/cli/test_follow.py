@@ -54,7 +54,8 @@ class Following(unittest.TestCase):
                 cluster.zkq("cron", "set", kind, "--at=@yearly", *options)
                 wanted = observe(kind, "run", *options)
                 self.assertTrue(wanted[0] and wanted[1]["1.txt"].endswith("b\n"), wanted)
-                for words in ["submit", "-f", *options], ["retry", "-f", failed], ["cron", "run", "-f", kind]:
+                for words in ["submit", "-f", *options], ["retry", "-f", "--trust-file", failed], \
+                        ["cron", "run", "-f", "--trust-file", kind]:
                     self.assertEqual(observe(kind, *words), wanted, words)
             self.check_several_retries(cluster, broken)
             self.check_earlier_members(cluster, broken)
@@ -87,7 +88,7 @@ class Following(unittest.TestCase):
         second = cluster.zkq("submit", "--receive=" + first, *task).stdout.strip()
         cluster.zkq("cancel", first)
         cluster.result(second)
-        Client(cluster, "versions").zkq("retry", "-f", first)
+        Client(cluster, "versions").zkq("retry", "-f", "--trust-file", first)
         # Names that differ only in bytes that are not UTF-8 do not collide.
         client.zkq("run", "--array=1-2", "--return=*", r"--shell=touch $(printf '\37{}')")
 
