@@ -60,7 +60,7 @@ run(int64_t at_ms, enum run_trigger trigger, enum task_state state)
 	table.at_ms = trigger == RUN_REGULAR ? at_ms : table.at_ms;
 	run_table_start_try(&arena, &table, &try);
 	run_table_end_try(&arena, &table, try.id.token, state, table.at_ms + number);
-	run_table_trim(&table);
+	run_table_trim(&table, NULL);
 	record.cursor = table;
 	encoded = record_encode(&next, &record, &len);
 	arena_free(&arena);

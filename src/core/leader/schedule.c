@@ -401,6 +401,60 @@ add_missed(struct dispatcher *d, struct txn *txn, const struct schedule *schedul
 	txn_create(txn, node, &hook);
 }
 
+static void
+mark_needed_row(const struct followed *followed, int64_t at_ms, bool *is_needed)
+{
+	const struct rec_cursor *table = followed->table;
+	const struct rec_run *run = run_table_find(table, followed_needed_ms(followed, at_ms));
+
+	if (!run)
+		return;
+	is_needed[run - table->runs] = true;
+	if (run->reason != NO_TASK_OVERLAP)
+		return;
+	/* The next success may stand for a skipped time. */
+	for (; run < table->runs + table->run_count; run++) {
+		if (run->state == STATE_DONE && run->trigger != RUN_MANUAL) {
+			is_needed[run - table->runs] = true;
+			return;
+		}
+	}
+}
+
+static void
+mark_rows_for_follower(struct arena *arena, const struct followed *followed, const struct schedule *follower,
+    bool *is_needed)
+{
+	struct followed tries = { 0 };
+
+	tries_list_waiting(arena, follower->queue, follower->name, &tries);
+	for (int i = 0; i < tries.waiting_count; i++)
+		mark_needed_row(followed, tries.waiting_ms[i], is_needed);
+	for (int i = 0; i < follower->table.run_count; i++)
+		if (follower->table.runs[i].reason == NO_TASK_WAITING)
+			mark_needed_row(followed, follower->table.runs[i].at_ms, is_needed);
+}
+
+/* Returns the argument of run_table_trim() for a new table of the schedule, in arena. */
+static const bool *
+find_needed_rows(struct arena *arena, const struct schedule *schedule, const struct rec_cursor *table)
+{
+	if (table->run_count <= RUN_TIMES_KEPT)
+		return NULL;
+	const struct followed followed = { .table = table, .calendar = &schedule->calendar };
+	const size_t size = (size_t)table->run_count * sizeof(bool);
+	bool *is_needed = memset(arena_alloc(arena, size), false, size);
+
+	for (const struct schedule *other = schedule->queue->rules->schedule->all; other; other = other->hh.next) {
+		/* A new leader does not know yet which schedules are followers. */
+		if (other->listed && other->mzxid == 0)
+			return memset(is_needed, true, size);
+		if (strcmp(other->follows, schedule->name) == 0)
+			mark_rows_for_follower(arena, &followed, other, is_needed);
+	}
+	return is_needed;
+}
+
 static struct txn *
 send_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_reply *reply,
     const struct schedule_run_decision *decided)
@@ -412,7 +466,7 @@ send_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_reply
 	struct txn *txn = txn_new(d, "schedule", on_run_written, schedule);
 
 	assert(schedule->check == CHECK_RECORD);
-	run_table_trim(&cursor.cursor);
+	run_table_trim(&cursor.cursor, find_needed_rows(&d->plan->arena, schedule, &cursor.cursor));
 	txn_check(txn, node_schedule(NODE_SCHEDULE, queue, schedule->name), reply->stat.version);
 	if (schedule->cursor_version < 0)
 		txn_create(txn, node, &cursor);

@@ -11,6 +11,7 @@
 
 #define DAY_SECONDS 86400
 #define LIVE_MAX (2 * BACKFILL_WIDTH_MAX) /* bounds the cursor if overlapping runs never end */
+#define OLD_NEEDED_KEPT 2000              /* old times that followers wait for: five of the largest backfills */
 #define OLD_INCOMPLETE_KEPT 400           /* incomplete times that are remembered beyond RUN_TIMES_KEPT */
 
 /* Returns a copy of an array with space for room elements. */
@@ -341,11 +342,11 @@ find_excess_details(struct rec_cursor *table)
 	return count > RUNS_KEPT ? oldest : NULL;
 }
 
-/* Drops the old rows without details, except the latest incomplete_kept incomplete ones. */
+/* Drops the old rows without details, except the needed ones and the latest incomplete_kept incomplete ones. */
 static void
-drop_old_rows(struct rec_cursor *table, int incomplete_kept)
+drop_old_rows(struct rec_cursor *table, const bool *is_needed, int incomplete_kept)
 {
-	int times = 0, old_incomplete = 0, first_kept = table->run_count;
+	int times = 0, old_incomplete = 0, old_needed = 0, first_kept = table->run_count;
 
 	for (int i = table->run_count - 1; i >= 0; i--) {
 		const struct rec_run *run = &table->runs[i];
@@ -356,6 +357,11 @@ drop_old_rows(struct rec_cursor *table, int incomplete_kept)
 		if (!keep && is_incomplete(table, run) && old_incomplete < incomplete_kept) {
 			keep = true;
 			old_incomplete++;
+		}
+		/* Without such a row, the wait would never end. */
+		if (!keep && is_scheduled && is_needed && is_needed[i] && old_needed < OLD_NEEDED_KEPT) {
+			keep = true;
+			old_needed++;
 		}
 		if (keep)
 			table->runs[--first_kept] = *run;
@@ -368,17 +374,17 @@ drop_old_rows(struct rec_cursor *table, int incomplete_kept)
 }
 
 void
-run_table_trim(struct rec_cursor *table)
+run_table_trim(struct rec_cursor *table, const bool *is_needed)
 {
 	for (struct rec_run *run; (run = find_excess_details(table));)
 		run->id = run->why = NULL;
-	drop_old_rows(table, OLD_INCOMPLETE_KEPT);
+	drop_old_rows(table, is_needed, OLD_INCOMPLETE_KEPT);
 }
 
 void
 run_table_hide_old_rows(struct rec_cursor *table)
 {
-	drop_old_rows(table, 0);
+	drop_old_rows(table, NULL, 0);
 }
 
 /* ---- following ---- */

@@ -49,8 +49,11 @@ void run_table_end_try(struct arena *arena, struct rec_cursor *table, const char
     int64_t ended_ms);
 /* Ends the failure of a row, because its result was dismissed or removed. */
 void run_table_dismiss(struct rec_cursor *table, struct rec_run *run);
-/* Drops the ids and rows that exceed the limits. Call it before the table is stored. */
-void run_table_trim(struct rec_cursor *table);
+/*
+ * Drops the ids and rows that exceed the limits. Call it before the table is stored. is_needed is NULL, or says for
+ * each row whether a waiting follower needs it.
+ */
+void run_table_trim(struct rec_cursor *table, const bool *is_needed);
 /* Drops the old rows that are kept only for followers, and that would fill a listing. Do not store the result. */
 void run_table_hide_old_rows(struct rec_cursor *table);
 

@@ -183,6 +183,25 @@ class Runs(unittest.TestCase):
                               30, "the end of the runs")
         self.assertEqual(codes, {0, 1, 65, 125})
 
+    def backfill_hours(self, *ranges):
+        for days in ranges:
+            self.zkq("cron", "run", "-qw", "-j20", "--date=" + days, "load")
+
+    def test_followers_of_a_table_that_forgets(self):
+        """The totals are slower than the loads, whose first days have left the table when their turn comes."""
+        self.zkq("cron", "set", "load", "--tz=UTC", "--at=0 * * 11 *", "true")
+        self.set_load("--tz=UTC", "--at=30 23 * 11 *", "--follows=load", name="total")
+        for name in "load", "total":
+            self.zkq("cron", "pause", name)
+        self.client.write("hold", "")
+        totals = self.zkq("cron", "run", "--date=2025-11-01..2025-11-03", "total").stdout.split()
+        self.backfill_hours("2025-11-01..2025-11-10", "2025-11-11..2025-11-21")
+        self.cluster.daemons[0].terminate()
+        self.cluster.dispatcher("d2")
+        self.backfill_hours("2025-11-22..2025-11-22")
+        os.remove(self.client.path("hold"))
+        self.zkq("wait", "--timeout=60s", *totals)
+
     def test_other_variant_never_hides_a_failure(self):
         def run(region, *options, code=0):
             return self.zkq("cron", "run", "-w", "--date=2025-11-01", "-e", "A=" + region, *options, "load", code=code)
