@@ -153,7 +153,7 @@ print_left_out(const json_t *reply)
 	if (get_count(reply, "succeeded"))
 		cli_message("left out %lld that had succeeded; --again includes them", get_count(reply, "succeeded"));
 	if (get_count(reply, "forgotten"))
-		cli_message("left out %lld whose outcome, or that of the followed run, is too old or precedes a change "
+		cli_message("left out %lld whose outcome is too old or precedes a change "
 			    "of the times or the time zone; --again includes them",
 		    get_count(reply, "forgotten"));
 	if (get_count(reply, "unfinished"))

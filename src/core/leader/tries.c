@@ -319,15 +319,7 @@ waits_for_followed(const struct followed *followed, const struct rec_cursor *tab
 {
 	if (!followed || turn->wait == TURN_NO_WAIT)
 		return false;
-	const int64_t needed_ms = followed_needed_ms(followed, turn->at_ms);
-
-	if (followed_has_waiting_try(followed, needed_ms))
-		return true;
-	const int64_t obstacle_ms = followed_find_obstacle(followed, table, calendar, turn->at_ms);
-
-	if (obstacle_ms == needed_ms && turn->wait == TURN_WAIT_IF_KNOWN)
-		return !run_table_has_forgotten(followed->table, needed_ms);
-	return obstacle_ms != 0;
+	return followed_find_obstacle(followed, table, calendar, turn->at_ms) != 0;
 }
 
 static int

@@ -11,7 +11,7 @@
 #define DIGITS_MAX 14 /* keeps a time in milliseconds within the years that a record can hold */
 
 static const char trigger_letters[RUN_TRIGGERS] = { [RUN_REGULAR] = 'r', [RUN_MANUAL] = 'm', [RUN_DATED] = 'd' };
-static const char wait_letters[TURN_WAITS] = { [TURN_NO_WAIT] = 'n', [TURN_WAIT] = 'w', [TURN_WAIT_IF_KNOWN] = 'k' };
+static const char wait_letters[TURN_WAITS] = { [TURN_NO_WAIT] = 'n', [TURN_WAIT] = 'w' };
 
 const char *
 turn_format(struct arena *arena, const struct turn *turn)

@@ -10,8 +10,7 @@
 /* How a try depends on the schedule that its own schedule follows. */
 enum turn_wait {
 	TURN_NO_WAIT,
-	TURN_WAIT,          /* the run that it needs must have succeeded */
-	TURN_WAIT_IF_KNOWN, /* like TURN_WAIT, unless that run is no longer remembered */
+	TURN_WAIT, /* the run that it needs must have succeeded */
 	TURN_WAITS
 };
 

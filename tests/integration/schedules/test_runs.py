@@ -202,6 +202,17 @@ class Runs(unittest.TestCase):
         os.remove(self.client.path("hold"))
         self.zkq("wait", "--timeout=60s", *totals)
 
+        # A forgotten time never counts as a success.
+        day = "--date=2025-11-04..2025-11-04"
+        self.assertIn("no longer remembered", self.zkq("cron", "run", "--again", day, "total", code=65).stderr)
+        self.zkq("cron", "set", "load", "sleep", "300")
+        self.zkq("cron", "run", "--again", day, "load")
+        total = self.zkq("cron", "run", day, "total").stdout.strip()
+        self.zkq("cancel", "-y", "--schedule=load")
+        self.zkq("cron", "run", "-w", "--date=2025-11-22..2025-11-22", "total")    # a later backfill overtakes no ready one
+        self.assertEqual(self.zkq("status", "--no-header", "--output=state", total).stdout, "BLOCKED\n")
+        self.zkq("cron", "run", "-w", "--ignore-follows", day, "total")
+
     def test_other_variant_never_hides_a_failure(self):
         def run(region, *options, code=0):
             return self.zkq("cron", "run", "-w", "--date=2025-11-01", "-e", "A=" + region, *options, "load", code=code)

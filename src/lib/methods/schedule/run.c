@@ -282,20 +282,44 @@ choose_present_time(struct runs *runs)
 	}
 }
 
+static enum turn_wait
+choose_wait(const struct runs *runs)
+{
+	return runs->is_dated && !get_bool(runs->call->request, "ignore_follows") ? TURN_WAIT : TURN_NO_WAIT;
+}
+
 static bool
 needs_forgotten_run(const struct runs *runs, int64_t at_ms)
 {
 	const int64_t needed_ms = followed_needed_ms(&runs->followed, at_ms);
 
-	return needed_ms && run_table_has_forgotten(runs->followed.table, needed_ms);
+	if (choose_wait(runs) == TURN_NO_WAIT || !needed_ms || followed_has_waiting_try(&runs->followed, needed_ms))
+		return false;
+	return run_table_has_forgotten(runs->followed.table, needed_ms);
 }
 
-static enum turn_wait
-choose_wait(const struct runs *runs, int64_t at_ms)
+/* Fails if a run would wait for an outcome that is unknown. The other runs must go on waiting for theirs. */
+static int
+check_needed_runs(struct runs *runs)
 {
-	if (!runs->is_dated || get_bool(runs->call->request, "ignore_follows"))
-		return TURN_NO_WAIT;
-	return needs_forgotten_run(runs, at_ms) ? TURN_WAIT_IF_KNOWN : TURN_WAIT;
+	struct arena *arena = &runs->call->arena;
+	const struct zone *zone = &runs->schedule.calendar.zone;
+	int first = 0;
+
+	while (first < runs->count && !needs_forgotten_run(runs, runs->times[first]))
+		first++;
+	if (first == runs->count)
+		return ZKQ_OK;
+
+	int last = first;
+
+	while (last + 1 < runs->count && needs_forgotten_run(runs, runs->times[last + 1]))
+		last++;
+	return call_fail(runs->call, ZKQ_EINVAL,
+	    "%s: the times from %s to %s need runs of %s that are no longer remembered; if those have succeeded, "
+	    "give only these times to 'zkq cron run' with --ignore-follows",
+	    runs->name, format_run_time(arena, zone, runs->times[first]),
+	    format_run_time(arena, zone, runs->times[last]), runs->schedule.record.follows);
 }
 
 /* Returns whether the run of this time, or a user's try of it, is waiting for the followed schedule. */
@@ -385,7 +409,7 @@ find_exclusion(const struct runs *runs, int64_t at_ms)
 		return EXCLUDED_FORGOTTEN;
 	if (run && run->state == STATE_DONE)
 		return run->variant == runs->turn.variant ? EXCLUDED_SUCCEEDED : EXCLUDED_OTHER_VARIANT;
-	return choose_wait(runs, at_ms) == TURN_WAIT_IF_KNOWN ? EXCLUDED_FORGOTTEN : EXCLUDED_NOT;
+	return EXCLUDED_NOT;
 }
 
 /* Adds an unfinished time to the reply, with the try that the caller can wait for if there is one. */
@@ -902,7 +926,7 @@ submit_try(struct runs *runs, int index, json_t *item)
 		schedule_date(arena, zone, at_ms), "time_of_day", schedule_time_of_day(arena, zone, at_ms));
 
 	runs->turn.at_ms = at_ms;
-	runs->turn.wait = choose_wait(runs, at_ms);
+	runs->turn.wait = choose_wait(runs);
 	if (runs->turn.wait == TURN_WAIT)
 		put_string(item, "detail", describe_new_wait(runs, at_ms));
 	put_zoned_time(item, "scheduled_time", at_ms / 1000 * 1000, zone);
@@ -972,6 +996,8 @@ submit_runs(struct zkq_call *call, const char *queue, const char *name)
 		error = choose_times(runs);
 	for (int i = 0; i < runs->count && error == ZKQ_OK; i++)
 		error = check_zone_rule(runs, runs->times[i]);
+	if (error == ZKQ_OK)
+		error = check_needed_runs(runs);
 	if (error == ZKQ_OK)
 		error = choose_replaced(runs);
 	if (error == ZKQ_OK && is_range)

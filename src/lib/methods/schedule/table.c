@@ -313,6 +313,10 @@ describe_wait(struct arena *arena, const struct loaded_schedule *follower, const
 		return arena_printf(arena, "waits for the schedule %s", name);
 	if (!obstacle_ms)
 		return NULL;
-	return arena_printf(arena, "waits for the run of %s for %s", name,
-	    format_run_time(arena, &followed->calendar->zone, obstacle_ms));
+	const bool is_forgotten =
+	    run_table_has_forgotten(followed->table, obstacle_ms) && !followed_has_waiting_try(followed, obstacle_ms);
+
+	return arena_printf(arena, "waits for the run of %s for %s%s", name,
+	    format_run_time(arena, &followed->calendar->zone, obstacle_ms),
+	    is_forgotten ? ", which is no longer remembered" : "");
 }
