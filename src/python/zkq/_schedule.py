@@ -118,8 +118,11 @@ class Schedule:
             env: variables for these runs.
         """
         zone = await self._read_zone()
-        step = datetime.timedelta(seconds=1) if isinstance(last, datetime.datetime) else datetime.timedelta(days=1)
-        request = {"since": _to_time(first, zone), "until": _to_time(last + step, zone), "env": env}
+        if isinstance(last, datetime.datetime):  # adding to a local time would lose its fold
+            until = _to_time(last, zone).astimezone(datetime.timezone.utc) + datetime.timedelta(seconds=1)
+        else:
+            until = _to_time(last + datetime.timedelta(days=1), zone)
+        request = {"since": _to_time(first, zone), "until": until, "env": env}
         reply = await self._call("schedule.run", max_running=max_running, again=again, **to_request(request))
         unfinished = reply.get("unfinished_runs", [])
         unknown = reply.get("forgotten", 0) + reply.get("unfinished", 0) - len(unfinished)
