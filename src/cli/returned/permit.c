@@ -27,7 +27,8 @@ static json_t *notes[PERMIT_KINDS]; /* of each file that has been read */
 static json_t *given; /* on the command line */
 static json_t *named; /* these, and those of the loaded notes */
 static json_t *declared;
-static struct timespec oldest_source; /* of permit_add_source(); zeros = none */
+static bool has_source;               /* permit_add_source() has been called for the next try */
+static struct timespec oldest_source; /* as for permit_get_oldest_start() */
 
 void
 permit_name(const json_t *patterns)
@@ -191,8 +192,9 @@ permit_save_try(const char *id, bool has_own_items)
 	json_auto_t *key = json_string(id);
 	json_auto_t *note = json_pack("{sb sI sI}", "items", has_own_items, "s", (json_int_t)start.tv_sec, "ns",
 	    (json_int_t)start.tv_nsec);
-	const struct timespec oldest = oldest_source.tv_sec ? oldest_source : start;
+	const struct timespec oldest = has_source ? oldest_source : start;
 
+	has_source = false;
 	put_int(note, "oldest_s", oldest.tv_sec);
 	put_int(note, "oldest_ns", oldest.tv_nsec);
 	put_value(note, "inputs", local_inputs_export());
@@ -246,8 +248,9 @@ permit_add_source(const char *id)
 {
 	const struct timespec start = permit_get_oldest_start(id);
 
-	if (start.tv_sec != 0 && (oldest_source.tv_sec == 0 || compare_times(start, oldest_source) < 0))
+	if (!has_source || compare_times(start, oldest_source) < 0)
 		oldest_source = start;
+	has_source = true;
 }
 
 void

@@ -48,7 +48,7 @@ bool permit_has_own_items(const char *id);
 void permit_load_inputs(const char *id);
 /* Returns the local time at which that command began, or zeros unless it ran in this directory. id may be NULL. */
 struct timespec permit_get_start(const char *id);
-/* Likewise, but for the earliest such command whose files the task or job may pass on. id may select members. */
+/* Likewise, but the minimum for all commands whose files the task or job may pass on. id may select members. */
 struct timespec permit_get_oldest_start(const char *id);
 /* Makes the following permit_save_try() record that the files of this source or earlier try are passed on. */
 void permit_add_source(const char *id);

@@ -207,7 +207,8 @@ mark_received_entries(struct delivery *delivery)
 		if (!entry->history || history_begins_with(entry, mark))
 			continue;
 		/* Without a note, as for a scheduled run, only the time of the file shows since when it exists. */
-		const bool uses_own_time = state.sender_start.tv_sec == 0 && entry->flags & ENTRY_UNCHANGED;
+		const bool uses_own_time =
+		    state.sender_start.tv_sec == 0 && history_begins_with(entry, history_get_last_mark(entry));
 		const struct timespec *start = uses_own_time ? &entry->mtime : &state.sender_start;
 
 		if (!change->submitted || compare_times(*start, *change->submitted) < 0)

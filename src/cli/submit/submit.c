@@ -10,6 +10,7 @@
 #include "cli/returned/permit.h"
 #include "cli/submit/submit.h"
 
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -31,6 +32,7 @@
 #include "cli/follow/follow.h"
 #include "cli/follow/follow_job.h"
 #include "cli/submit/job_preview.h"
+#include "core/util/alloc.h"
 
 #define DRY_RUN_FORMATS "text dot"
 #define DOT_USAGE "--dry-run=dot prints the graph of a job: use it with --file, and without --json"
@@ -211,16 +213,18 @@ warn_if_job_failed(const char *id)
 	submit_warn_if_failed(item);
 }
 
-/* task may be NULL. The labels of stages have no notes, and are therefore ignored. */
+/* task may be NULL. Unlike the label of a stage, the id of a source begins with the queue. */
 static void
 add_sources(const json_t *task)
 {
 	static const char *const fields[] = { "receive", "receive_each", NULL };
+	char *prefix = xasprintf("%s.", task_options_queue());
 
 	for (int i = 0; fields[i]; i++)
 		EACH_ITEM (id, json_object_get(task, fields[i]))
-			if (json_is_string(id))
+			if (json_is_string(id) && has_prefix(json_string_value(id), prefix))
 				permit_add_source(json_string_value(id));
+	free(prefix);
 }
 
 static void

@@ -542,9 +542,10 @@ inherit_permits(const char *old_id, const char *new_id)
 	const struct origin origin = reread_get_origin(old);
 
 	permit_load_inputs(old_id);
-	permit_add_source(old_id);
-	if (permit_get_start(old_id).tv_sec || permit_get_start(get_first_id(old)).tv_sec)
+	if (permit_get_start(old_id).tv_sec || permit_get_start(get_first_id(old)).tv_sec) {
+		permit_add_source(old_id);
 		permit_save_try(new_id, permit_has_own_items(old_id));
+	}
 	if (!json_object_get(state.own, old_id))
 		return;
 

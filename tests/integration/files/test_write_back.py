@@ -598,3 +598,6 @@ class WriteBack(unittest.TestCase):
             source = other.submit("--return=f", "--shell", "printf %s >f" % day)
             client.zkq("run", "--receive", source, "--return=.", "true")
             self.assertEqual(client.read("f"), day)
+        client.write("f", "edited")
+        client.submit("--receive", source, "--return=f", "--shell", "echo more >>f")
+        client.zkq("run", "--receive=last", "--return=f", "true", code=125)
