@@ -110,7 +110,8 @@ def shares_variables(definitions: list[Any], others: list[Any]) -> bool:
     for function in definitions:
         if not isinstance(function, types.FunctionType) or id(function.__globals__) not in namespaces:
             continue
-        if "." not in function.__qualname__ and function in others:
+        is_method = "." in function.__qualname__.rpartition("<locals>.")[2] or function.__name__.startswith("__")
+        if not is_method and (function in others or function.__closure__):
             return True
         for name in _list_global_names(function.__code__):
             value = function.__globals__.get(name, vars(builtins).get(name))
