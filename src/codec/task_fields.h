@@ -171,7 +171,7 @@
 	    .help = "how long the task may stay paused while its worker cannot reach ZooKeeper; 0 kills it instead") \
 	PLAIN(nice, (.neutral = true), INTEGER, nice, -20, 19, (), \
 	    .name = "nice", .directive = DIRECTIVE_ALLOWED, .argument = "N", .preset = "0", .last_wins = true, \
-	    .help = "nice value; 19 is the lowest CPU priority") \
+	    .help = "nice value; 19 is the lowest CPU priority, and 0 keeps that of the worker") \
 	/* The file mode creation mask, in octal. Default: 022. */ \
 	PLAIN(umask, (), TEXT, umask, 0, 0, (.ok = umask_ok, .phrase = "must be octal, from 000 to 777"), \
 	    .name = "umask", .directive = DIRECTIVE_ALLOWED, .argument = "MODE", .last_wins = true, \
