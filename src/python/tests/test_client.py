@@ -8,6 +8,7 @@ import pickle
 import subprocess
 import tempfile
 import threading
+import zoneinfo
 
 import pytest
 
@@ -398,6 +399,15 @@ def test_backfill(client, name):
     assert second.backfill(*days) == []
     second.remove()
     first.remove()
+
+
+def test_backfill_ends_in_a_repeated_hour(client, name):
+    schedule = client.set_schedule(name, "*/30 * 26 10 *", "echo $ZKQ_INSTANT", shell=True, zone="Europe/Berlin")
+    first = datetime.datetime(2025, 10, 26, 2, tzinfo=zoneinfo.ZoneInfo("Europe/Berlin"))
+    tasks = schedule.backfill(first, first.replace(fold=1))
+    assert [task.wait().output() for task in tasks] == [
+        b"2025-10-26T00:00:00Z\n", b"2025-10-26T00:30:00Z\n", b"2025-10-26T01:00:00Z\n"]
+    schedule.remove()
 
 
 def test_members_of_retry(client):

@@ -545,6 +545,22 @@ def test_plain_items_do_not_pickle_the_function_again(script):
     assert script(source).communicate() == ("pickled\n1 2\n", "")
 
 
+def test_local_function_as_an_item_shares_its_variables(script):
+    source = """
+        import zkq
+        def main():
+            settings = {}
+            def model():
+                return settings.get("rate")
+            def fit(function):
+                settings["rate"] = 5
+                return function()
+            print(*zkq.Executor().map(fit, [model]), *map(fit, [model]))
+        main()
+        """
+    assert script(source).communicate() == ("5 5\n", "")
+
+
 def test_outcomes_do_not_change_the_classes_of_the_script(script):
     source = """
         import zkq
