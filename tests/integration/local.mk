@@ -69,6 +69,7 @@ EXTRA_DIST += \
 	%D%/files/test_read_ahead.py \
 	%D%/files/test_send_and_return.py \
 	%D%/files/test_sending.py \
+	%D%/files/test_sequences.py \
 	%D%/files/test_write_back.py \
 	%D%/harness/__init__.py \
 	%D%/harness/accounts.py \
