@@ -73,7 +73,7 @@ struct dispatcher_view {
 	uint64_t fenced_total; /* transactions rejected because this dispatcher was no longer the leader */
 	uint64_t elections_won_total, elections_lost_total;
 	uint64_t workers_draining, workers_lost; /* subsets of workers */
-	uint64_t slots, slots_used; /* slots of workers that are neither lost nor draining; used: as last reported */
+	uint64_t slots, slots_used; /* slots of workers that are neither lost nor draining; used: taken by claims */
 	struct histogram dispatch;  /* latency from first seeing a task until its assignment is committed */
 	int64_t last_assign_wall_ms, last_end_wall_ms; /* 0 = not yet */
 };

@@ -100,7 +100,7 @@ const struct metric_row metric_rows[METRICS] = {
 	    "Workers: up, draining, or lost (without a session, and not removed yet)." },
 	[METRIC_SLOTS] = { "zkq_worker_slots", METRIC_GAUGE, OF_LEADER, { 0 }, "Slots of all workers that are up." },
 	[METRIC_SLOTS_USED] = { "zkq_worker_slots_used", METRIC_GAUGE, OF_LEADER, { 0 },
-	    "Slots in use on the workers that are up, according to their last reports." },
+	    "Slots that assigned tasks take on the workers that are up." },
 	[METRIC_LAST_DISPATCH] = { "zkq_last_dispatch_timestamp_seconds", METRIC_GAUGE, OF_LEADER, { 0 },
 	    "When this leader last assigned a task, in seconds since 1970; 0 = not yet." },
 	[METRIC_LAST_FINISH] = { "zkq_last_finish_timestamp_seconds", METRIC_GAUGE, OF_LEADER, { 0 },

@@ -22,6 +22,18 @@ role_of(const struct dispatcher *d)
 	return ROLE_NONE;
 }
 
+/*
+ * Returns the slots that claims take, rounded up. The worker's report cannot tell: it counts tasks of any size alike,
+ * and the start of a task causes none.
+ */
+static uint64_t
+count_used_slots(const struct policy_worker *load)
+{
+	const int64_t taken = load->free > 0 ? load->slots - load->free : load->slots;
+
+	return (uint64_t)((taken + UNIT - 1) / UNIT);
+}
+
 static void
 view_workers(const struct dispatcher *d, struct dispatcher_view *view)
 {
@@ -33,7 +45,7 @@ view_workers(const struct dispatcher *d, struct dispatcher_view *view)
 			view->workers_draining++;
 		} else {
 			view->slots += (uint64_t)worker->slots;
-			view->slots_used += (uint64_t)worker->in_use;
+			view->slots_used += count_used_slots(&worker->place.load);
 		}
 	}
 }

@@ -127,6 +127,16 @@ class Metrics(Web):
             self.expect(d1, {'zkq_workers{state="draining"}': 1, 'zkq_workers{state="up"}': 0})
 
     @stories.slow
+    def test_used_slots_follow_the_size_of_tasks(self):
+        """If a full cluster seemed to have free slots, the alert ZkqNothingDispatched would fire."""
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            cluster.worker("w1", 4)
+            leader, = self.addresses(cluster.ready(1), "d1")
+            for cpus, used in ("3", 3), ("0.5", 4):
+                cluster.submit("--cpus=" + cpus, "sleep", "1000")
+                self.expect(leader, {"zkq_worker_slots": 4, "zkq_worker_slots_used": used})
+
     def test_health_endpoints(self):
         with Cluster(own_server=True, short_timeouts=True) as cluster:
             dispatcher, worker = cluster.dispatcher("d1"), cluster.worker("w1", 1)
