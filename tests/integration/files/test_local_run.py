@@ -102,6 +102,14 @@ def read_tree(top, prefix=""):
     return tree
 
 
+def read_ctimes(top, tree):
+    """Returns the change times of all but directories, as soon as a further change would get a later one."""
+    times = {name: os.lstat(top / name).st_ctime_ns for name, entry in tree.items() if entry.type != "directory"}
+    while top.stat().st_ctime_ns <= max(times.values(), default=0):
+        os.utime(top)
+    return times
+
+
 def is_same(one, other):
     return (one and one[:3]) == (other and other[:3])
 
@@ -209,12 +217,17 @@ class Step:
             is_returned = self.form != "pipeline" or index == len(self.commands) - 1
             self.commands[index] = "%s; %s%s; " % (LISTING, command, RETURNS[self.patterns] if is_returned else ":")
         self.members, self.listing = [], []     # for each member, what it was sent and what it has left
+        self.written = []                       # and the files that it has written to, even without a difference
         for index, command in enumerate(["".join(self.commands)] if self.form == "pipeline" else self.commands):
             top = self.items[index] if self.form == "each" else self.send
             copy = self.copy(lambda name: top and is_below(name, top) and not self.is_excluded(name))
             sent = read_tree(copy)
+            ctimes = read_ctimes(copy, sent)
             self.listing += self.shell(command, copy).splitlines()
-            self.members.append((sent, read_tree(copy)))
+            left = read_tree(copy)
+            self.members.append((sent, left))
+            self.written.append({name: left[name] for name, ctime in read_ctimes(copy, left).items()
+                                 if ctime != ctimes.get(name) and self.is_requested(name)})
         self.edited = self.before
         if self.edits:
             copy = self.copy(lambda name: True)
@@ -433,6 +446,9 @@ class Step:
                       if not one[name] or not other[name] or one[name][:2] != other[name][:2]]
         reasons = ["the user and the task changed the same file" for changes in members if find_overlap(changes, user)[1]]
         reasons += ["two members changed the same file" for pair in itertools.combinations(members, 2) if find_overlap(*pair)[1]]
+        # Such a file may be an output that has come out as before, so neither version is known to be the right one.
+        reasons += ["a member has written to a file that someone else has changed"
+                    for written in self.written for changes in [user, *members] if find_overlap(written, changes)[1]]
         if self.how == "get":
             trees = [{name: entry for name, entry in left.items() if is_covered(name, self.patterns)} for _, left in self.members]
             reasons += [self.find_bad_link(tree, tree) for tree in trees]
