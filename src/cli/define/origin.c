@@ -146,6 +146,14 @@ origin_describe(const struct layer *layer, json_t *variables)
 
 /* ---- replaying ---- */
 
+/* Returns whether a retry has replaced the contents of a stored path, which then need not be readable. */
+static bool
+is_corrected(const struct origin *origin, const struct local_option *option)
+{
+	return option->reads == READS_FIELD && origin_text(origin->corrected, option->name) &&
+	    !job_input_is_stdin(origin_text(origin->local, option->name));
+}
+
 /* Returns whether the command line discards the stored arguments of an option. */
 static bool
 is_replaced(const struct origin *origin, const struct local_option *option, struct layer *given)
@@ -338,7 +346,7 @@ origin_replay(const struct origin *origin, struct layer *given, bool *uses_paths
 	struct layer *layer = layer_new(NULL);
 
 	EACH_LOCAL_OPTION (option)
-		if (!is_replaced(origin, option, given))
+		if (!is_replaced(origin, option, given) && !is_corrected(origin, option))
 			add_stored(origin, option->name, given, layer);
 	if (layer_text(given, "script") && origin_text(origin->local, "argv") && layer_text(layer, "args"))
 		cli_fatal_usage(

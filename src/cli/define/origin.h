@@ -25,6 +25,7 @@ struct origin {
 	const char *queue;
 	json_t *fields, *local; /* as in struct layer */
 	json_t *items;          /* those that came from a pipe, if they are still stored */
+	json_t *corrected;      /* the local options of retries whose input or variables override these */
 };
 
 /* Returns the first argument of a stored local option, or NULL. */

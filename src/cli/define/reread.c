@@ -145,6 +145,7 @@ reread_get_origin(const json_t *old)
 	struct origin origin = parse_origin(get_string(old, "queue"), lineage, json_object_get(lineage, "options"));
 
 	origin.name = get_string(old, "id");
+	origin.corrected = json_object_get(lineage, "local");
 	return origin;
 }
 
@@ -287,8 +288,9 @@ static struct {
 static void
 build_definition(const struct origin *origin, bool dry_run)
 {
-	json_t *source = json_pack("{ss sO so* sO* sb}", "queue", origin->queue, "fields", origin->fields, "local",
-	    json_copy(origin->local), "items", origin->items, "is_own", origin_is_own(origin));
+	json_t *source = json_pack("{ss sO so* sO* sO* sb}", "queue", origin->queue, "fields", origin->fields, "local",
+	    json_copy(origin->local), "items", origin->items, "corrected", origin->corrected, "is_own",
+	    origin_is_own(origin));
 
 	json_object_del(json_object_get(source, "local"), ORIGIN_TOKEN);
 

@@ -228,6 +228,21 @@ class Corrections(unittest.TestCase):
         tasks = [zkq("submit", "-w", *command, code=1).stdout.strip() for command in commands]
         self.assertEqual(zkq("retry", "-f", "--stdin=-", *tasks, text="new\n").stdout, "new\n" * 4)
 
+    def test_file_that_a_pipe_has_replaced_is_not_needed(self):
+        client, zkq = self.client, self.client.zkq
+        for job in [], ["--array=1"]:
+            client.write("job.sh", "#!/bin/sh\nexit 3\n")
+            client.write("input", "old")
+            zkq("run", *job, "--stdin=input", "./job.sh", code=3)
+            # Without the script, the retry can only correct the stored definition.
+            os.unlink(client.path("job.sh"))
+            os.unlink(client.path("input"))
+            zkq("retry", "-w", "--stdin=-", "last", text="new", code=3)
+            for version in "12":
+                client.write("job.sh", "#!/bin/sh\necho %s $(cat); exit 3\n" % version)
+                zkq("retry", "-w", "--reread", "last", code=3)
+                self.assertEqual(zkq("logs", "--no-header", "last").stdout, version + " new\n")
+
     def test_redirection_is_kept_with_a_warning(self):
         self.client.zkq("run", "grep", "new", text="old\n", code=1)
         self.assertIn("--stdin=FILE", self.client.zkq("retry", "-q", "--reread", "last").stderr)
