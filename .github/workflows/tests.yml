@@ -18,7 +18,7 @@ jobs:
       image: debian:12
       # --init reaps orphaned processes. --privileged allows the tests that need cgroups and namespaces.
       options: --init --privileged
-    timeout-minutes: 180
+    timeout-minutes: 360
     steps:
       - name: Install git
         run: |
