@@ -8,7 +8,8 @@
 
 #include "core/util/arena.h"
 
-#define DIGITS_MAX 14 /* keeps a time in milliseconds within the years that a record can hold */
+#define DIGITS_MAX 14          /* keeps a time in milliseconds within the years that a record can hold */
+#define BACKFILL_DIGITS_MAX 18 /* fits into an int64_t */
 
 static const char trigger_letters[RUN_TRIGGERS] = { [RUN_REGULAR] = 'r', [RUN_MANUAL] = 'm', [RUN_DATED] = 'd' };
 static const char wait_letters[TURN_WAITS] = { [TURN_NO_WAIT] = 'n', [TURN_WAIT] = 'w' };
@@ -26,11 +27,11 @@ turn_format(struct arena *arena, const struct turn *turn)
 
 /* Reads a dot and a number, and advances *text. */
 static bool
-read_number(const char **text, int64_t *number)
+read_number(const char **text, size_t digits_max, int64_t *number)
 {
 	const size_t len = **text == '.' ? strspn(*text + 1, "0123456789") : 0;
 
-	if (len == 0 || len > DIGITS_MAX)
+	if (len == 0 || len > digits_max)
 		return false;
 	*number = 0;
 	for (size_t i = 1; i <= len; i++)
@@ -50,7 +51,7 @@ turn_parse(const char *text, struct turn *turn)
 	*turn = (struct turn){ 0 };
 	memcpy(turn->schedule, text, len);
 	text += len;
-	if (!read_number(&text, &turn->at_ms) || text[0] != '.' || !text[1])
+	if (!read_number(&text, DIGITS_MAX, &turn->at_ms) || text[0] != '.' || !text[1])
 		return false;
 	const char *trigger = memchr(trigger_letters, text[1], RUN_TRIGGERS);
 	const char *wait = memchr(wait_letters, text[2], TURN_WAITS);
@@ -58,9 +59,10 @@ turn_parse(const char *text, struct turn *turn)
 	if (!trigger || !wait)
 		return false;
 	text += 3;
-	if (!read_number(&text, &turn->backfill) || !read_number(&text, &width) || width > BACKFILL_WIDTH_MAX)
+	if (!read_number(&text, BACKFILL_DIGITS_MAX, &turn->backfill) || !read_number(&text, DIGITS_MAX, &width) ||
+	    width > BACKFILL_WIDTH_MAX)
 		return false;
-	if (*text && (!read_number(&text, &turn->variant) || *text))
+	if (*text && (!read_number(&text, DIGITS_MAX, &turn->variant) || *text))
 		return false;
 	turn->trigger = (enum run_trigger)(trigger - trigger_letters);
 	turn->wait = (enum turn_wait)(wait - wait_letters);

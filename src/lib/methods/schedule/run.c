@@ -19,6 +19,7 @@
 
 #include "codec/hash.h"
 #include "core/util/alloc.h"
+#include "lib/handle/handle.h"
 #include "lib/methods/job/lineage.h"
 #include "lib/methods/job/submit.h"
 #include "lib/methods/schedule/merge.h"
@@ -33,6 +34,8 @@
 /* A change of the clocks makes a day shorter or longer, by a multiple of CLOCK_STEP_MS. */
 #define SHORTEST_DAY_MS (22 * HOUR_MS)
 #define CLOCK_STEP_MS (HOUR_MS / 4)
+/* With a time in milliseconds, this gives the 18 digits that a turn allows. */
+#define BACKFILL_NUMBERS_PER_MS 100000
 
 struct runs {
 	struct zkq_call *call;
@@ -621,6 +624,20 @@ choose_time_of_day(struct runs *runs, int64_t day_ms)
 	return prepare_times(runs);
 }
 
+/*
+ * The leader takes backfills in the order of their numbers, and lets the tries with one number overlap. Calls that have
+ * waited for the same connection continue in the same millisecond, so the time alone cannot tell them apart.
+ */
+static int64_t
+choose_backfill_number(const struct runs *runs)
+{
+	char token[TOKEN_LEN + 1];
+
+	submitter_new_token(runs->call->handle->submitter, token);
+	return runs->now_ms * BACKFILL_NUMBERS_PER_MS +
+	    (int64_t)(text_hash(token, TOKEN_LEN) % BACKFILL_NUMBERS_PER_MS);
+}
+
 static int
 choose_range(struct runs *runs)
 {
@@ -650,7 +667,7 @@ choose_range(struct runs *runs)
 	if (error != ZKQ_OK)
 		return error;
 
-	runs->turn.backfill = runs->now_ms;
+	runs->turn.backfill = choose_backfill_number(runs);
 	runs->turn.width = (int)get_int(call->request, "max_running", 1);
 	return check_room(runs);
 }
