@@ -191,6 +191,12 @@ START_TEST(next_leader_after_the_servers_clock_was_set_back)
 }
 END_TEST
 
+static bool
+exists(struct story *story, const char *path)
+{
+	return tree_find(ensemble_tree(story_cluster(story)->ensemble), path) != NULL;
+}
+
 /*
  * The servers' clock is 25 hours ahead for a while, under the leader that saw the jump and under the next one. No
  * result is removed prematurely, and a pause lasts for its stated duration.
@@ -208,7 +214,7 @@ START_TEST(servers_clock_leaps_forward)
 		story_run_ms(story, 500);
 	}
 	pause_queue(story, "{\"for\":300}");
-	ensemble_jump(ensemble, RETAIN_AGE_MS + 3600000);
+	ensemble_jump(ensemble, 2 * RETAIN_AGE_MS);
 	user_submit(s1, 1, false, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
 	story_run_ms(story, 290000);
 	ck_assert_int_eq(story_count(story, "w1: starts t9"), 0);
@@ -216,10 +222,12 @@ START_TEST(servers_clock_leaps_forward)
 	ck_assert_int_eq(story_count(story, "w1: starts t9"), 1);
 	actor_kill(story_leader(story));
 	story_run_ms(story, 120000);
-	ck_assert_int_eq(story_count(story, "leader: mark done default/0") +
-		story_count(story, "other: mark done default/0"),
-	    0);
-	ensemble_jump(ensemble, -(RETAIN_AGE_MS + 3600000));
+	char id[64], result[128];
+
+	ck_assert(invariant_accepted(story_cluster(story)->invariant, 1, id));
+	snprintf(result, sizeof result, SIM_ROOT "/queues/default/done/0/%s", strrchr(id, '.') + 1);
+	ck_assert(exists(story, result));
+	ensemble_jump(ensemble, -2 * RETAIN_AGE_MS);
 	story_run_ms(story, 120000);
 	/* A retry waits as long as it says. */
 	user_submit_fields(s1, 1, false, "\"retries\":1,\"retry_delay\":30,\"ends\":\"2,0\"");
@@ -227,18 +235,12 @@ START_TEST(servers_clock_leaps_forward)
 	int64_t failed_ms = now_ms(story);
 	story_until(story, "w1: starts t10");
 	ck_assert_int_ge(now_ms(story) - failed_ms, 20000);
-	ensemble_jump(ensemble, RETAIN_AGE_MS + 3600000);
+	ensemble_jump(ensemble, 2 * RETAIN_AGE_MS);
 	story_run_ms(story, 80 * 60000);
-	ck_assert_int_eq(story_count(story, "other: mark done default/0"), 0);
+	ck_assert(exists(story, result));
 	story_end(story);
 }
 END_TEST
-
-static bool
-exists(struct story *story, const char *path)
-{
-	return tree_find(ensemble_tree(story_cluster(story)->ensemble), path) != NULL;
-}
 
 static int
 count_keys(struct story *story)
