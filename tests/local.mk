@@ -18,8 +18,8 @@ test-programs: all-am $(check_LIBRARIES) $(check_PROGRAMS)
 .PHONY: test-programs
 
 # What "sh tests/run" builds and runs of "make check". Other tests belong to the full tier only.
-SHORT_EXECUTABLES = $(UNIT_TESTS) $(LIBRARY_TESTS) %D%/cli/zkq_inject %D%/sim/run
-SHORT_TESTS = %D%/sim/replay-seeds %D%/cli/commands $(UNIT_TESTS) $(LIBRARY_TESTS)
+SHORT_EXECUTABLES = $(UNIT_TESTS) $(LIBRARY_TESTS) %D%/cli/zkq_inject
+SHORT_TESTS = %D%/cli/commands $(UNIT_TESTS) $(LIBRARY_TESTS)
 
 # Processes that call _exit() must write their counters too.
 if COVERAGE
