@@ -373,23 +373,6 @@ class Limits(unittest.TestCase):
             self.assertEqual(web.terminate(), 0)
             unread.close()
 
-    @stories.slow
-    def test_sizes_in_the_manual(self):
-        """See "Limits" in zkq-http(7). This --max-body leaves the limit on memory at its default."""
-        with Cluster() as cluster:
-            cluster.dispatcher("d1", extra=["--tree-memory=4G"])
-            cluster.worker("w1")
-            cluster.ready(1).store()
-            web = Web(cluster, "--allow-actions", "--max-body=4M")
-            files = "for d in $(seq 200); do mkdir $d; (cd $d; seq -f result-%g.txt 1000 | xargs touch); done"
-            task = web.submit({"shell": files, "return": ["."]})["id"]
-            self.assertEqual(cluster.result(task, 600)["state"], "done")
-            listing = web.send("POST", "/v1/task.manifest", {"id": task}, Accept="application/x-ndjson").getresponse()
-            self.assertEqual(listing.read().count(b"/result-"), 200000)
-            cluster.zkq("queue", "pause", "default")
-            web("POST", "/v1/job.submit", {"dry_run": True, "job": {"tasks": [{"argv": ["gzip", "{}"], "array": "1-1000000"}]}})
-            web("POST", "/v1/job.submit", {"job": {"tasks": [{"argv": ["gzip", "logs/%d.log" % n]} for n in range(60000)]}})
-
     def test_clients_that_disconnect(self):
         with serve() as (cluster, plain):
             options, context = make_certificate(cluster.folder)
@@ -475,3 +458,22 @@ class Outages(unittest.TestCase):
             cluster.wait(lambda: count_sessions(cluster, web) == 0, 70, "all sessions are closed")
             self.assertGreater(time.monotonic() - began, 55)
             web("GET", "/v1/queues")
+
+
+@stories.slow
+class LargeRequests(unittest.TestCase):
+    def test_sizes_in_the_manual(self):
+        """See "Limits" in zkq-http(7). This --max-body leaves the limit on memory at its default."""
+        with Cluster() as cluster:
+            cluster.dispatcher("d1", extra=["--tree-memory=4G"])
+            cluster.worker("w1")
+            cluster.ready(1).store()
+            web = Web(cluster, "--allow-actions", "--max-body=4M")
+            files = "for d in $(seq 200); do mkdir $d; (cd $d; seq -f result-%g.txt 1000 | xargs touch); done"
+            task = web.submit({"shell": files, "return": ["."]})["id"]
+            self.assertEqual(cluster.result(task, 600)["state"], "done")
+            listing = web.send("POST", "/v1/task.manifest", {"id": task}, Accept="application/x-ndjson").getresponse()
+            self.assertEqual(listing.read().count(b"/result-"), 200000)
+            cluster.zkq("queue", "pause", "default")
+            web("POST", "/v1/job.submit", {"dry_run": True, "job": {"tasks": [{"argv": ["gzip", "{}"], "array": "1-1000000"}]}})
+            web("POST", "/v1/job.submit", {"job": {"tasks": [{"argv": ["gzip", "logs/%d.log" % n]} for n in range(60000)]}})
