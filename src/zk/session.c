@@ -38,13 +38,15 @@ struct session {
 	atomic_int changes;      /* number of watch events for root */
 	atomic_int connects;     /* number of connections that the library has established */
 	int known_connects;      /* the same when the owner last handled a new connection */
+	atomic_int posting;      /* number of callbacks that are in post_message() */
 };
 
 #define SEQUENCE_DIGITS 10
 /* A server closes the connection if a request exceeds jute.maxbuffer, by default 1 MiB. */
 #define PACKET_BYTES_MAX 1040000
-#define OP_HEADER_BYTES 25  /* type, flags and lengths */
-#define ACL_HEADER_BYTES 18 /* permissions, lengths and the scheme */
+#define OP_HEADER_BYTES 25      /* type, flags and lengths */
+#define ACL_HEADER_BYTES 18     /* permissions, lengths and the scheme */
+#define CALLBACK_POLL_NS 100000 /* long enough for a preempted callback to return */
 
 /* ---- client library log ---- */
 
@@ -138,10 +140,19 @@ rc_of(int code)
 
 /* ---- callbacks (run on the library's threads) ---- */
 
+/* Every callback ends with this. */
+static void
+post_message(struct session *session, struct post *post)
+{
+	atomic_fetch_add(&session->posting, 1);
+	mailbox_post(session->box, &post->message);
+	atomic_fetch_sub(&session->posting, 1);
+}
+
 static void
 complete_flight(struct flight *flight)
 {
-	mailbox_post(flight->session->box, &flight->post.message);
+	post_message(flight->session, &flight->post);
 }
 
 /* Converts the context pointer of a completion callback back to its flight. */
@@ -336,7 +347,7 @@ post_state(struct session *session, zhandle_t *handle, int state)
 		post->session_id = zoo_client_id(handle)->client_id;
 		post->timeout_ms = zoo_recv_timeout(handle);
 	}
-	mailbox_post(session->box, &post->post.message);
+	post_message(session, &post->post);
 }
 
 static bool
@@ -382,7 +393,7 @@ on_event(zhandle_t *handle, int type, int state, const char *path, void *context
 	post->post.generation = session->generation;
 	post->kind = kind;
 	memcpy(post->path, path, len);
-	mailbox_post(session->box, &post->post.message);
+	post_message(session, &post->post);
 }
 
 /* ---- opening and closing ---- */
@@ -509,11 +520,27 @@ session_root_changes(struct session *session)
 	return atomic_load(&session->changes);
 }
 
+/*
+ * zookeeper_close() tells the library's threads to stop before it takes its own reference to the handle. If both stop
+ * in between, the last one frees the handle, and the caller hangs or crashes. An idle thread cannot do that, but the
+ * owner often preempts the very callback whose message makes it close the session. So let that callback return first.
+ * This polls, because a wake-up would preempt it again.
+ *
+ * A callback that begins or ends at the same instant can still cause the race; only the library could prevent that.
+ */
+static void
+await_callbacks(struct session *session)
+{
+	while (atomic_load(&session->posting) > 0)
+		nanosleep(&(struct timespec){ .tv_nsec = CALLBACK_POLL_NS }, NULL);
+}
+
 void
 session_close(struct session *session)
 {
 	if (!session)
 		return;
+	await_callbacks(session);
 	zookeeper_close(session->handle);
 	free(session->auth);
 	free(session);

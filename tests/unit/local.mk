@@ -119,5 +119,5 @@ EXTRA_DIST += %D%/support.h
 	-Wl,--wrap=setsid,--wrap=syscall,--wrap=write
 %C%_test_thread_call_LDFLAGS = -Wl,--wrap=pthread_create
 # The test replaces functions of ZooKeeper's client, which is a static library in a build with Kerberos.
-%C%_test_session_LDFLAGS = -Wl,--allow-multiple-definition
+%C%_test_session_LDFLAGS = -Wl,--allow-multiple-definition,--wrap=mailbox_post,--wrap=nanosleep
 %C%_test_zk_LDFLAGS = -Wl,--wrap=clock_gettime

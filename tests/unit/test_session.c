@@ -6,9 +6,13 @@
 #include "config.h"
 
 #include <check.h>
+#include <pthread.h>
+#include <semaphore.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include <zookeeper/zookeeper.h>
 
@@ -24,6 +28,7 @@ static const void *pending; /* what is to be handed back with the answer */
 static int refusal = ZOK;   /* what the next call returns */
 static int sent;
 static char presented[128]; /* "scheme key;" of each that was taken */
+static atomic_bool is_callback_held;
 
 static data_completion_t data_done;
 static stat_completion_t stat_done;
@@ -48,6 +53,7 @@ int
 zookeeper_close(zhandle_t *zh)
 {
 	(void)zh;
+	ck_assert(!is_callback_held);
 	return ZOK;
 }
 void
@@ -434,6 +440,61 @@ START_TEST(several_keys)
 }
 END_TEST
 
+/* ---- closing ---- */
+
+static sem_t posted, owner_sleeps;
+
+void __real_mailbox_post(struct mailbox *to, struct message *message);
+void __wrap_mailbox_post(struct mailbox *to, struct message *message);
+int __real_nanosleep(const struct timespec *duration, struct timespec *left);
+int __wrap_nanosleep(const struct timespec *duration, struct timespec *left);
+
+/* Imitates a single CPU: the owner preempts the thread that wakes it, which continues only when the owner sleeps. */
+void
+__wrap_mailbox_post(struct mailbox *to, struct message *message)
+{
+	__real_mailbox_post(to, message);
+	if (!is_callback_held)
+		return;
+
+	sem_post(&posted);
+	sem_wait(&owner_sleeps);
+	is_callback_held = false;
+}
+
+int
+__wrap_nanosleep(const struct timespec *duration, struct timespec *left)
+{
+	if (is_callback_held)
+		sem_post(&owner_sleeps);
+	return __real_nanosleep(duration, left);
+}
+
+static void *
+report_expiry(void *context)
+{
+	watcher((zhandle_t *)handle_memory, ZOO_SESSION_EVENT, ZOO_EXPIRED_SESSION_STATE, "", context);
+	return NULL;
+}
+
+/* The assertion is in zookeeper_close(). */
+START_TEST(close_waits_for_the_callback)
+{
+	struct session *other = session_open("127.0.0.1:2181", 4000, "", box, 2, NULL);
+	pthread_t thread;
+
+	sem_init(&posted, 0, 0);
+	sem_init(&owner_sleeps, 0, 0);
+	is_callback_held = true;
+	ck_assert_int_eq(pthread_create(&thread, NULL, report_expiry, watcher_context), 0);
+	sem_wait(&posted);
+	free(mailbox_take(box));
+
+	session_close(other);
+	pthread_join(thread, NULL);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -448,6 +509,7 @@ main(void)
 	tcase_add_test(tcase, acl_follows_the_root);
 	tcase_add_test(tcase, connection_error_is_reported);
 	tcase_add_test(tcase, several_keys);
+	tcase_add_test(tcase, close_waits_for_the_callback);
 	srunner_run_all(runner, CK_NORMAL);
 	int failed = srunner_ntests_failed(runner);
 	srunner_free(runner);
