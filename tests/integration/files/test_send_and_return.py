@@ -507,7 +507,8 @@ class Workers(unittest.TestCase):
             worker = cluster.worker("w1")
             worker.expected = True
             cluster.ready(1)
-            client.zkq("submit", "--script=-", text="#!/bin/sh\nkill %d; seq 10000 | xargs mkdir\n" % worker.process.pid)
+            # Empty files have no blocks. Discarding one for each entry can take longer than the worker waits.
+            client.zkq("submit", "--script=-", text="#!/bin/sh\nkill %d; seq 30000 | xargs touch\n" % worker.process.pid)
             self.assertEqual(worker.process.wait(240), 0)
             self.assertEqual(glob.glob(worker.state_dir + "/scratch/*/"), [])
 
