@@ -81,7 +81,8 @@ class Pristine(unittest.TestCase):
                 self.assertIn("Linux head", head.type(setup.replace(nspawn.SERVERS, servers)))
                 node.type(install)
                 pack, _, ssh = installation_step("sudo tar c").partition("|")
-                node.type("echo %s | base64 -d | %s" % (head.type(pack + "| base64 -w0"), shlex.split(ssh)[-1]))
+                remote = shlex.quote(shlex.split(ssh)[-1])
+                node.type("echo %s | base64 -d | sh -c %s" % (head.type(pack + "| base64 -w0"), remote))
                 self.assertEqual(node.services(), ["zkq-runner", "zkq-worker"])
 
             with head, node:    # after a reboot
