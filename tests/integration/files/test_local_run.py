@@ -312,6 +312,11 @@ class Step:
             if entry and entry.type != "directory" and any(
                     one != name and is_below(one, name) and one not in sent for one in self.edited):
                 return "a replaced directory has files that were not sent"
+            # The copy lacks such a directory, so the command has created a writable one there.
+            parent = None if os.path.dirname(name) in sent else self.edited.get(os.path.dirname(name))
+            is_read_only = self.is_nobody and parent and parent.type == "directory" and not parent.mode & 0o200
+            if is_read_only and entry and name not in self.edited:
+                return "the user may not create a file in a directory that was not sent"
         return None
 
     def find_doubtful_deletion(self, sent, left):
