@@ -67,6 +67,7 @@ EXTRA_DIST += \
 	%D%/files/test_local_retry.py \
 	%D%/files/test_local_run.py \
 	%D%/files/test_read_ahead.py \
+	%D%/files/test_retried_source.py \
 	%D%/files/test_send_and_return.py \
 	%D%/files/test_sending.py \
 	%D%/files/test_sequences.py \
@@ -150,6 +151,7 @@ EXTRA_DIST += \
 	%D%/schedules/test_debian_cron.py \
 	%D%/schedules/test_failover.py \
 	%D%/schedules/test_files.py \
+	%D%/schedules/test_long_backfills.py \
 	%D%/schedules/test_runs.py \
 	%D%/security/__init__.py \
 	%D%/security/securedservers.py \
