@@ -140,7 +140,7 @@ rc_of(int code)
 
 /* ---- callbacks (run on the library's threads) ---- */
 
-/* Every callback ends with this. */
+/* Every completion and watcher callback ends with this. */
 static void
 post_message(struct session *session, struct post *post)
 {
