@@ -96,29 +96,34 @@ class Isolation(TeamCase):
             cluster.worker("w1", queues="again,render")
             cluster.store()
 
-            def run_in_new_queue(sent, *options):
-                self.zkq(None, "queue", "create", "again", *options)
-                task = self.submit(None, "again", *sent, "--", "seq", "10000")
+            def run_with_output(*options):
+                task = self.submit(None, "again", *options, "--", "seq", "10000")
                 self.zkq(None, "wait", task)
                 return task, cluster.wait(lambda: cluster.record("/zkq/queues/again/logkeys/w1"), 60, "the token")
-            old, record = run_in_new_queue(["--send", write_large_file(cluster)])
-            job = self.submit(None, "again", "--wait", "--array=1-2", "--send", cluster.folder + "/large", "true")
+            self.zkq(None, "queue", "create", "again")
+            old, record = run_with_output("--send", write_large_file(cluster))
             self.assertEqual(self.request_output(record, old), 200)
             planned = self.submit(None, "again", "--hold", "--send", cluster.folder + "/large", "--", "true")
             inputs = json.loads(self.zkq(None, "show", "--json", planned))["items"][0]["task"]["inputs"]
+
+            # The input stays in the worker's cache, and for a second also in the spare directories of this job.
+            job = self.submit(None, "again", "--wait", "--array=1-2", "--send", cluster.folder + "/large", "true")
             self.zkq(None, "queue", "remove", "--force", "again")
             cluster.wait(lambda: not cluster.client.exists("/zkq/queues/again"), 60, "the queue is gone")
-            new, record = run_in_new_queue([], "--unix-group", GROUP)
-            self.assertEqual(len(self.zkq("again", "logs", new).split()), 10000)
-            self.assertEqual(self.request_output(record, old), 404)
-            for suffix in "", ".0", ".4294967296":
-                self.assertEqual(self.request_output(dict(record, token=record["token"].partition(".")[0] + suffix), old), 401)
-            for queue in "again", "render":     # the input is still in the worker's cache
+            self.zkq(None, "queue", "create", "again", "--unix-group", GROUP)
+            for queue in "again", "render":
                 parent = "/zkq/queues/" + queue
                 theft = {"argv": ["true"], "inputs": inputs, "job_id": job, "job_size": 2}
                 self.connect(queue).create(parent + "/inbox/theft", json.dumps(theft).encode())
                 moved = cluster.wait(lambda: cluster.record(parent + "/moved/x/theft"), 60, "the task is accepted")
-                self.assertEqual(cluster.result(moved["id"]).get("reason_code"), "InputLost")
+                result = cluster.result(moved["id"])
+                self.assertEqual(result.get("reason_code"), "InputLost", result)
+
+            new, record = run_with_output()
+            self.assertEqual(len(self.zkq("again", "logs", new).split()), 10000)
+            self.assertEqual(self.request_output(record, old), 404)
+            for suffix in "", ".0", ".4294967296":
+                self.assertEqual(self.request_output(dict(record, token=record["token"].partition(".")[0] + suffix), old), 401)
 
     def test_revocation(self):
         with self.begin_with_short_sessions() as cluster:

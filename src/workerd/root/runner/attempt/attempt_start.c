@@ -95,9 +95,12 @@ attempt_start_check_shared(const struct attempt *attempt)
 	share_generation += attempt->spec.share && !(attempt->directory && attempt->directory->is_restored);
 }
 
-/* Computes scratch_directory.key. */
+/*
+ * Computes scratch_directory.key. A submitter can forge all of spec, so the key includes the segment from the claim,
+ * whose number is not used again by a later queue with the same name.
+ */
 static void
-compute_key(const struct task_spec *spec, char key[SHA256_TEXT_SIZE])
+compute_key(const struct task_spec *spec, unsigned segment, char key[SHA256_TEXT_SIZE])
 {
 	int trees = (spec->files != NULL) + (spec->receive != NULL);
 	bool has_single_file = false; /* it is in no manifest, and therefore not in the record */
@@ -110,8 +113,8 @@ compute_key(const struct task_spec *spec, char key[SHA256_TEXT_SIZE])
 	size_t len;
 	FILE *out = xcheck(open_memstream(&text, &len));
 
-	fprintf(out, "%s %o %d %d %s\n", spec->job_id, umask_of(spec), compares_files(spec), spec->send_each != NULL,
-	    spec->receive ? spec->receive : "");
+	fprintf(out, "%u %s %o %d %d %s\n", segment, spec->job_id, umask_of(spec), compares_files(spec),
+	    spec->send_each != NULL, spec->receive ? spec->receive : "");
 	for (const struct task_input *input = spec->inputs; input && input < spec->inputs + spec->input_count;
 	     input++) {
 		trees += input->as == INPUT_ARCHIVE;
@@ -172,7 +175,7 @@ attempt_start_io(struct attempt *attempt, void (*on_event)(void *context, enum t
 	if (task_has_files(spec) || spec->receive || (spec->returns && !spec->cwd)) {
 		char key[SHA256_TEXT_SIZE];
 
-		compute_key(spec, key);
+		compute_key(spec, attempt->claim.seg, key);
 		conf.directory = scratch_take_directory(key, attempt->claim.queue, &attempt->confinement);
 	}
 	attempt->directory = conf.directory;
