@@ -123,10 +123,6 @@ class Arena(stories.Cluster):
         """Of the queue."""
         self.client.set(stories.QUEUE, json.dumps(dict(self.record(stories.QUEUE), **limits)).encode())
 
-    def keep_results(self):
-        """As for the first 100,000, after which, by default, each new one costs the deletion of an old one, too."""
-        self.configure(retain_count=10 ** 9, retain_bytes=10 ** 12)
-
     def deep(self, most):
         """load depth, in a queue in which so many may wait."""
         self.configure(waiting_max=2 * most)

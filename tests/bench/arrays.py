@@ -49,7 +49,6 @@ def million(table, quick):
     lines = "".join(json.dumps({"argv": ["true"], "where": "nowhere", **stage}) + "\n" for stage in graph)
     with Arena() as arena:
         arena.configure(waiting_max=2 * count)
-        arena.keep_results()
         accepted, job = timed(arena.zkq, "submit", "--array=1-%d" % count, "--where=nowhere", "true", seconds=600)
         cancelled, _ = timed(arena.zkq, "cancel", "--timeout=20m", job, seconds=1200)
         arena.result(job, 1200)

@@ -30,7 +30,6 @@ BATCHES, UNBATCHED, SINGLES = (1, 100, 2000), (1, 1, 2000), (50, 1, 1)
 
 def throughput(table, quick):
     with Arena() as arena:
-        arena.keep_results()
         found = arena.alternate(quick, 3, create=("create",), multi=("multi",), batches=("tasks", *BATCHES, NOOP, 0),
                                 alone=("tasks", *UNBATCHED, NOOP, 0), singles=("tasks", *SINGLES, NOOP, 0))
     table.part("throughput, one server")
@@ -51,7 +50,6 @@ def throughput(table, quick):
 
 def ensemble(table, quick):
     with Arena(servers=3) as arena:
-        arena.keep_results()
         found = arena.alternate(quick, 3, create=("create",), batches=("tasks", *BATCHES, NOOP, 0))
     table.part("throughput, three servers")
     table.add("raw creates", found["create"]["rate"], "/s")
@@ -95,6 +93,8 @@ def neighbour(table, quick):
     found = {"alone": [], "tasks": [], "raw": []}
     look = ("sync", 300 if quick else 600, 10)
     with Arena() as arena:
+        # As in a cluster that has run for long, each new result soon costs the deletion of an old one.
+        arena.configure(retain_count=100000)
         arena.load("tasks", 50000, *BATCHES, NOOP, 0)
         for _ in range(1 if quick else 3):
             found["alone"].append(arena.load(*look))
