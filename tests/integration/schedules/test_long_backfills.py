@@ -54,8 +54,14 @@ class Schedules:
             self.totals[day] = done.stdout.strip()
         elif self.later_ranges >= 2 and "--ignore-follows" in done.stderr:
             self.trial.refused("the day is no longer remembered")
+            if day in self.loaded:
+                self.totals[day], = self.zkq("cron", "run", "--ignore-follows", "--date=" + day, self.total)
         else:
             raise Wrong("ordinary work was refused")
+
+    def load_and_request_total(self, day):
+        self.load_day(day)
+        self.request_total(day)
 
     def request_both_and_cancel_load(self, day):
         hold = self.trial.directory / "hold-load"
@@ -69,8 +75,10 @@ class Schedules:
 
 
 def backfills():
-    step = st.tuples(st.sampled_from(["load_day", "request_total", "request_both_and_cancel_load"]), st.sampled_from(DAYS))
-    phase = st.lists(step, min_size=1, max_size=4)
+    method = st.sampled_from(["load_and_request_total", "load_day", "request_total", "request_both_and_cancel_load"])
+    # With two days, one total can wait behind the other while its load leaves the table.
+    days = st.lists(st.sampled_from(DAYS), min_size=2, max_size=2, unique=True)
+    phase = st.lists(st.tuples(method, days), min_size=1, max_size=2)
     return st.fixed_dictionaries({"slow_totals": st.booleans(), "phases": st.tuples(*[phase] * len(LATER_RANGES))})
 
 
@@ -80,8 +88,9 @@ def run_backfills(trial, case):
     if case["slow_totals"]:
         hold.touch()
     for steps, later_range in zip(case["phases"], LATER_RANGES):
-        for method, day in steps:
-            getattr(schedules, method)(day)
+        for method, days in steps:
+            for day in days:
+                getattr(schedules, method)(day)
         schedules.load_later_range(later_range)
     hold.unlink(missing_ok=True)
 
