@@ -114,6 +114,10 @@ def is_same(one, other):
     return (one and one[:3]) == (other and other[:3])
 
 
+def has_data(entry):
+    return bool(entry and entry.type == "file" and entry.value)
+
+
 def find_changes(before, after):
     return {name: after.get(name) for name in {*before, *after} if not is_same(before.get(name), after.get(name))}
 
@@ -336,6 +340,18 @@ class Step:
             return "a file is deleted, and only a part of the result is returned"
         return None
 
+    def find_doubtful_replacement(self, members):
+        """Once input has been deleted, a result may be its only copy. A member may have meant to append to that."""
+        self.trial.has_deleted_input |= any(
+            has_data(sent.get(name)) and not has_data(entry)
+            for (sent, _), changes in zip(self.members, members) for name, entry in changes.items())
+        replaces_unsent = any(
+            name not in sent and has_data(self.edited.get(name))
+            for (sent, _), changes in zip(self.members, members) for name in changes)
+        if self.trial.has_deleted_input and replaces_unsent:
+            return "input has been deleted, and a file that was not sent would be replaced"
+        return None
+
     def check_nothing_is_lost(self, found):
         """A member may have moved a file. Then it must not disappear unless its new name has arrived."""
         for name, old in self.edited.items():
@@ -461,6 +477,7 @@ class Step:
             reasons += [self.find_obstacle(sent, changes) for (sent, _), changes in zip(self.members, members)]
             reasons += [self.find_bad_link(changes, left) for (_, left), changes in zip(self.members, members)]
             reasons += [self.find_doubtful_deletion(sent, left) for sent, left in self.members]
+            reasons += [self.find_doubtful_replacement(members)]
             reasons += ["all that a pattern matches is excluded" for _, left in self.members for one in set(self.patterns) - {"."}
                         if {self.is_requested(name) for name, entry in left.items()
                             if is_covered(name, [one]) and entry.type != "directory"} == {False}]
@@ -486,6 +503,7 @@ def run_case(trial, case):
     if case["nobody"] and trial.cluster.has_nobody:
         os.chown(trial.directory, NOBODY, NOBODY)
         trial.note("another user")
+    trial.has_deleted_input = False
     for number in range(len(case["steps"])):
         step = Step(trial, case, number)
         if number == 0:
