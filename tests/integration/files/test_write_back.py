@@ -202,7 +202,9 @@ class WriteBack(unittest.TestCase):
     def downloading(self, client, data):
         """Yields the process of a zkq run that waits for the contents of "changed", and is to delete "deleted"."""
         lines = [regular("changed", data), deleted("deleted")]
-        with self.running(client, ["--array=1", "--send=.", "--return=."], lines, member="[1]", worker="stuck") as process:
+        # The worker may have been suspended before it has reported its drain.
+        options = ["--array=1", "--not-on=stuck", "--send=.", "--return=."]
+        with self.running(client, options, lines, member="[1]", worker="stuck") as process:
             self.cluster.wait(lambda: glob.glob(client.path(".zkq-partial-*")) or process.poll() is not None, 60, "the download")
             yield process
 
