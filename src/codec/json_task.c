@@ -728,6 +728,8 @@ task_return_error(struct arena *arena, const char *pattern)
 
 	if (enclosed[1] == '/' || strstr(enclosed, "/../") || strlen(pattern) > CWD_MAX_BYTES)
 		return "must be a path below the task's working directory, without ..";
+	if (strstr(enclosed, "/.zkq-trash/"))
+		return "the trash is never returned; let the task use another directory";
 	if (has_brace_expansion(pattern))
 		return "braces are not expanded; give one pattern for each name, or write \\{ for a brace in a name";
 	return strstr(enclosed, "**") ? "** is not supported; name a directory to return all that is below it" : NULL;

@@ -19,6 +19,7 @@
 
 #include "base/conf.h"
 #include "core/util/alloc.h"
+#include "files/manifest.h"
 
 #define FD_PATH_SIZE sizeof "/proc/self/fd/2147483647"
 
@@ -150,6 +151,16 @@ confine_is_protected(const char *name, bool at_top)
 
 	while (!found && (name = strchr(name, '/')))
 		found = is_git(++name);
+	return found;
+}
+
+bool
+confine_is_in_trash(int fd)
+{
+	char *real = locate_file(fd);
+	const bool found = path_is_trash(real);
+
+	free(real);
 	return found;
 }
 

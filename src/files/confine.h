@@ -32,5 +32,7 @@ char *confine_resolve(const json_t *roots, const char *path);
  * or is in a ".git", or, with at_top, its first component is hidden.
  */
 bool confine_is_protected(const char *name, bool at_top);
+/* Returns whether an open file is a trash or is in one (path_is_trash()), through whichever links it was opened. */
+bool confine_is_in_trash(int fd);
 /* Returns whether the file system of fd can take this many new files with this total size, or does not report that. */
 bool confine_has_room(int fd, uint64_t files, uint64_t bytes);

@@ -169,6 +169,9 @@ manifest_check_entry(const struct manifest_entry *entry, struct manifest_report 
 {
 	if (!path_is_valid(entry->path))
 		return manifest_fail(report, MANIFEST_INVALID, "invalid file name '%.300s'", entry->path);
+	if (path_is_trash(entry->path))
+		return manifest_fail(report, MANIFEST_INVALID,
+		    "%.300s is in the trash, which is never sent or returned", entry->path);
 	if (entry->mode & ~(mode_t)ACCESSPERMS)
 		return manifest_fail(report, MANIFEST_INVALID, "%.300s has the special mode %o", entry->path,
 		    entry->mode);

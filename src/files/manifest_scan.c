@@ -82,7 +82,7 @@ static void add_file(struct scan *scan, int fd, char *path, char *source, bool i
 static void
 add_child(struct scan *scan, int parent, const char *name, char *path, char *source)
 {
-	if (path_is_excluded(scan->options->exclude, path))
+	if (path_is_trash(name) || path_is_excluded(scan->options->exclude, path))
 		return;
 	if (scan->top->no_hidden && name[0] == '.') {
 		snprintf(scan->options->hidden, sizeof scan->options->hidden, "%s", path);
@@ -116,6 +116,21 @@ add_children(struct scan *scan, DIR *directory, const char *path, const char *so
 	closedir(directory);
 }
 
+/* Like add_file(), for a file that was opened by its path, which may have led through links. */
+static void
+add_resolved(struct scan *scan, int fd, char *path, char *source, bool is_top)
+{
+	if (!path_is_trash(path) && !confine_is_in_trash(fd)) {
+		add_file(scan, fd, path, source, is_top);
+		return;
+	}
+	close(fd);
+	if (!scan->options->lenient)
+		manifest_fail(scan->report, MANIFEST_INVALID,
+		    "cannot send %.300s: the trash is never sent; leave it out, or move the file out of " TRASH_NAME,
+		    source);
+}
+
 /*
  * Another given path leads through this link, so it becomes a directory. That gets the other files only if they are
  * being added anyway, under their real paths.
@@ -128,7 +143,7 @@ replace_link(struct scan *scan, char *path, char *source)
 	confine_add_root(roots, scan->top_source);
 	const int fd = scan->top->no_hidden ? -1 : confine_open(roots, source, O_PATH);
 	if (fd >= 0)
-		add_file(scan, fd, path, source, false);
+		add_resolved(scan, fd, path, source, false);
 }
 
 /* Adds a file that is open with O_PATH, and closes fd. */
@@ -217,7 +232,7 @@ add_top(struct scan *scan, const struct scan_path *top)
 	else if (problem)
 		manifest_fail(scan->report, MANIFEST_INVALID, "a script cannot send %.300s: %s", top->path, problem);
 	else if ((fd = confine_open(top->within, source, O_PATH | (top->follow ? 0 : O_NOFOLLOW))) >= 0)
-		add_file(scan, fd, path, source, true);
+		add_resolved(scan, fd, path, source, true);
 	else if (errno == EXDEV)
 		manifest_fail(scan->report, MANIFEST_INVALID,
 		    "%.300s leads " CONFINE_OUTSIDE "; to follow this link, add --trust-file", top->path);

@@ -76,7 +76,7 @@ check_remaining(void *context, int parent, const char *name, const char *path, c
 
 	if (json_object_get(state.known, path))
 		return true;
-	if ((remaining->spares_top && !strchr(path, '/')) || is_kept_local(path))
+	if ((remaining->spares_top && !strchr(path, '/')) || is_kept_local(path) || path_is_trash(name))
 		return false;
 	char *shown = xasprintf("%s%s", path, S_ISDIR(file->st_mode) ? "/" : "");
 

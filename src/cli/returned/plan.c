@@ -156,11 +156,26 @@ is_requested_output(const struct delivery *delivery, const char *path)
 
 /* ---- local files ---- */
 
+static bool
+leads_to_trash(const struct delivery *delivery, const char *path, size_t len)
+{
+	char *link = xstrndup(path, len);
+	const int fd = openat(delivery->directory_fd, link, O_PATH | O_CLOEXEC);
+
+	free(link);
+	if (fd < 0)
+		return false;
+	const bool found = confine_is_in_trash(fd);
+
+	close(fd);
+	return found;
+}
+
 /* A link that was sent, and that the task has replaced by a directory, is replaced here too. */
 static bool
 may_follow(const struct delivery *delivery, const char *path, size_t len)
 {
-	if (!is_named(delivery, path, len, path))
+	if (!is_named(delivery, path, len, path) || leads_to_trash(delivery, path, len))
 		return false;
 	const struct change *change = find_change(delivery, path, len);
 	const struct manifest_entry *sent = change ? manifest_find(&delivery->sent, change->entry->path) : NULL;
@@ -511,8 +526,12 @@ check_target(const struct delivery *delivery, char *path, size_t skip)
 	}
 	if (!path)
 		return DECISION_LINK_LEAVES;
-	const enum decision decision = is_protected(delivery, path) ? DECISION_PROTECTED : DECISION_WRITE;
+	enum decision decision = DECISION_WRITE;
 
+	if (path_is_trash(path))
+		decision = DECISION_LINK_UNREQUESTED;
+	else if (is_protected(delivery, path))
+		decision = DECISION_PROTECTED;
 	free(path);
 	return decision;
 }

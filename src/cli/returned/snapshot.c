@@ -187,6 +187,8 @@ record_file(void *context, int parent, const char *name, const char *path, const
 {
 	struct manifest_entry entry;
 
+	if (path_is_trash(name))
+		return false;
 	if (find_record(path))
 		return true;
 	/* Zeros match no file, so that such a change counts as an edit. */

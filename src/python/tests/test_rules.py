@@ -160,6 +160,19 @@ def test_exclude(cluster, project, pattern, excluded):
             attempt()
 
 
+def test_trash_is_never_sent(cluster, project, tmp_path):
+    (tmp_path / "app/.zkq-trash").mkdir()
+    (tmp_path / "app/.zkq-trash/secret~").touch()
+    client = zkq.Client()
+    assert parse_files(client.run(LIST_FILES, send=".").output()) == FILES
+    os.symlink("app/.zkq-trash", "link")
+    for path in "app/.zkq-trash", "link/secret~":
+        with pytest.raises(zkq.Invalid, match="the trash is never sent"):
+            client.submit(LIST_FILES, send=path)
+    with pytest.raises(zkq.Invalid, match="it is in the trash"):
+        client.run("mkdir link; touch link/new", shell=True, returns="link/new").download(tmp_path, trust=True)
+
+
 def test_patterns_match_as_in_the_c_library():
     generator, libc = random.Random(1), ctypes.CDLL(None)
     elements = r"a B 1 . - ] ! * * ? \* \a \[ [a-c] [!a] [^1.] []a] [a-] [\]] [c-a] [[:alpha:]1] [![:punct:]]".split()

@@ -26,6 +26,7 @@ EXPANSION_MAX = 20  # limits the directories that the paths of an archive imply
 LINKS_MAX = 40  # in one path, as in Linux
 # The names of ".git" on any file system, once the invisible characters of macOS are removed.
 GIT_NAME = re.compile(r"(\.git|git~1)[. ]*(:.*)?", re.IGNORECASE | re.DOTALL)
+TRASH_NAME = re.compile(r"\.zkq-trash(-[0-9]*)?", re.IGNORECASE)
 INVISIBLE = re.compile("[\u200c-\u200f\u202a-\u202e\u206a-\u206f\ufeff]")
 
 
@@ -35,10 +36,17 @@ def name_of(path: str | os.PathLike[str], directory: str = ".") -> str:
     return os.path.basename(os.path.abspath(path)) if ".." in relative.parts else str(relative)
 
 
+def is_trash(path: str | os.PathLike[str]) -> bool:
+    """Return whether a path is the trash of zkq-files(7) or is in it, like path_is_trash() in C."""
+    return any(map(TRASH_NAME.fullmatch, PurePosixPath(path).parts))
+
+
 def check_name(name: str) -> None:
     """Raise Invalid unless a file can be sent under this name."""
     if not is_below(name):
         raise Invalid(f"file {name!r}: the name must be a relative path without '..'")
+    if is_trash(name):
+        raise Invalid(f"file {name!r}: the trash is never sent; choose another name")
 
 
 def resolve_link(name: str, text: str) -> PurePosixPath | None:
@@ -227,6 +235,8 @@ def _check_entry(
         if not _is_wanted(str(target), directory, return_spec):
             raise Invalid(f"returned link {entry.name!r} was not created: it leads to a hidden file")
         names += [target, end]
+    if any(map(is_trash, names)):
+        raise Invalid(f"returned file {entry.name!r} was not written: it is in the trash, or is a link to it")
     if not trusted and any(map(_is_protected, names)):
         raise Invalid(f"returned file {entry.name!r} was not written: it is hidden, in a .git, or a link to such a file; "
                       "if you trust the task, pass trust=True")

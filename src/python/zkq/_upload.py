@@ -106,6 +106,8 @@ class Files:
             _archive.check_name(name)
             self.add_missing(os.path.normpath(name), data.encode() if isinstance(data, str) else data)
         for name, path, of_member in tops:
+            if _archive.is_trash(name) or _archive.is_trash(os.path.realpath(path)):
+                raise Invalid(f"send: {path}: the trash is never sent; leave it out, or move the file out of .zkq-trash")
             is_external = not os.path.exists(os.path.join(directory, name)) or not os.path.samefile(
                 path, os.path.join(directory, name))
             self._walk(name, path, path, {MEMBER} if of_member else {EXTERNAL} if is_external else set())
@@ -151,7 +153,7 @@ class Files:
             self._add(Entry(name, kind, path, flags | ({PROGRAM} if name == self._script else set()), status, link))
         for child in os.listdir(path) if kind == DIRECTORY else []:
             child_name = os.path.normpath(f"{name}/{child}")
-            if not is_excluded(self._exclude, child_name):
+            if not _archive.TRASH_NAME.fullmatch(child) and not is_excluded(self._exclude, child_name):
                 self._walk(child_name, os.path.join(path, child), top, flags)
 
     def peek(self, name: str, size: int) -> bytes:
