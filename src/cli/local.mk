@@ -84,13 +84,13 @@ libcli_a_SOURCES = \
 	%D%/returned/apply.c \
 	%D%/returned/declared.c %D%/returned/declared.h \
 	%D%/returned/delivery.c %D%/returned/delivery.h \
+	%D%/returned/descriptor.h \
 	%D%/returned/download.c %D%/returned/download.h \
 	%D%/returned/edits.c %D%/returned/edits.h \
 	%D%/returned/exclusion.c %D%/returned/exclusion.h \
 	%D%/returned/fetch.c %D%/returned/fetch.h \
 	%D%/returned/leftovers.c %D%/returned/leftovers.h \
 	%D%/returned/messages.c %D%/returned/messages.h \
-	%D%/returned/only_copy.c %D%/returned/only_copy.h \
 	%D%/returned/path_list.c %D%/returned/path_list.h \
 	%D%/returned/permit.c %D%/returned/permit.h \
 	%D%/returned/plan.c \
@@ -98,6 +98,8 @@ libcli_a_SOURCES = \
 	%D%/returned/returned.c %D%/returned/returned.h \
 	%D%/returned/rule.c %D%/returned/rule.h \
 	%D%/returned/snapshot.c %D%/returned/snapshot.h \
+	%D%/returned/sources.c %D%/returned/sources.h \
+	%D%/returned/trash.c %D%/returned/trash.h \
 	%D%/submit/job_preview.c %D%/submit/job_preview.h \
 	%D%/submit/run.c \
 	%D%/submit/stream_lines.c %D%/submit/stream_lines.h \

@@ -67,7 +67,6 @@ enum entry_flag {
 	ENTRY_MEMBER = 4,     /* only the members of a job that select it get it; see manifest_select() */
 	ENTRY_NO_TIME = 8,    /* it gets the time at which it is unpacked */
 	ENTRY_UNCHANGED = 16, /* only in results: the task has left it as it found it */
-	ENTRY_COMPLETE = 32,  /* only for a deletion: the result has all else that the task has created or changed */
 };
 
 /* A part of the contents of a file. */

@@ -11,7 +11,7 @@
 
 #define NOT_INLINED __attribute__((noinline))
 #define BLOCK_SIZE (64 * 1024)
-#define FLAG_LETTERS "pemtuc" /* for the bits of enum entry_flag */
+#define FLAG_LETTERS "pemtu" /* for the bits of enum entry_flag */
 
 /* Charges an entry to the budget of the report, together with data_bytes of contents that it will have in memory. */
 bool manifest_charge(const struct manifest_entry *entry, uint64_t data_bytes, struct manifest_report *report);

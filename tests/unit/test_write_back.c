@@ -43,9 +43,13 @@ check_versions(const struct versions *versions)
 	const enum decision decision = rule_write_back(versions);
 	const bool is_as_sent = sent && manifest_same(sent, local);
 	const bool task_changed = !manifest_same(returned, sent), is_absent = local->type == ENTRY_DELETED;
+	const bool is_from_other_member =
+	    versions->earlier && versions->is_untouched && rule_has_arrived(versions->earlier, local);
 
-	if (decision == DECISION_DELETE)
-		ck_assert(is_as_sent && returned->type == ENTRY_DELETED && !versions->is_outdated);
+	if (decision == DECISION_DELETE) {
+		ck_assert(sent && returned->type == ENTRY_DELETED);
+		ck_assert((is_as_sent && !versions->is_outdated) || is_from_other_member);
+	}
 	/* Nothing that the user has changed is replaced. */
 	if (decision == DECISION_WRITE && !is_as_sent)
 		ck_assert(versions->is_untouched || (is_absent && !sent));

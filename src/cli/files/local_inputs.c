@@ -141,10 +141,8 @@ local_inputs_add_sent(const char *directory, const char *path, const json_t *exc
 
 /* A tree that is named is sent even if a pattern excludes it. */
 static bool
-is_in_tree(const char *path, const char *top)
+is_in_tree(const char *path, const char *top, const json_t *excludes)
 {
-	const json_t *excludes = json_object_get(trees, top);
-
 	if (!excludes)
 		return false;
 	return !path_is_excluded(excludes, path) || (top[0] && path_is_excluded(excludes, top));
@@ -154,11 +152,11 @@ bool
 local_inputs_contain(const char *path)
 {
 	char *top = xstrdup(path);
-	bool found = is_in_tree(path, top);
+	bool found = is_in_tree(path, top, json_object_get(trees, top));
 
 	while (!found && top[0]) {
 		remove_last_name(top);
-		found = is_in_tree(path, top);
+		found = is_in_tree(path, top, json_object_get(trees, top));
 	}
 	free(top);
 	return found;
@@ -215,4 +213,25 @@ local_inputs_import(const json_t *exported)
 	json_object_foreach (json_object_get(exported, "elsewhere"), path, value)
 		if (json_is_string(value))
 			add_elsewhere(path, json_string_value(value));
+}
+
+bool
+local_inputs_export_covers(const json_t *exported, const char *path)
+{
+	const char *key;
+	const json_t *value;
+	bool found = false;
+
+	json_object_foreach (json_object_get(exported, "elsewhere"), key, value)
+		if (path_is_within(path, key))
+			return false;
+	json_object_foreach (json_object_get(exported, "trees"), key, value) {
+		char *top = xstrdup(key);
+
+		while (strchr(top, '{'))
+			remove_last_name(top);
+		found |= path_is_within(path, top) && is_in_tree(path, top, value);
+		free(top);
+	}
+	return found;
 }

@@ -26,3 +26,8 @@ void local_inputs_each(void (*visit)(const char *path));
 json_t *local_inputs_export(void);
 /* Adds the inputs of such a value, which may be NULL. */
 void local_inputs_import(const json_t *exported);
+/*
+ * Returns whether such a value covers a normalized path of a manifest as a file of the current directory. A replacement
+ * string stands for any path.
+ */
+bool local_inputs_export_covers(const json_t *exported, const char *path);

@@ -581,9 +581,7 @@ print_received(const json_t *names)
 static int
 receive_files(const json_t *expected, json_t *ended, int code)
 {
-	const struct write_back options = { .queue = state.options.queue,
-		.is_foreign = state.options.is_foreign,
-		.lacks_output = code == EXIT_ZKQ_ERROR };
+	const struct write_back options = { .queue = state.options.queue, .is_foreign = state.options.is_foreign };
 	json_auto_t *names = json_array();
 
 	/* The task has ended, so there is nothing left to cancel. */

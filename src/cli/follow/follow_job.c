@@ -191,7 +191,6 @@ static void
 report_incomplete(const json_t *member, const json_t *problem)
 {
 	job_progress_erase();
-	state.files.lacks_output = true;
 	if (++state.files.incomplete <= WARNINGS_SHOWN)
 		cli_message("%s: the output is incomplete: %s", TASK_ID(member),
 		    print_advice(get_string(problem, "message")));

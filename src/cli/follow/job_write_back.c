@@ -8,7 +8,6 @@
 
 #include <sys/param.h>
 
-#include "base/output.h"
 #include "base/words.h"
 #include "cli/common/early_call.h"
 #include "cli/follow/job_progress.h"
@@ -40,7 +39,6 @@ receive_files(struct job_write_back *files, const json_t *member, bool has_succe
 {
 	const struct write_back options = { .queue = files->options->queue,
 		.is_foreign = files->options->is_foreign,
-		.lacks_output = files->lacks_output || output_broken(),
 		.spares_inputs = !has_succeeded };
 	const struct known_member *known = known_members_find(get_count(member, "member"));
 	json_auto_t *names = json_array();

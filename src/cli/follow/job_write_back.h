@@ -12,9 +12,8 @@
 
 struct job_write_back {
 	/* The caller adds the problems that it finds itself: */
-	int incomplete;    /* the number of members whose output or files have not arrived */
-	bool lacks_files;  /* the files of a successful member cannot be read */
-	bool lacks_output; /* likewise the output of a member */
+	int incomplete;   /* the number of members whose output or files have not arrived */
+	bool lacks_files; /* the files of a successful member cannot be read */
 
 	/* Private: */
 	const char *id;

@@ -20,8 +20,10 @@
 #include "cli/common/task_view.h"
 #include "cli/files/files_progress.h"
 #include "cli/returned/delivery.h"
+#include "cli/returned/descriptor.h"
 #include "cli/returned/fetch.h"
 #include "cli/returned/snapshot.h"
+#include "cli/returned/trash.h"
 #include "core/util/alloc.h"
 #include "files/confine.h"
 #include "files/manifest_merge.h"
@@ -40,6 +42,7 @@ struct work {
 	int error; /* the first errno, or 0 */
 	const char *failed_path;
 	bool has_deletions;
+	bool has_copied; /* a file to the trash */
 
 	/* The download: */
 	struct change *current; /* the file that the next bytes belong to */
@@ -57,16 +60,6 @@ check(struct work *work, const struct change *change, bool ok)
 		work->failed_path = change->entry->path;
 	}
 	return ok;
-}
-
-static void
-close_if_open(int fd)
-{
-	const int saved = errno;
-
-	if (fd >= 0)
-		close(fd);
-	errno = saved;
 }
 
 static bool
@@ -239,13 +232,6 @@ create_temporary(struct work *work, struct change *change)
 		check(work, change, inherit_access(fd, parent, change));
 	close_if_open(parent);
 	return fd;
-}
-
-/* Some file systems cannot sync, and report that with EINVAL. */
-static bool
-sync_file(int fd)
-{
-	return fsync(fd) == 0 || errno == EINVAL;
 }
 
 /* A crash of the machine must not take both a sent file and the file that it has become. */
@@ -439,8 +425,8 @@ has_checksum(int parent, const char *name, const char *checksum)
 }
 
 /*
- * Returns whether the local file is still the one that was compared, and otherwise records a conflict. Renaming a file
- * changes the ctime of its other hard links, so is_late ignores that.
+ * Returns whether the local file is still the one that was compared, and otherwise records a conflict. Linking or
+ * renaming a file changes the ctime of all its names, so is_late ignores that.
  */
 static bool
 verify(struct change *change, int parent, const char *name, bool is_late)
@@ -458,7 +444,7 @@ verify(struct change *change, int parent, const char *name, bool is_late)
 		same = is_same_version(&change->seen, &file);
 	}
 
-	const bool needs_reading = is_late ? change->entry->type != ENTRY_FILE : is_racy(&change->seen);
+	const bool needs_reading = is_late ? change->entry->size == 0 : is_racy(&change->seen);
 	if (same && change->local.type == ENTRY_FILE && needs_reading)
 		same = has_checksum(parent, name, change->local.checksum);
 	if (!same)
@@ -466,9 +452,9 @@ verify(struct change *change, int parent, const char *name, bool is_late)
 	return same;
 }
 
-/* The download may have taken long. */
+/* Downloading and copying can take long. */
 static bool
-verify_all(struct work *work)
+verify_all(struct work *work, bool is_late)
 {
 	bool ok = true;
 
@@ -482,11 +468,44 @@ verify_all(struct work *work)
 
 		if (existing < 0)
 			change->decision = DECISION_CONFLICT;
-		ok &= existing >= 0 && (parent < 0 || verify(change, parent, name, false));
+		ok &= existing >= 0 && (parent < 0 || verify(change, parent, name, is_late));
 		close_if_open(parent);
 		close_if_open(existing);
 	}
 	return ok;
+}
+
+/* A file that was not sent is never deleted, but a result can replace it by an empty file or by a link. */
+static bool
+needs_trash(const struct delivery *delivery, const struct change *change)
+{
+	if (delivery->is_download || !changes_parent(change) || change->local.type == ENTRY_DIRECTORY)
+		return false;
+	return change_is_deletion(change) || change_drops_contents(change);
+}
+
+/* Saves all files before the first change. Returns 0, or the exit code after printing an error. */
+static int
+fill_trash(struct work *work)
+{
+	const struct delivery *delivery = work->delivery;
+
+	EACH_CHANGE (change, delivery) {
+		if (!needs_trash(delivery, change) || caught)
+			continue;
+		const char *name;
+		const int parent = open_parent(work, change, &name);
+		const bool ok = parent >= 0 && trash_save(delivery, change, parent, name, &work->has_copied);
+
+		close_if_open(parent);
+		if (!ok)
+			return cli_fail(EXIT_IO, "OutputIncomplete", delivery->id, false,
+			    "%s: cannot move %s to " TRASH_NAME
+			    ", so nothing was written: %s; the trash must be a writable "
+			    "directory, and not a link; 'zkq get --directory=DIR %s' fetches the task's files",
+			    TASK_ID(delivery->ended), change->entry->path, strerror(errno), delivery->id);
+	}
+	return 0;
 }
 
 static bool
@@ -607,6 +626,13 @@ clean_up(struct work *work, bool is_applied)
 		close_if_open(fd);
 	}
 
+	EACH_CHANGE (change, work->delivery) {
+		if (change->trash_path && is_applied)
+			trash_keep(change);
+		else if (change->trash_path)
+			trash_revert(change);
+	}
+
 	if (!is_applied)
 		return;
 	for (size_t i = work->delivery->returned.count; i-- > 0;)
@@ -636,7 +662,10 @@ delivery_apply(struct delivery *delivery)
 	int code = prepare(&work);
 	if (code == 0)
 		code = download(&work);
-	const bool is_applied = code == 0 && !work.error && !caught && verify_all(&work);
+	const bool is_ready = code == 0 && !work.error && !caught && verify_all(&work, false);
+	if (is_ready)
+		code = fill_trash(&work);
+	const bool is_applied = is_ready && code == 0 && !caught && (!work.has_copied || verify_all(&work, true));
 	if (is_applied)
 		apply_all(&work);
 	clean_up(&work, is_applied);
@@ -650,7 +679,9 @@ delivery_apply(struct delivery *delivery)
 		    TASK_ID(delivery->ended), work.error ? work.failed_path : "its files",
 		    is_applied ? "" : ", so nothing was written", strerror(work.error ? work.error : EINTR),
 		    delivery->id);
-	if (caught)
+	if (caught) {
+		trash_report(); /* the signal may end the process */
 		raise(caught);
+	}
 	return code;
 }

@@ -3,7 +3,8 @@
  * delivery.h: brings the result of one task into a local directory. The result is not trusted.
  *
  * delivery_plan() decides about every path and changes nothing. delivery_apply() downloads the files under temporary
- * names, checks that the local files are still those that were compared, and only then renames and, last, deletes.
+ * names, checks that the local files are still those that were compared, and saves those in the trash (trash.h) that
+ * are to be deleted or emptied. Only then does it rename and, last, delete.
  */
 #pragma once
 
@@ -23,6 +24,7 @@ struct change {
 	const char *earlier_id;               /* of the task that has returned it; likewise */
 	const struct timespec *submitted;     /* the start of an earlier command that has made the entry; likewise */
 	bool is_corrected;                    /* that command may have sent other files than this one; likewise */
+	bool is_sent_to_source;               /* as in struct versions; likewise */
 	bool is_decided;                      /* the caller has set the decision */
 	enum decision decision;
 
@@ -32,6 +34,7 @@ struct change {
 	mode_t mode;       /* if it replaces a local file of its type */
 	char *temporary;   /* its name in the last directory that exists, or NULL */
 	bool has_unlocked; /* it has made that directory writable */
+	char *trash_path;  /* where the local file has been saved, or NULL */
 	bool is_done;
 };
 
@@ -52,15 +55,12 @@ struct delivery {
 	bool is_download, force;
 	bool spares_inputs; /* as in struct download_options */
 	/* Otherwise: */
-	struct manifest sent;
+	struct manifest sent;            /* see also sources_find_sent() */
 	const json_t *excludes, *shared; /* the arrays of --exclude and --share, or NULL */
-	bool has_predecessor;            /* the task has waited for others, or received their files */
-	bool lacks_output;               /* not all of its output has reached the user */
 
 	/* Returns whether this process has created a directory. */
 	bool (*has_created)(const char *path);
 	const char *hidden; /* set to a path that was left out because only a script's pattern covers it */
-	bool deletes_input; /* set if the task has deleted a local file, whether or not that is applied */
 	bool is_applied;    /* set unless an error has prevented all changes */
 };
 
@@ -89,7 +89,11 @@ void delivery_free(struct delivery *delivery);
  * Follows only the links that the user has named. Returns -1 with errno if a directory cannot be opened.
  */
 int delivery_open(const struct delivery *delivery, const char *path, size_t limit, struct place *place);
-/* Returns whether a change removes a local file or directory, gives it another type, or empties it. */
+/* Returns whether the local file has contents, and the returned entry has none. */
+bool change_drops_contents(const struct change *change);
+/* Returns whether the entry would remove a local file or directory, give it another type, or empty a sent file. */
+bool change_would_delete(const struct change *change);
+/* Returns whether it would, and the decision is to apply it. */
 bool change_is_deletion(const struct change *change);
 /* Sets the decisions. Returns 0, or the exit code after printing an error. */
 int delivery_plan(struct delivery *delivery);

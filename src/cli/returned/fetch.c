@@ -50,8 +50,6 @@ parse_flags(const json_t *item)
 		flags |= ENTRY_UNCHANGED;
 	if (get_bool(item, "external"))
 		flags |= ENTRY_EXTERNAL;
-	if (get_bool(item, "complete"))
-		flags |= ENTRY_COMPLETE;
 	return flags;
 }
 
@@ -165,25 +163,44 @@ fetch_find_contents(const struct manifest_entry *entry)
 	return json_string_length(data) == entry->size ? json_string_value(data) : NULL;
 }
 
+static int
+load_sent(const char *queue, const json_t *files, struct loaded **loaded)
+{
+	struct manifest manifest = { 0 };
+
+	LL_SEARCH_SCALAR(all_loaded, *loaded, files, files);
+	if (*loaded)
+		return 0;
+	const int code = files_load_sent(queue, files, &manifest);
+
+	if (code) {
+		manifest_free(&manifest);
+		return code == FILES_INVALID ? EXIT_IO : code;
+	}
+	*loaded = xmemdup(&(struct loaded){ .files = files, .manifest = manifest }, sizeof **loaded);
+	manifest_select(&manifest, NULL, false, &(*loaded)->common);
+	LL_PREPEND(all_loaded, *loaded);
+	return 0;
+}
+
+int
+fetch_sent_entry(const char *queue, const json_t *files, const char *path, const struct manifest_entry **entry)
+{
+	struct loaded *loaded;
+	const int code = load_sent(queue, files, &loaded);
+
+	*entry = code == 0 ? manifest_find(&loaded->manifest, path) : NULL;
+	return code;
+}
+
 int
 fetch_sent(const char *queue, const json_t *expected, struct manifest *sent)
 {
-	const json_t *files = json_object_get(expected, "files");
 	struct loaded *loaded;
+	const int code = load_sent(queue, json_object_get(expected, "files"), &loaded);
 
-	LL_SEARCH_SCALAR(all_loaded, loaded, files, files);
-	if (!loaded) {
-		struct manifest manifest = { 0 };
-		const int code = files_load_sent(queue, files, &manifest);
-
-		if (code) {
-			manifest_free(&manifest);
-			return code == FILES_INVALID ? EXIT_IO : code;
-		}
-		loaded = xmemdup(&(struct loaded){ .files = files, .manifest = manifest }, sizeof *loaded);
-		manifest_select(&manifest, NULL, false, &loaded->common);
-		LL_PREPEND(all_loaded, loaded);
-	}
+	if (code)
+		return code;
 	manifest_select_member(&loaded->manifest, expected, sent);
 	EACH_ENTRY (entry, &loaded->common)
 		manifest_add(sent, entry);

@@ -32,5 +32,7 @@ const char *fetch_find_contents(const struct manifest_entry *entry);
  * files, reads their manifest from the definition, which is stored in this queue.
  */
 int fetch_sent(const char *queue, const json_t *expected, struct manifest *sent);
+/* Looks up a path in the "files" of such a task, for any member of its stage. *entry is borrowed, or NULL. */
+int fetch_sent_entry(const char *queue, const json_t *files, const char *path, const struct manifest_entry **entry);
 /* Evaluates the reply of task.files or task.output for the files or the result data of a task. */
 int fetch_check_reply(const char *id, json_t *reply);

@@ -19,12 +19,15 @@
 /* Sets of decisions. */
 #define SET_OF(decision) (1U << (decision))
 #define REFUSED_LINKS (SET_OF(DECISION_LINK_LEAVES) | SET_OF(DECISION_LINK_UNREQUESTED))
-#define REFUSED_DELETIONS (~0U << DECISION_THROUGH_LINK)
 
-/* Returns whether a decision prevents all changes, because the others alone would leave a tree that never existed. */
+/* Returns whether a change prevents all others, because those alone would leave a tree that never existed. */
 static bool
-is_blocking(const struct delivery *delivery, enum decision decision)
+is_blocking(const struct delivery *delivery, const struct change *change)
 {
+	const enum decision decision = change->decision;
+
+	if (!delivery->is_download && decision == DECISION_PROTECTED)
+		return change->entry->type == ENTRY_DELETED || change_would_delete(change);
 	if (!delivery->is_download)
 		return decision >= DECISION_CONFLICT && decision <= DECISION_OBSTACLE;
 	if (decision == DECISION_EXISTS)
@@ -48,8 +51,6 @@ print_problem(const struct delivery *delivery, const struct change *change)
 		[DECISION_HARD_LINK] =
 		    "is a hard link to another sent file, but the task had two separate copies and changed only "
 		    "this one; replace the link by a copy or by a symbolic link",
-		[DECISION_UNSEEN] = "was not sent, and may be the only copy of input that a task has deleted; "
-				    "give it to --send, or move it away",
 		[DECISION_OBSTACLE] =
 		    "cannot be written, because a file of another type, a directory with other files, or "
 		    "a symbolic link is in the way (a link is followed only with --trust-file, or if "
@@ -57,13 +58,11 @@ print_problem(const struct delivery *delivery, const struct change *change)
 		[DECISION_PROTECTED] = "is a hidden name at the top, is in a .git, or is a link to either",
 		[DECISION_LINK_LEAVES] = "would lead out of the directory",
 		[DECISION_LINK_UNREQUESTED] = "would lead to a file that was not requested",
-		[DECISION_THROUGH_LINK] = "is below a symbolic link, through which nothing is deleted",
+		[DECISION_THROUGH_LINK] =
+		    "is below a symbolic link, through which nothing is deleted or emptied; run the command in the "
+		    "directory that it leads to",
 		[DECISION_INPUT] = "differs from the returned copy of an input file; to get that version, move yours "
 				   "away, or give its exact name to --return",
-		[DECISION_NO_DIRECTORY] = "stays, because --return names no directory above it",
-		[DECISION_SUCCESSOR] = "stays, because a task that follows others deletes no local files",
-		[DECISION_INCOMPLETE] =
-		    "stays, because not all that the task has written has arrived; widen --return, or narrow --exclude",
 	};
 	const struct manifest_entry *entry = change->entry;
 	const char *text = texts[change->decision];
@@ -74,9 +73,6 @@ print_problem(const struct delivery *delivery, const struct change *change)
 	else if (change->decision == DECISION_LINK_LEAVES || change->decision == DECISION_LINK_UNREQUESTED)
 		cli_message("%s: the link %s -> %s %s; create it with ln -s if you want it", TASK_ID(delivery->ended),
 		    entry->path, entry->link, text);
-	else if (change->decision >= DECISION_THROUGH_LINK && entry->type == ENTRY_FILE && entry->size == 0)
-		cli_message("%s: %s, which the task has emptied, %s; if it is an old output, remove it before the run",
-		    TASK_ID(delivery->ended), entry->path, text);
 	else
 		cli_message("%s: %s%s %s", TASK_ID(delivery->ended), entry->path,
 		    entry->type == ENTRY_DELETED ? ", which the task has deleted," : "", text);
@@ -90,7 +86,7 @@ print_problems(const struct delivery *delivery, bool only_blocking, size_t *coun
 
 	*count = 0;
 	EACH_CHANGE (change, delivery) {
-		if (change->decision < DECISION_CONFLICT || (only_blocking && !is_blocking(delivery, change->decision)))
+		if (change->decision < DECISION_CONFLICT || (only_blocking && !is_blocking(delivery, change)))
 			continue;
 		found |= SET_OF(change->decision);
 		if (++*count <= PATHS_SHOWN)
@@ -104,8 +100,7 @@ static char *
 make_advice(const struct delivery *delivery, const char *place, unsigned problems)
 {
 	if (problems & SET_OF(DECISION_PROTECTED)) {
-		const char *next_time =
-		    "run it with --trust-file next time, which also applies its deletions, and now ";
+		const char *next_time = "run it with --trust-file next time, and now ";
 		char *quoted = shell_quote(place);
 		char *advice = xasprintf("; if you trust the task, %swrite all of its files with: "
 					 "zkq get --force --trust-file --directory=%s %s",
@@ -114,12 +109,10 @@ make_advice(const struct delivery *delivery, const char *place, unsigned problem
 		free(quoted);
 		return advice;
 	}
-	if (problems & ~(REFUSED_LINKS | REFUSED_DELETIONS))
+	if (problems & ~REFUSED_LINKS)
 		return xasprintf("%s; 'zkq get --directory=DIR %s' fetches the task's files",
 		    delivery->has_succeeded ? "" : ", because a task that did not succeed replaces no file",
 		    delivery->id);
-	if (problems & REFUSED_DELETIONS)
-		return xstrdup("; check that their contents have arrived before you delete the files yourself");
 	return xstrdup("");
 }
 
@@ -163,6 +156,11 @@ messages_report_blocked(const struct delivery *delivery)
 		return cli_fail(EXIT_NO, "Exists", id, true,
 		    "%s: nothing was written; use --force to replace files, or choose another --directory",
 		    TASK_ID(delivery->ended));
+	if (found & SET_OF(DECISION_PROTECTED))
+		return cli_fail(EXIT_NO, "Conflict", id, false,
+		    "%s: none of its changes were applied; if you trust the task, run it again with --trust-file, or "
+		    "fetch its files with 'zkq get --trust-file --directory=DIR %s'",
+		    TASK_ID(delivery->ended), id);
 	return cli_fail(EXIT_NO, "Conflict", id, false,
 	    "%s: none of its changes were applied; 'zkq get --directory=DIR %s' fetches its files",
 	    TASK_ID(delivery->ended), id);

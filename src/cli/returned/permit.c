@@ -20,14 +20,13 @@
 static const char *const note_files[] = {
 	[PERMIT_TASK] = "notes",
 	[PERMIT_SCHEDULE] = "schedules",
-	[PERMIT_RESULT] = "results",
 };
 static json_t *notes[PERMIT_KINDS]; /* of each file that has been read */
 
 static json_t *given; /* on the command line */
 static json_t *named; /* these, and those of the loaded notes */
 static json_t *declared;
-static bool has_source;               /* permit_add_source() has been called for the next try */
+static json_t *sources;               /* the array of the ids from permit_add_source() for the next try, or NULL */
 static struct timespec oldest_source; /* as for permit_get_oldest_start() */
 
 void
@@ -192,9 +191,11 @@ permit_save_try(const char *id, bool has_own_items)
 	json_auto_t *key = json_string(id);
 	json_auto_t *note = json_pack("{sb sI sI}", "items", has_own_items, "s", (json_int_t)start.tv_sec, "ns",
 	    (json_int_t)start.tv_nsec);
-	const struct timespec oldest = has_source ? oldest_source : start;
+	const struct timespec oldest = sources ? oldest_source : start;
 
-	has_source = false;
+	if (sources)
+		put_value(note, "sources", sources);
+	sources = NULL;
 	put_int(note, "oldest_s", oldest.tv_sec);
 	put_int(note, "oldest_ns", oldest.tv_nsec);
 	put_value(note, "inputs", local_inputs_export());
@@ -225,6 +226,23 @@ permit_load_inputs(const char *id)
 	local_inputs_import(json_object_get(note, "inputs"));
 }
 
+void
+permit_find_inputs(const char *id, json_t *found)
+{
+	char *whole = xstrndup(id, strcspn(id, "/["));
+
+	if (!json_object_get(found, whole)) {
+		json_auto_t *note = read_try(whole);
+		json_t *inputs = json_object_get(note, "inputs");
+
+		json_object_set_nocheck(found, whole, inputs ? inputs : json_null());
+		EACH_ITEM (source, json_object_get(note, "sources"))
+			if (json_is_string(source))
+				permit_find_inputs(json_string_value(source), found);
+	}
+	free(whole);
+}
+
 struct timespec
 permit_get_start(const char *id)
 {
@@ -248,9 +266,12 @@ permit_add_source(const char *id)
 {
 	const struct timespec start = permit_get_oldest_start(id);
 
-	if (!has_source || compare_times(start, oldest_source) < 0)
+	if (!sources || compare_times(start, oldest_source) < 0)
 		oldest_source = start;
-	has_source = true;
+	if (!sources)
+		sources = json_array();
+	if (!contains_string(sources, id))
+		add_string(sources, id);
 }
 
 void

@@ -22,7 +22,6 @@
 enum permit_kind {
 	PERMIT_TASK,
 	PERMIT_SCHEDULE,
-	PERMIT_RESULT, /* see only_copy.h */
 	PERMIT_KINDS
 };
 
@@ -46,6 +45,11 @@ void permit_save_try(const char *id, bool has_own_items);
 bool permit_has_own_items(const char *id);
 /* Adds the inputs of that command to those of this one. */
 void permit_load_inputs(const char *id);
+/*
+ * Adds a member to the object found for that command, and for each one whose files it may pass on. The value is from
+ * local_inputs_export(), or null unless the command ran in this directory. id may select members.
+ */
+void permit_find_inputs(const char *id, json_t *found);
 /* Returns the local time at which that command began, or zeros unless it ran in this directory. id may be NULL. */
 struct timespec permit_get_start(const char *id);
 /* Likewise, but the minimum for all commands whose files the task or job may pass on. id may select members. */

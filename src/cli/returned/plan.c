@@ -16,7 +16,6 @@
 #include "cli/common/task_view.h"
 #include "cli/files/local_inputs.h"
 #include "cli/returned/delivery.h"
-#include "cli/returned/only_copy.h"
 #include "cli/returned/permit.h"
 #include "cli/returned/snapshot.h"
 #include "core/util/alloc.h"
@@ -110,20 +109,6 @@ is_exact_pattern(const struct delivery *delivery, const char *path)
 		found |= strcmp(pattern, path) == 0;
 		free(pattern);
 	}
-	return found;
-}
-
-/* Returns whether a pattern without wildcards is a directory above the path. */
-static bool
-is_in_named_directory(const struct delivery *delivery, const char *path)
-{
-	const char *slash = strrchr(path, '/');
-	char *parent = xstrndup(path, slash ? (size_t)(slash - path) : 0);
-	bool found = false;
-
-	EACH_ITEM (pattern, delivery->patterns)
-		found |= json_is_string(pattern) && return_pattern_names(json_string_value(pattern), parent);
-	free(parent);
 	return found;
 }
 
@@ -255,8 +240,9 @@ decide_without_parent(const struct delivery *delivery, const struct change *chan
 
 	if (change->entry->type == ENTRY_DELETED) {
 		const bool is_new_link = above && above->entry->type == ENTRY_LINK;
+		const bool was_sent = change->is_sent_to_source || manifest_find(&delivery->sent, path);
 
-		if (!delivery->is_download && !is_new_link && manifest_find(&delivery->sent, path) &&
+		if (!delivery->is_download && !is_new_link && was_sent &&
 		    fstatat(parent, path + change->place.name_at, &file, AT_SYMLINK_NOFOLLOW) == 0)
 			decision = DECISION_THROUGH_LINK;
 	} else if (decision == DECISION_KEEP || (above && above->decision == DECISION_WRITE)) {
@@ -312,15 +298,6 @@ is_outdated(const struct delivery *delivery, const struct change *change, const 
 	return change->submitted && compare_times(change->seen.st_ctim, *change->submitted) > 0;
 }
 
-/* Returns whether an earlier stage has deleted the local file, which was sent only to that stage. */
-static bool
-is_received_deletion(const struct delivery *delivery, const struct versions *versions)
-{
-	return delivery->has_predecessor && versions->returned->type == ENTRY_DELETED &&
-	    versions->local->type != ENTRY_DIRECTORY && history_has_base(versions->returned) &&
-	    history_is_based_on(versions->returned, versions->local);
-}
-
 static bool
 has_parent(const struct change *change)
 {
@@ -346,8 +323,6 @@ decide(const struct delivery *delivery, const struct change *change, const struc
 	else
 		decision = rule_write_back(versions);
 
-	if (decision == DECISION_KEEP && is_received_deletion(delivery, versions))
-		decision = DECISION_SUCCESSOR;
 	if (!has_parent(change))
 		decision = decide_without_parent(delivery, change, parent, decision);
 	if (decision == DECISION_CONFLICT && is_sent_target(versions))
@@ -379,6 +354,7 @@ compare(const struct delivery *delivery, struct change *change)
 		.earlier = change->earlier,
 		.returned = change->entry,
 		.local = &local,
+		.is_sent_to_source = change->is_sent_to_source,
 		.is_shared = is_shared(delivery, path),
 		.is_named = is_exact_pattern(delivery, path),
 		.is_requested = is_requested_output(delivery, path),
@@ -412,30 +388,33 @@ compare(const struct delivery *delivery, struct change *change)
 
 /* ---- limits ---- */
 
-/* As in the rotation of a log, whose contents have moved to another file. */
-static bool
-empties_sent_file(const struct change *change)
+bool
+change_drops_contents(const struct change *change)
 {
-	const bool has_contents = change->local.type == ENTRY_FILE && change->seen.st_size > 0;
+	return change->local.type == ENTRY_FILE && change->seen.st_size > 0 && change->entry->size == 0;
+}
 
-	return has_contents && change->entry->type == ENTRY_FILE && change->entry->size == 0 &&
-	    history_has_base(change->entry);
+bool
+change_would_delete(const struct change *change)
+{
+	const enum entry_type old = change->local.type;
+	const enum entry_type new = change->entry->type;
+
+	if (old == ENTRY_DELETED)
+		return false;
+	/* As in the rotation of a log, whose contents have moved to another file. */
+	if (old == new)
+		return change_drops_contents(change) && history_has_base(change->entry);
+	/* A link has no contents to lose. A new link may replace a file of an earlier result, as a new file would. */
+	if (old == ENTRY_LINK && new == ENTRY_FILE)
+		return false;
+	return old != ENTRY_FILE || new != ENTRY_LINK || history_has_base(change->entry);
 }
 
 bool
 change_is_deletion(const struct change *change)
 {
-	const enum entry_type old = change->local.type;
-	const enum entry_type new = change->entry->type;
-
-	if (!is_effective(change) || old == ENTRY_DELETED)
-		return false;
-	if (old == new)
-		return empties_sent_file(change);
-	/* A link has no contents to lose. A new link may replace a file of an earlier result, as a new file would. */
-	if (old == ENTRY_LINK && new == ENTRY_FILE)
-		return false;
-	return old != ENTRY_FILE || new != ENTRY_LINK || history_has_base(change->entry);
+	return is_effective(change) && change_would_delete(change);
 }
 
 /* The local file has only its name in common with one that was sent from another directory. */
@@ -581,52 +560,6 @@ limit_links(struct delivery *delivery)
 	}
 }
 
-/* Returns whether all that the task has written will be here, as far as its result has it. */
-static bool
-will_all_arrive(const struct delivery *delivery)
-{
-	if (delivery->hidden || delivery->lacks_output)
-		return false;
-	EACH_CHANGE (change, delivery) {
-		const bool is_left_out = change->decision == DECISION_SKIP || change->decision >= DECISION_CONFLICT;
-
-		if (is_left_out && change->entry->history && manifest_may_hold_data(change->entry))
-			return false;
-	}
-	return true;
-}
-
-/*
- * The task may have moved the contents of a deleted file to any other, so the local one may be the only copy. Returns
- * whether it has withdrawn a deletion.
- */
-static bool
-protect_only_copies(struct delivery *delivery)
-{
-	const bool is_complete = will_all_arrive(delivery);
-	bool has_withdrawn = false;
-
-	EACH_CHANGE (change, delivery) {
-		const struct manifest_entry *entry = change->entry;
-
-		if (!change_is_deletion(change))
-			continue;
-		if (delivery->has_predecessor)
-			change->decision = DECISION_SUCCESSOR;
-		else if (!empties_sent_file(change) && !is_in_named_directory(delivery, entry->path))
-			change->decision = DECISION_NO_DIRECTORY;
-		else if (!is_complete || !(entry->flags & ENTRY_COMPLETE))
-			change->decision = DECISION_INCOMPLETE;
-		else
-			continue;
-		has_withdrawn = true;
-		/* The file that stays is in the way of its successor. */
-		if (entry->type != ENTRY_DELETED && !empties_sent_file(change))
-			change->decision = DECISION_OBSTACLE;
-	}
-	return has_withdrawn;
-}
-
 struct emptying {
 	const struct delivery *delivery;
 	struct change *directory;
@@ -722,14 +655,6 @@ delivery_plan(struct delivery *delivery)
 	}
 	limit_links(delivery);
 	limit_hard_links(delivery);
-	if (!delivery->is_download) {
-		EACH_CHANGE (change, delivery)
-			delivery->deletes_input |= change_is_deletion(change) && only_copy_has_data(change);
-		only_copy_protect(delivery);
-		/* A link that stays changes where others lead. */
-		while (protect_only_copies(delivery))
-			limit_links(delivery);
-	}
 	limit_deletions(delivery);
 	return 0;
 }

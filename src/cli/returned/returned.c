@@ -20,15 +20,14 @@
 #include "cli/returned/exclusion.h"
 #include "cli/returned/fetch.h"
 #include "cli/returned/leftovers.h"
-#include "cli/returned/only_copy.h"
 #include "cli/returned/permit.h"
 #include "cli/returned/postponement.h"
 #include "cli/returned/snapshot.h"
+#include "cli/returned/sources.h"
+#include "cli/returned/trash.h"
 #include "codec/task_fields.h"
 #include "core/util/alloc.h"
 #include "files/manifest_merge.h"
-
-#define DEPENDENCY_FIELDS "after after_any after_fail final needs needs_any receive receive_each receive_stages"
 
 /* A member of an earlier try. */
 struct kept_member {
@@ -47,7 +46,6 @@ static struct {
 	bool has_refused;             /* refuse_foreign() has reported the current task or job */
 	json_t *files;                /* see find_files() */
 	json_t *sent;                 /* the subset of files that belongs to the current task or job */
-	size_t deleted;               /* the number of files, for returned_finish() */
 } state;
 
 /* ---- before the submission ---- */
@@ -121,7 +119,7 @@ json_t *
 returned_expect(const json_t *task, const json_t *shared)
 {
 	json_t *files = find_files(get_bool(task, "job_files") ? shared : task);
-	json_auto_t *dependencies = copy_members(json_object(), task, DEPENDENCY_FIELDS);
+	json_auto_t *stage = sources_add_task(task, files);
 
 	add_senders(task, "receive");
 	add_senders(task, "receive_each");
@@ -141,7 +139,7 @@ returned_expect(const json_t *task, const json_t *shared)
 		free(pattern);
 	}
 	put_value(expected, "files", json_incref(files));
-	put_bool(expected, "has_predecessor", json_object_size(dependencies) > 0);
+	put_value(expected, "stage", json_incref(stage));
 	return expected;
 }
 
@@ -280,14 +278,9 @@ record_versions(const struct delivery *delivery)
 static void
 record_delivery(const struct delivery *delivery)
 {
-	EACH_CHANGE (change, delivery)
-		if (change->is_done && change->entry->type == ENTRY_DELETED && change->local.type != ENTRY_DIRECTORY)
-			state.deleted++;
-
 	record_versions(delivery);
 	leftovers_record(delivery);
 	exclusion_record(delivery);
-	only_copy_record(delivery);
 	delivery_record_for_edits(delivery);
 }
 
@@ -297,6 +290,8 @@ write_back(struct delivery *delivery, const json_t *expected, const struct write
 	if (delivery_load(delivery->ended, delivery) != 0)
 		return RETURNED_UNREADABLE;
 	if (fetch_sent(options->queue, expected, &delivery->sent) != 0)
+		return RETURNED_UNREADABLE;
+	if (sources_find_sent(delivery, options->queue, json_object_get(expected, "stage")) != 0)
 		return RETURNED_UNREADABLE;
 	prepare_changes(delivery);
 	if (options->spares_inputs && postponement_is_needed(delivery))
@@ -337,9 +332,7 @@ returned_write_back(const json_t *ended, const json_t *expected, const struct wr
 		.shared = json_object_get(expected, "share"),
 		.ended = ended,
 		.has_succeeded = true,
-		.is_from_here = !state.receives_from_outside || state.sender_start.tv_sec != 0,
-		.has_predecessor = get_bool(expected, "has_predecessor"),
-		.lacks_output = options->lacks_output };
+		.is_from_here = !state.receives_from_outside || state.sender_start.tv_sec != 0 };
 
 	delivery_set_patterns(&delivery, expected);
 	const int code = write_back(&delivery, expected, options, names);
@@ -371,15 +364,14 @@ find_edits(const char *queue)
 void
 returned_finish(const char *queue)
 {
-	if (state.deleted)
-		cli_message("deleted %zu file%s", state.deleted, plural((long long)state.deleted));
+	trash_report();
 	exclusion_report();
 	leftovers_report();
 	if (edits_has_written())
 		find_edits(queue);
 	edits_finish(snapshot_get_start());
 
-	state.deleted = 0;
+	sources_clear();
 	state.receives_from_outside = false;
 	state.has_refused = false;
 	json_object_clear(state.sent);

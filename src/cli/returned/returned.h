@@ -19,7 +19,6 @@
 struct write_back {
 	const char *queue;  /* of a stored definition */
 	bool is_foreign;    /* it is stored, and no permit (permit.h) covers it, so its files need --trust-file */
-	bool lacks_output;  /* not all of its output has reached the user */
 	bool spares_inputs; /* it is a member of a job that may still need "zkq retry --reread" */
 };
 
@@ -41,7 +40,7 @@ void returned_keep(const json_t *ended, bool is_corrected);
  */
 int returned_write_back(const json_t *ended, const json_t *expected, const struct write_back *options, json_t *names);
 /*
- * Ends the write-back of a task or job. Prints the number of deletions, and names the excluded files, the local files
+ * Ends the write-back of a task or job. Names the files that went to the trash, the excluded files, the local files
  * that remain among the returned ones, and those that the user has edited (edits.h). queue is as in struct write_back.
  */
 void returned_finish(const char *queue);

@@ -79,14 +79,25 @@ rule_is_unchanged(const struct versions *versions)
 	return !returned->history || (sent->type == ENTRY_DIRECTORY && manifest_same(sent, returned));
 }
 
+/* Returns whether the local file is the version that this command has delivered for another member. */
+static bool
+is_as_delivered(const struct versions *versions)
+{
+	return versions->earlier && versions->is_untouched && rule_has_arrived(versions->earlier, versions->local);
+}
+
 static enum decision
 decide_deletion(const struct versions *versions)
 {
 	const struct manifest_entry *sent = get_own_sent(versions), *local = versions->local;
 
-	if (!sent || local->type == ENTRY_DELETED)
+	if (local->type == ENTRY_DELETED || (!sent && !versions->is_sent_to_source))
 		return DECISION_KEEP;
-	return is_as_sent(sent, local) && !versions->is_outdated ? DECISION_DELETE : DECISION_CONFLICT;
+	if (is_as_delivered(versions))
+		return DECISION_DELETE;
+	const bool is_unchanged = sent ? is_as_sent(sent, local) : history_is_based_on(versions->returned, local);
+
+	return is_unchanged && !versions->is_outdated ? DECISION_DELETE : DECISION_CONFLICT;
 }
 
 /* The new time matters to make(1), but is no reason for a conflict. */
@@ -141,8 +152,7 @@ rule_write_back(const struct versions *versions)
 		return is_missing_output(versions) ? DECISION_WRITE : DECISION_KEEP;
 	if (returned->type == ENTRY_DELETED)
 		return decide_deletion(versions);
-	if (versions->earlier && versions->is_untouched && has_compatible_type(returned, local) &&
-	    rule_has_arrived(versions->earlier, local))
+	if (is_as_delivered(versions) && has_compatible_type(returned, local))
 		return manifest_same(returned, local) ? decide_present(versions) : DECISION_WRITE;
 	if (versions->is_outdated)
 		return rule_has_arrived(returned, local) ? DECISION_PRESENT : DECISION_CONFLICT;

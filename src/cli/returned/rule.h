@@ -15,36 +15,32 @@ enum decision {
 	DECISION_WRITE,
 	DECISION_DELETE,
 	/* The local file stays, although the result has another version, for one of these reasons: */
-	DECISION_CONFLICT,    /* the user has changed it, too */
-	DECISION_COLLISION,   /* another member has changed it, too */
-	DECISION_EXISTS,      /* it may not be replaced */
-	DECISION_ELSEWHERE,   /* the task has changed a file that was sent from another directory */
-	DECISION_UNFINISHED,  /* it is the input of a job that has not succeeded */
-	DECISION_SENT_TARGET, /* it is a symbolic link, and the task has changed the copy of its target */
-	DECISION_HARD_LINK,   /* it has another name that was sent too, whose copy the task has not changed */
-	DECISION_UNSEEN,      /* it was not sent, and may be the only copy of deleted input (only_copy.h) */
-	DECISION_OBSTACLE,    /* it, or a directory of its path, has another type */
+	DECISION_CONFLICT,     /* the user has changed it, too */
+	DECISION_COLLISION,    /* another member has changed it, too */
+	DECISION_EXISTS,       /* it may not be replaced */
+	DECISION_ELSEWHERE,    /* the task has changed a file that was sent from another directory */
+	DECISION_UNFINISHED,   /* it is the input of a job that has not succeeded */
+	DECISION_SENT_TARGET,  /* it is a symbolic link, and the task has changed the copy of its target */
+	DECISION_HARD_LINK,    /* it has another name that was sent too, whose copy the task has not changed */
+	DECISION_THROUGH_LINK, /* the task has deleted or emptied it, and it is below a symbolic link */
+	DECISION_OBSTACLE,     /* it, or a directory of its path, has another type */
 	DECISION_PROTECTED,
 	DECISION_LINK_LEAVES,
 	DECISION_LINK_UNREQUESTED,
 	DECISION_INPUT,    /* the returned version is an input file that no pattern names */
 	DECISION_EXCLUDED, /* like DECISION_SKIP, but nothing else matches one of the patterns */
-	/* The local file stays, although the task has deleted it, for one of these reasons: */
-	DECISION_THROUGH_LINK, /* it is below a symbolic link */
-	DECISION_NO_DIRECTORY, /* no pattern names a directory above it */
-	DECISION_SUCCESSOR,    /* an earlier task may have moved its contents to a file that does not arrive */
-	DECISION_INCOMPLETE,   /* something that the task has written has not arrived */
 };
 
 /* The versions of one path. An absent local or returned file has the type ENTRY_DELETED. */
 struct versions {
-	const struct manifest_entry *sent;    /* to this member; NULL = not sent */
+	const struct manifest_entry *sent;    /* to this member or its source stages; NULL = not sent */
 	const struct manifest_entry *earlier; /* from a result that this one supersedes; NULL = none */
 	const struct manifest_entry *returned, *local;
-	bool is_untouched; /* since the submission, only this process has changed the local path */
-	bool is_outdated;  /* the local file has changed since the returned one, or its base, was submitted */
-	bool is_shared;    /* the task has got the sent file without its write permissions */
-	bool is_named;     /* a pattern is exactly the path */
+	bool is_sent_to_source; /* an earlier command has sent the path to a source; only the history has the version */
+	bool is_untouched;      /* since the submission, only this process has changed the local path */
+	bool is_outdated;       /* the local file has changed since the returned one, or its base, was submitted */
+	bool is_shared;         /* the task has got the sent file without its write permissions */
+	bool is_named;          /* a pattern is exactly the path */
 	bool is_requested; /* a pattern other than "." and "*" covers the path, so it may be an up-to-date output */
 	bool is_from_here; /* every file that the task was given with its own path has come from this directory */
 };

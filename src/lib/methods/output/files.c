@@ -189,8 +189,6 @@ describe_entry(const struct manifest_entry *entry)
 		put_bool(item, "unchanged", true);
 	if (entry->flags & ENTRY_EXTERNAL)
 		put_bool(item, "external", true);
-	if (entry->flags & ENTRY_COMPLETE)
-		put_bool(item, "complete", true);
 	return item;
 }
 

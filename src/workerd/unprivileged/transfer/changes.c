@@ -365,58 +365,6 @@ check_pattern(struct changes *changes, const char *pattern)
 		changes->untouched = pattern;
 }
 
-/* ---- deletions ---- */
-
-/* To empty a file, or to replace it by a link or a directory, is to delete it, too. */
-static bool
-removes_file(const struct manifest_entry *entry, const struct manifest *given)
-{
-	const struct manifest_entry *old = manifest_find(given, entry->path);
-
-	if (!old || old->type == ENTRY_DELETED)
-		return false;
-	return old->type != entry->type || (old->size > 0 && entry->size == 0);
-}
-
-/* Returns whether the tree has all files that the task has created or changed. May set changes->omitted. */
-static bool
-is_complete(struct changes *changes, const struct manifest *given, const char *mark)
-{
-	struct scan_options options = { 0 };
-	struct manifest_report report = { 0 };
-	struct manifest all = { 0 };
-
-	manifest_scan(&all, &(struct scan_path){ .path = "." }, 1, &options, &report);
-	EACH_ENTRY (entry, &all) {
-		if (!manifest_may_hold_data(entry) || manifest_find(&changes->tree, entry->path))
-			continue;
-		const struct manifest_entry *old = manifest_find(given, entry->path);
-
-		compare_entry(entry, old, mark, changes->on_data, &report);
-		if (!manifest_same(entry, old)) {
-			snprintf(changes->omitted, sizeof changes->omitted, "%s", entry->path);
-			break;
-		}
-	}
-	manifest_free(&all);
-	return report.status == MANIFEST_OK && !changes->omitted[0];
-}
-
-/* The contents of a deleted file may live on in any other, so the client must know whether it gets all of those. */
-static void
-mark_deletions(struct changes *changes, const struct manifest *given, const char *mark)
-{
-	bool has_deletion = false;
-
-	EACH_ENTRY (entry, &changes->tree)
-		has_deletion |= removes_file(entry, given);
-	if (!has_deletion || !is_complete(changes, given, mark))
-		return;
-	EACH_ENTRY (entry, &changes->tree)
-		if (removes_file(entry, given))
-			entry->flags |= ENTRY_COMPLETE;
-}
-
 bool
 changes_find(struct changes *changes, const struct manifest *given, const char *id, char *const *patterns,
     struct manifest_report *report)
@@ -431,7 +379,6 @@ changes_find(struct changes *changes, const struct manifest *given, const char *
 		compare_entry(entry, manifest_find(given, entry->path), mark, changes->on_data, report);
 	for (char *const *pattern = patterns; *pattern; pattern++)
 		check_pattern(changes, *pattern);
-	mark_deletions(changes, given, mark);
 	if (tree->count > 0)
 		drop_external(tree, given, patterns);
 	return report->status == MANIFEST_OK;

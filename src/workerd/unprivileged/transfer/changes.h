@@ -18,8 +18,6 @@ struct changes {
 	/* The first pattern that matches nothing, and the first that matches only untouched files; or NULL. */
 	const char *unmatched, *untouched;
 	bool is_unmatched_deleted; /* the task has deleted what the former would match */
-	/* With deletions: a file that the task has created or changed and that no pattern covers, or "". */
-	char omitted[MANIFEST_MESSAGE_SIZE / 2];
 };
 
 /*

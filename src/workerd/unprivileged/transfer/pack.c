@@ -137,10 +137,6 @@ describe_omissions(const struct changes *changes, struct transfer_report *report
 		    changes->is_unmatched_deleted
 			? ", which the task has deleted or renamed; return its directory or its new name"
 			: "");
-	if (changes->omitted[0])
-		snprintf(report->warning, sizeof report->warning,
-		    "the task has deleted or emptied files, and has written %.100s, which is not returned",
-		    changes->omitted);
 	if (changes->scan.special_count)
 		snprintf(report->warning, sizeof report->warning,
 		    "%.100s is a socket, a pipe or a device, and was not returned", changes->scan.special);
