@@ -100,6 +100,7 @@ libcli_a_SOURCES = \
 	%D%/returned/snapshot.c %D%/returned/snapshot.h \
 	%D%/returned/sources.c %D%/returned/sources.h \
 	%D%/returned/trash.c %D%/returned/trash.h \
+	%D%/returned/unapplied.c %D%/returned/unapplied.h \
 	%D%/submit/job_preview.c %D%/submit/job_preview.h \
 	%D%/submit/run.c \
 	%D%/submit/stream_lines.c %D%/submit/stream_lines.h \

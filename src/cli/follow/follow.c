@@ -592,7 +592,7 @@ receive_files(const json_t *expected, json_t *ended, int code)
 	json_decref(ended);
 	if (!settings.quiet)
 		print_received(names);
-	returned_finish(state.options.queue);
+	returned_finish(state.id, state.options.queue);
 	return failure ? EXIT_ZKQ_ERROR : code;
 }
 

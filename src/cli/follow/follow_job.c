@@ -664,7 +664,7 @@ report_job(void)
 		follow_warn_of_orphans(state.job); /* otherwise each member had its own warning */
 	if (!settings.quiet)
 		job_write_back_report(&state.files);
-	returned_finish(state.options->queue);
+	returned_finish(state.id, state.options->queue);
 
 	const bool wants_summary =
 	    state.display >= DISPLAY_BAR || settings.verbose || !has_string(state.job, "state", "done");
@@ -753,7 +753,7 @@ follow_job(const char *id, const json_t *job, const struct follow_options *optio
 	state.files.lacks_files |= state.failure != NULL;
 	job_write_back_complete(&state.files, state.job);
 	if (state.failure) {
-		returned_finish(options->queue);
+		returned_finish(state.id, options->queue);
 		return follow_end(state.error, state.failure);
 	}
 	follow_end(ZKQ_OK, NULL);

@@ -13,6 +13,7 @@
 #include "cli/follow/job_progress.h"
 #include "cli/follow/known_members.h"
 #include "cli/returned/fetch.h"
+#include "cli/returned/postponement.h"
 #include "cli/returned/returned.h"
 
 #define ANNOUNCED_MIN 100 /* writing so many postponed members can take noticeably long */
@@ -20,9 +21,11 @@
 void
 job_write_back_init(struct job_write_back *files, const char *id, const struct follow_options *options)
 {
-	*files = (struct job_write_back){
-		.id = id, .options = options, .received = json_object(), .postponed = json_array()
-	};
+	*files = (struct job_write_back){ .id = id,
+		.options = options,
+		.received = json_object(),
+		.postponed = json_array(),
+		.passed_on = json_object() };
 }
 
 void
@@ -30,6 +33,8 @@ job_write_back_destroy(struct job_write_back *files)
 {
 	json_decref(files->received);
 	json_decref(files->postponed);
+	json_decref(files->passed_on);
+	path_list_clear(&files->spared);
 	path_list_clear(&files->intermediate);
 }
 
@@ -39,7 +44,7 @@ receive_files(struct job_write_back *files, const json_t *member, bool has_succe
 {
 	const struct write_back options = { .queue = files->options->queue,
 		.is_foreign = files->options->is_foreign,
-		.spares_inputs = !has_succeeded };
+		.spared = has_succeeded ? NULL : &files->spared };
 	const struct known_member *known = known_members_find(get_count(member, "member"));
 	json_auto_t *names = json_array();
 
@@ -47,6 +52,8 @@ receive_files(struct job_write_back *files, const json_t *member, bool has_succe
 		return;
 	if (!known || !known->expected) {
 		path_list_add(&files->intermediate, known && known->label ? known->label : "STAGE");
+		if (known && known->label && has_string(member, "state", "done"))
+			json_array_append(ensure_array(files->passed_on, known->label), (json_t *)member);
 		return;
 	}
 	job_progress_erase();
@@ -120,25 +127,37 @@ write_postponed(struct job_write_back *files)
 		    files->id);
 }
 
+static void
+report_postponed(const struct job_write_back *files, bool has_failed)
+{
+	const size_t count = json_array_size(files->postponed);
+
+	cli_message("the files of %zu successful member%s were not written, because they would change the input of the "
+		    "job: %s; they wait in the cluster, and can expire; 'zkq get --directory=DIR %s' fetches them",
+	    count, plural((long long)count), files->spared.text, files->id);
+	if (!has_failed)
+		return;
+	cli_message("they are written here when a retry with --follow completes the job");
+	postponement_print_advice(files->id);
+}
+
 /* If results are missing, the user has to submit the job again, and needs all of the original input for that. */
 void
 job_write_back_complete(struct job_write_back *files, const json_t *job)
 {
 	const bool is_done = has_string(job, "state", "done");
-	const size_t count = json_array_size(files->postponed);
+	const bool has_postponed = json_array_size(files->postponed) > 0;
+	const char *stage;
+	const json_t *members;
 
-	if (count == 0)
-		return;
-	if (is_done && !files->lacks_files && !follow_interrupted()) {
+	if (has_postponed && is_done && !files->lacks_files && !follow_interrupted())
 		write_postponed(files);
-		return;
-	}
-	cli_message(
-	    "the files of %zu successful member%s were not written, because they would change the input of the job; "
-	    "they wait in the cluster, and can expire; 'zkq get --directory=DIR %s' fetches them",
-	    count, plural((long long)count), files->id);
-	if (job && !is_done)
-		cli_message("they are written here when a retry with --follow completes the job");
+	else if (has_postponed)
+		report_postponed(files, job && !is_done);
+
+	json_object_foreach (files->passed_on, stage, members)
+		if (is_done && !files->incomplete && !follow_interrupted())
+			returned_report_stage(files->id, stage, members);
 }
 
 void

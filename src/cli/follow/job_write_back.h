@@ -20,8 +20,10 @@ struct job_write_back {
 	const struct follow_options *options;
 	json_t *received;              /* the set of the names of the returned files */
 	json_t *postponed;             /* the array of the results whose files would change the job's input */
+	struct path_list spared;       /* those inputs */
 	int unwritten;                 /* the number of members that have returned files, but have not succeeded */
 	struct path_list intermediate; /* the stages that have returned files only to later stages */
+	json_t *passed_on;             /* for each of them, the array of its successful results */
 };
 
 /* Borrows the id of the job and the options until job_write_back_destroy(). */
@@ -36,7 +38,10 @@ void job_write_back_announce(const json_t *member);
 void job_write_back_receive(struct job_write_back *files, const json_t *member);
 /* Likewise for an array of results, which it also announces. */
 void job_write_back_receive_all(struct job_write_back *files, const json_t *members);
-/* Writes the postponed files, or explains why not. job is the ended job, or NULL if the wait for it has failed. */
+/*
+ * Writes the postponed files, or explains why not, and names the changes of sent files that were only passed on. job is
+ * the ended job, or NULL if the wait for it has failed.
+ */
 void job_write_back_complete(struct job_write_back *files, const json_t *job);
 
 /* Prints the number of received files, and the stages whose files were not downloaded. */

@@ -16,6 +16,7 @@
 #include "cli/returned/edits.h"
 #include "cli/returned/fetch.h"
 #include "cli/returned/permit.h"
+#include "cli/returned/postponement.h"
 #include "cli/returned/snapshot.h"
 #include "core/util/alloc.h"
 #include "files/manifest_merge.h"
@@ -24,6 +25,7 @@ static struct {
 	struct manifest_merge chosen; /* the newest version of each path */
 	json_t *ids;                  /* the array of the ids of its sources */
 	struct timespec submitted;    /* the start of the earliest try that came from this directory */
+	bool has_spared_input;        /* a result was refused with DECISION_UNFINISHED */
 } state;
 
 /* Returns the number of a new source of state.chosen. */
@@ -125,6 +127,8 @@ download_result(const json_t *ended, const struct download_options *options, jso
 	if (code == 0) {
 		choose_versions(&delivery);
 		code = delivery_run(&delivery, place, names);
+		EACH_CHANGE (change, &delivery)
+			state.has_spared_input |= change->decision == DECISION_UNFINISHED;
 	}
 	if (delivery.is_applied && delivery.is_from_here)
 		delivery_record_for_edits(&delivery);
@@ -134,7 +138,9 @@ download_result(const json_t *ended, const struct download_options *options, jso
 }
 
 void
-download_finish(void)
+download_finish(const char *id)
 {
+	if (state.has_spared_input)
+		postponement_print_advice(id);
 	edits_finish(state.submitted);
 }

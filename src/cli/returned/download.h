@@ -18,5 +18,8 @@ struct download_options {
 /* Chooses among the versions of several members. Call it for all of them, and then with NULL, before the downloads. */
 int download_merge(const json_t *ended);
 int download_result(const json_t *ended, const struct download_options *options, json_t *names);
-/* Call this after the downloads. In the directory of the submission, it keeps edits visible to make (edits.h). */
-void download_finish(void);
+/*
+ * Call this after the downloads for this task, job or selection of members. In the directory of the submission, it
+ * keeps edits visible to make (edits.h).
+ */
+void download_finish(const char *id);

@@ -12,6 +12,8 @@
 #include <unistd.h>
 
 #include "base/members.h"
+#include "base/words.h"
+#include "cli/common/cli.h"
 #include "cli/files/local_inputs.h"
 #include "core/util/alloc.h"
 #include "files/manifest_merge.h"
@@ -56,8 +58,10 @@ writes_to_input(const char *path)
 }
 
 bool
-postponement_is_needed(const struct delivery *delivery)
+postponement_is_needed(const struct delivery *delivery, struct path_list *paths)
 {
+	bool is_needed = false;
+
 	add_own_files_to_inputs();
 	EACH_CHANGE (change, delivery) {
 		const struct manifest_entry *entry = change->entry;
@@ -69,8 +73,23 @@ postponement_is_needed(const struct delivery *delivery)
 
 		if (change->decision == DECISION_SKIP || (rule_is_unchanged(&versions) && !may_restore))
 			continue;
-		if (history_has_base(entry) || writes_to_input(entry->path))
-			return true;
+		if (history_has_base(entry) || writes_to_input(entry->path)) {
+			path_list_add(paths, entry->path);
+			is_needed = true;
+		}
 	}
-	return false;
+	return is_needed;
+}
+
+/* zkq get fails for a job with unsuccessful members, so "&&" would not do. */
+void
+postponement_print_advice(const char *id)
+{
+	char *quoted = shell_quote(id);
+
+	cli_message(
+	    "to give up the other members, fetch the results into a new directory, and copy them over your files, "
+	    "including any that you have edited: zkq get --directory=DIR %s; cp -a DIR/. .",
+	    quoted);
+	free(quoted);
 }

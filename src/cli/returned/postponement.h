@@ -7,8 +7,14 @@
 #pragma once
 
 #include "cli/returned/delivery.h"
+#include "cli/returned/path_list.h"
 
 /* Counts the files that only this member is sent among the inputs (cli/files/local_inputs.h). */
 void postponement_add_task(const json_t *task);
-/* Returns whether a delivery would change an input. Its excluded paths must have DECISION_SKIP already. */
-bool postponement_is_needed(const struct delivery *delivery);
+/*
+ * Returns whether a delivery would change an input, and adds those paths to a list. Its excluded paths must have
+ * DECISION_SKIP already.
+ */
+bool postponement_is_needed(const struct delivery *delivery, struct path_list *paths);
+/* Prints how to use the waiting results of the job with this id, if it cannot succeed. */
+void postponement_print_advice(const char *id);

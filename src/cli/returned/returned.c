@@ -25,6 +25,7 @@
 #include "cli/returned/snapshot.h"
 #include "cli/returned/sources.h"
 #include "cli/returned/trash.h"
+#include "cli/returned/unapplied.h"
 #include "codec/task_fields.h"
 #include "core/util/alloc.h"
 #include "files/manifest_merge.h"
@@ -281,6 +282,7 @@ record_delivery(const struct delivery *delivery)
 	record_versions(delivery);
 	leftovers_record(delivery);
 	exclusion_record(delivery);
+	unapplied_record_removed(delivery);
 	delivery_record_for_edits(delivery);
 }
 
@@ -294,7 +296,7 @@ write_back(struct delivery *delivery, const json_t *expected, const struct write
 	if (sources_find_sent(delivery, options->queue, json_object_get(expected, "stage")) != 0)
 		return RETURNED_UNREADABLE;
 	prepare_changes(delivery);
-	if (options->spares_inputs && postponement_is_needed(delivery))
+	if (options->spared && postponement_is_needed(delivery, options->spared))
 		return RETURNED_POSTPONED;
 
 	int code = files_open_directory(".", NULL, &delivery->directory_fd);
@@ -362,11 +364,18 @@ find_edits(const char *queue)
 }
 
 void
-returned_finish(const char *queue)
+returned_report_stage(const char *id, const char *stage, const json_t *members)
+{
+	unapplied_report_stage(id, stage, members, &state.chosen);
+}
+
+void
+returned_finish(const char *id, const char *queue)
 {
 	trash_report();
 	exclusion_report();
 	leftovers_report();
+	unapplied_report_removed(id, &state.chosen);
 	if (edits_has_written())
 		find_edits(queue);
 	edits_finish(snapshot_get_start());

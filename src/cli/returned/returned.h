@@ -11,15 +11,17 @@
 #pragma once
 
 #include "cli/common/call.h"
+#include "cli/returned/path_list.h"
 
 #define RETURNED_POSTPONED (-1)
 #define RETURNED_UNREADABLE (-2)
 
 /* Zeros stand for a task that this process has defined. */
 struct write_back {
-	const char *queue;  /* of a stored definition */
-	bool is_foreign;    /* it is stored, and no permit (permit.h) covers it, so its files need --trust-file */
-	bool spares_inputs; /* it is a member of a job that may still need "zkq retry --reread" */
+	const char *queue; /* of a stored definition */
+	bool is_foreign;   /* it is stored, and no permit (permit.h) covers it, so its files need --trust-file */
+	/* For a member of a job that may still need "zkq retry --reread"; gets the inputs that it would change. */
+	struct path_list *spared;
 };
 
 /*
@@ -34,13 +36,16 @@ json_t *returned_expect(const json_t *task, const json_t *shared);
  */
 void returned_keep(const json_t *ended, bool is_corrected);
 /*
- * Applies what a successful task has changed. expected is from returned_expect(). If spares_inputs forbids one of the
- * changes, applies none and returns RETURNED_POSTPONED. If the result cannot be read, prints an error and returns
- * RETURNED_UNREADABLE.
+ * Applies what a successful task has changed. expected is from returned_expect(). If it would change an input that is
+ * to be spared, applies nothing and returns RETURNED_POSTPONED. If the result cannot be read, prints an error and
+ * returns RETURNED_UNREADABLE.
  */
 int returned_write_back(const json_t *ended, const json_t *expected, const struct write_back *options, json_t *names);
+/* Calls unapplied_report_stage() for a stage that later ones receive. Call this after the last write-back of its job. */
+void returned_report_stage(const char *id, const char *stage, const json_t *members);
 /*
- * Ends the write-back of a task or job. Names the files that went to the trash, the excluded files, the local files
- * that remain among the returned ones, and those that the user has edited (edits.h). queue is as in struct write_back.
+ * Ends the write-back of the task or job with this id. Names the files that went to the trash, the excluded files, the
+ * local files that remain among the returned ones, and those that the user has removed (unapplied.h) or edited
+ * (edits.h). queue is as in struct write_back.
  */
-void returned_finish(const char *queue);
+void returned_finish(const char *id, const char *queue);

@@ -200,8 +200,7 @@ record_file(void *context, int parent, const char *name, const char *path, const
 	return true;
 }
 
-/* Returns the directory above the first wildcard, or else the pattern itself. The caller frees it. */
-static char *
+char *
 cut_at_wildcard(const char *pattern)
 {
 	size_t len = strcspn(pattern, "*?[");

@@ -16,6 +16,8 @@ typedef bool visit_fn(void *context, int parent, const char *name, const char *p
 void walk_file(int parent, const char *name, const char *path, visit_fn *visit, void *context);
 /* Like walk_file(), for all that a pattern of --return covers. A link that the pattern itself names is followed. */
 void walk_pattern(const char *pattern, visit_fn *visit, void *context);
+/* Returns the directory above the first wildcard, or else the pattern itself. The caller frees it. */
+char *cut_at_wildcard(const char *pattern);
 /* Like strcmp(). */
 int compare_times(struct timespec one, struct timespec other);
 /* Returns whether two results of lstat() show the same version of a file, as far as its metadata can. */

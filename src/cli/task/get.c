@@ -333,7 +333,7 @@ cmd_get(int argc, char **argv)
 		state.is_whole = !brackets && !state.is_stage;
 		download.spares_inputs = !result && is_of_unfinished_job(id);
 		code = get_selected(request);
-		download_finish();
+		download_finish(id);
 	}
 	return code == EXIT_OK && state.many ? report_members(argv[0]) : code;
 }
