@@ -64,6 +64,8 @@ EXTRA_DIST += \
 	%D%/faults/timingcheck.py \
 	%D%/faults/traffic.py \
 	%D%/files/__init__.py \
+	%D%/files/contract.py \
+	%D%/files/test_contract.py \
 	%D%/files/test_local_retry.py \
 	%D%/files/test_local_run.py \
 	%D%/files/test_read_ahead.py \
@@ -71,6 +73,7 @@ EXTRA_DIST += \
 	%D%/files/test_send_and_return.py \
 	%D%/files/test_sending.py \
 	%D%/files/test_sequences.py \
+	%D%/files/test_trash.py \
 	%D%/files/test_write_back.py \
 	%D%/harness/__init__.py \
 	%D%/harness/accounts.py \

@@ -6,8 +6,8 @@ write-back with corrections. Its commands edit, move and compress their input, a
 one local run of the corrected work in a directory that has the original input and the user's edits, and that zkq has
 never touched. After a success, the next round starts from the present files.
 
-Each text of the user has a unique word, which shows in which files a local run keeps it. Whatever the exit status, a
-file may be missing only if all of these have arrived.
+The work is such that the contract of zkq-files(7) prescribes the files of that run, as far as the patterns return them.
+Whatever the exit status, a file that is missing or has been emptied must be in the trash.
 """
 import fnmatch
 import gzip
@@ -23,6 +23,7 @@ import unittest
 from harness import randomized
 from harness.randomized import Wrong, strategies as st
 from harness.stories import Cluster
+from harness.userdir import TRASH, read_trash
 
 # What a command does to its item $f, whose base name is $n. Those of REMOVALS come last.
 EDITS = {
@@ -61,6 +62,7 @@ mkdir -p out
 PATTERNS = [["."], ["."], ["in"], ["*"], ["in/*"], ["in/*.csv"], ["{}"], ["{}*"], ["out"], ["in", "out"], ["out/*"]]
 CAUSES = ["input", "input", "machine", "script", "settings", "stray"]
 ITEMS = 3
+REFUSED_MAX = 0.3
 
 
 def cases():
@@ -82,7 +84,7 @@ def cases():
 def read_files(top):
     files = {}
     for path in top.rglob("*"):
-        if path.is_file():
+        if path.is_file() and TRASH not in path.parts:
             data = path.read_bytes()
             files[str(path.relative_to(top))] = (gzip.decompress(data) if path.suffix == ".gz" else data).decode()
     return files
@@ -143,6 +145,7 @@ class Round:
 
     def prepare(self):
         shutil.rmtree(self.original, ignore_errors=True)
+        shutil.rmtree(self.local / TRASH, ignore_errors=True)
         shutil.copytree(self.local, self.original)
         for number, item in enumerate(self.items):
             if not (self.local / item).exists():
@@ -235,6 +238,9 @@ class Round:
         shutil.copytree(self.original, copy)
         for path in copy.rglob("*"):
             os.utime(path, (0, 0))
+        # A task cannot append to a file that it was not sent, so its own file replaces that one (sentence 5).
+        if self.case["removal"] == "collect" and self.send != ".":
+            shutil.rmtree(copy / "done", ignore_errors=True)
         subprocess.run(["./work.sh", *self.items], cwd=copy, check=True, env=self.trial.cluster.environment)
         if self.form == "pipeline":
             subprocess.run(["./report.sh"], cwd=copy, check=True, env=self.trial.cluster.environment)
@@ -255,23 +261,24 @@ class Round:
             return "the user has gone on with a result from an older input"
         if self.has_kept_results and (self.has_cleaned or "chmod" in self.edits and self.form == "pipeline"):
             return "the user has kept a result that has touched a removed or corrected file"
-        if not self.case["removal"]:
-            return None
-        if self.form == "pipeline":
-            return "a pipeline removes its input"
-        if not self.is_requested(self.items[0]):
-            return None
-        if not {".", "in"} & set(self.patterns) and self.case["removal"] != "rotate":
-            return "an input is removed whose directory is not returned"
-        written = {"convert": "out/x", "copy": "out/x", "bundle": "out/x", "archive": "done/x", "rotate": "done/x",
-                   "collect": "done/x", "cache": "cache/x", "hide": "cache/x"}
-        written["beside"] = self.items[0] + ".txt"
-        if not all(self.is_requested(written[one]) for one in [*self.edits, self.case["removal"]] if one in written):
-            return "an input is removed, and only a part of the result is returned"
-        replaced = self.changed & self.before.keys()
-        if any(matches(name, self.excluded) or not matches(name, [self.send, *self.items]) for name in replaced):
-            return "an input is removed, and a file that was not sent is replaced"
+        if self.has_unmatched_pattern():
+            return "a pattern matches only files that the task has deleted"
         return None
+
+    def has_unmatched_pattern(self):
+        for item in self.items:
+            if item in self.after:
+                continue
+            # The member has its own new files, and the other items if it was sent those.
+            names = [name for name in self.after if name.startswith(item) and name in self.changed | self.written]
+            if self.send != "{}":
+                names += [name for name in self.before if name != item and (self.form != "task" or name in self.after)]
+            patterns = self.case["passed"] if self.form == "pipeline" else self.patterns
+            if any(one.startswith(("in/", "{}")) and not any(matches(name, [one.replace("{}", item)]) for name in names)
+                   for one in patterns):
+                return True
+        return self.form == "pipeline" and any(
+            one.startswith("in/") and not any(matches(name, [one]) for name in self.after) for one in self.patterns)
 
     # ---- the comparison ----
 
@@ -312,16 +319,13 @@ class Round:
                 raise Wrong("a result has neither arrived, nor does a proposed command fetch it", output)
 
     def check_nothing_is_lost(self, found):
-        for name in self.before.keys() - found.keys():
-            if name in self.after:
+        trash = read_trash(self.local)
+        for name, text in self.before.items():
+            path = self.local / name
+            if name not in found and name in self.after:
                 raise Wrong("a file was deleted that a local run keeps", name)
-            words = find_words(self.before[name])
-            for other, text in self.after.items():
-                if words & find_words(text) and not words & find_words(found.get(other, "")):
-                    raise Wrong("a file was deleted, although its new form has not arrived", name, other)
-        kept = find_words("".join(self.after.values())) & find_words("".join(self.before[item] for item in self.items))
-        if lost := kept - find_words("".join(found.values())):
-            raise Wrong("an input was replaced by a result that does not contain it", lost)
+            if text and not (path.exists() and path.stat().st_size) and (name, (self.original / name).read_bytes()) not in trash:
+                raise Wrong("write-back has destroyed contents that scp would have left", name)
 
     def check_end(self, done):
         self.run_locally()
@@ -383,7 +387,7 @@ class LocalRetry(unittest.TestCase):
             cluster.ready(1)
             if has_store:
                 cluster.store(extra=["--log-level=info"])
-            randomized.check(cluster, cases(), run_case, cases=15, all_cases=500)
+            randomized.check(cluster, cases(), run_case, cases=10, all_cases=500, refused_max=REFUSED_MAX)
 
     def test_with_store(self):
         self.check(True)

@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A task sees, and leaves, the files that a local run would.
+"""Property: the contract of zkq-files(7) holds with links, directories, modes, times and exclusions.
 
-The reference is the same command in a local copy of what is sent. Each member of a job, and the user who edits files
-meanwhile, has a set of changes. If these sets do not overlap, zkq must succeed and leave all of the changes. Otherwise
-it may refuse, and must keep the user's.
+The same command in a local copy of what is sent shows what a task sees and changes. Each member of a job, and the user
+who edits files meanwhile, has a set of changes. If these sets do not overlap, zkq must succeed and leave all of the
+changes, except as the details of the contract state. Otherwise it may refuse, and must keep the user's.
 
 A worker passes the directory of one member on to the next, which must nevertheless see a fresh copy.
 """
@@ -24,7 +24,9 @@ import unittest
 from harness import conditions, randomized
 from harness.randomized import Wrong, strategies as st
 from harness.stories import Cluster
+from harness.userdir import TRASH, read_trash
 
+REFUSED_MAX = 0.55
 NOBODY = 65534
 AS_NOBODY = ["setpriv", "--reuid=%d" % NOBODY, "--regid=%d" % NOBODY, "--clear-groups"]
 OUTSIDE = "/nonexistent/outside"
@@ -86,10 +88,16 @@ def to_shell(operations):
     return "".join("{ %s; }; " % OPERATIONS[kind].format(*map(shlex.quote, words)) for kind, *words in operations)
 
 
+def abbreviate(data):
+    return data if len(data) < 100 else hash(data)
+
+
 def read_tree(top, prefix=""):
     tree = {}
     for item in os.scandir(top):
         info, name = item.stat(follow_symlinks=False), prefix + item.name
+        if name == TRASH:
+            continue
         if item.is_symlink():
             tree[name] = Entry("link", os.readlink(item), 0, None)
         elif item.is_dir():
@@ -97,7 +105,7 @@ def read_tree(top, prefix=""):
             tree.update(read_tree(item, name + "/"))
         else:
             data = pathlib.Path(item).read_bytes()
-            tree[name] = Entry("file", data if len(data) < 100 else hash(data), stat.S_IMODE(info.st_mode),
+            tree[name] = Entry("file", abbreviate(data), stat.S_IMODE(info.st_mode),
                                info.st_mtime_ns if info.st_mtime_ns < RECENT_NS else None)
     return tree
 
@@ -174,7 +182,7 @@ class Step:
         copy = self.directory / ("copy%d" % next(self.copies))
         sent = [name for name in self.before if is_sent(name)]
         unsent = [name for name in self.before if not any(is_below(one, name) for one in sent)]
-        self.shell("cp -a local %s" % copy, self.trial.directory)
+        self.shell("cp -a local {0}; rm -rf {0}/{1}".format(copy, TRASH), self.trial.directory)
         for name in sorted(unsent, reverse=True):
             parent = (copy / name).parent
             mode = parent.stat().st_mode
@@ -323,44 +331,14 @@ class Step:
                 return "the user may not create a file in a directory that was not sent"
         return None
 
-    def find_doubtful_deletion(self, sent, left):
-        """Returns why zkq may keep a file that a member has deleted. It must not keep one without an error."""
-        changes = find_changes(sent, left)
-        deleted = [name for name, entry in changes.items()
-                   if name in sent and self.is_requested(name) and (not entry or entry.type != sent[name].type)]
-        emptied = [name for name, entry in changes.items()
-                   if name in sent and self.is_requested(name) and sent[name].value and entry and entry.value == b""]
-        if not deleted and not emptied:
-            return None
-        if self.form == "pipeline":
-            return "a pipeline deletes a file"
-        if not all(is_covered(os.path.dirname(name) or ".", [one for one in self.patterns if "*" not in one]) for name in deleted):
-            return "a file is deleted whose directory is not returned"
-        if not all(self.is_requested(name) for name, entry in changes.items() if entry):
-            return "a file is deleted, and only a part of the result is returned"
-        return None
-
-    def find_doubtful_replacement(self, members):
-        """Once input has been deleted, a result may be its only copy. A member may have meant to append to that."""
-        self.trial.has_deleted_input |= any(
-            has_data(sent.get(name)) and not has_data(entry)
-            for (sent, _), changes in zip(self.members, members) for name, entry in changes.items())
-        replaces_unsent = any(
-            name not in sent and has_data(self.edited.get(name))
-            for (sent, _), changes in zip(self.members, members) for name in changes)
-        if self.trial.has_deleted_input and replaces_unsent:
-            return "input has been deleted, and a file that was not sent would be replaced"
-        return None
-
-    def check_nothing_is_lost(self, found):
-        """A member may have moved a file. Then it must not disappear unless its new name has arrived."""
+    def check_nothing_is_destroyed(self, found):
+        """Contents may be replaced by those of a returned file, as with scp. Otherwise they stay, or go to the trash."""
+        trash = {(name, abbreviate(data)) for name, data in read_trash(self.local)}
         for name, old in self.edited.items():
-            if old.type != "file" or not old.value or getattr(found.get(name), "type", None) == "file":
-                continue
-            deleters = [left for sent, left in self.members if name in sent and getattr(left.get(name), "type", None) != "file"]
-            moved = [any(entry and entry[:2] == old[:2] for entry in find_changes(self.before, left).values()) for left in deleters]
-            if moved and all(moved) and not any(entry[:2] == old[:2] for entry in found.values()):
-                raise Wrong("the only copy of a file was deleted", name)
+            versions = [old, *(left.get(name) for _, left in self.members if self.is_requested(name))]
+            is_in_place = name in found and any(has_data(one) and one[:2] == found[name][:2] for one in versions)
+            if has_data(old) and not is_in_place and (name, old.value) not in trash:
+                raise Wrong("write-back has destroyed contents that scp would have left", name)
 
     def find_bad_link(self, changes, left):
         for name, entry in changes.items():
@@ -389,7 +367,7 @@ class Step:
         if not reason:
             raise Wrong("ordinary work was refused")
         self.trial.refused(reason)
-        if not re.search("create it with ln -s|delete the files yourself", done.stderr):
+        if "create it with ln -s" not in done.stderr:
             self.follow_advice(done)
         for name in found.keys() | self.edited.keys():
             old, versions = self.edited.get(name), [changes[name] for changes in members if name in changes]
@@ -453,7 +431,7 @@ class Step:
         found, user = read_tree(self.local), find_changes(self.before, self.edited)
         members = [{name: entry for name, entry in find_changes(sent, left).items() if self.is_requested(name)}
                    for sent, left in self.members]
-        self.check_nothing_is_lost(found)
+        self.check_nothing_is_destroyed(found)
         if self.how in ("run", "submit", "cron") and done.stdout and sorted(done.stdout.splitlines()) != sorted(self.listing):
             raise Wrong("the task has seen other files", set(done.stdout.splitlines()) ^ set(self.listing))
         for name, entry in user.items():
@@ -476,8 +454,6 @@ class Step:
         else:
             reasons += [self.find_obstacle(sent, changes) for (sent, _), changes in zip(self.members, members)]
             reasons += [self.find_bad_link(changes, left) for (_, left), changes in zip(self.members, members)]
-            reasons += [self.find_doubtful_deletion(sent, left) for sent, left in self.members]
-            reasons += [self.find_doubtful_replacement(members)]
             reasons += ["all that a pattern matches is excluded" for _, left in self.members for one in set(self.patterns) - {"."}
                         if {self.is_requested(name) for name, entry in left.items()
                             if is_covered(name, [one]) and entry.type != "directory"} == {False}]
@@ -503,7 +479,6 @@ def run_case(trial, case):
     if case["nobody"] and trial.cluster.has_nobody:
         os.chown(trial.directory, NOBODY, NOBODY)
         trial.note("another user")
-    trial.has_deleted_input = False
     for number in range(len(case["steps"])):
         step = Step(trial, case, number)
         if number == 0:
@@ -533,7 +508,7 @@ class LocalRun(unittest.TestCase):
                 cluster.ready(2)
             if has_store:
                 cluster.store(extra=["--log-level=info"])
-            randomized.check(cluster, cases(has_store), run_case, cases=20, all_cases=300)
+            randomized.check(cluster, cases(has_store), run_case, cases=15, all_cases=300, refused_max=REFUSED_MAX)
 
     def test_with_store(self):
         self.check(True)

@@ -3,6 +3,7 @@
 
 test_local_retry.py repeats one piece of work. Here, each command is new, and may receive the files of the one before
 it. Tasks and the user only append unique lines, or move them to another file. The reference is a ledger of these lines.
+A line in the trash is not lost, and a returned file may replace one that was not sent; see zkq-files(7).
 """
 import itertools
 import unittest
@@ -10,8 +11,11 @@ import unittest
 from harness import randomized
 from harness.randomized import Wrong, strategies as st
 from harness.stories import Cluster
+from harness.userdir import TRASH
 
 ADVICE = {"input": "do not send the file", "result": "zkq get"}
+# The user edits the log in most chains, and no collection may be refused.
+REFUSED_MAX = 0.8
 FORMS = {"task": [], "array": ["--array=1"]}
 
 
@@ -102,25 +106,24 @@ def run_collection(trial, days):
     """Each day, a task moves the lines of new files to an archive, which the user may forget to send."""
     directory = Directory(trial)
     directory.append("in/first")
+    wanted = []
     for number, day in enumerate(days):
         for arrival in range(day["arrivals"]):
             directory.append("in/%d.%d" % (number, arrival))
         run = ["run", *FORMS[day["form"]]]
         script = "for f in $(find in -type f); do cat $f; %s; done >>archive" % day["removal"]
-        words = ["--send=in", "--return=.", "--shell", script]
-        refusal = directory.zkq(*run, *["--send=archive"] * (day["sends_archive"] and number > 0), *words)
-        if refusal and number > 0 and not day["sends_archive"]:
-            trial.refused("the archive was not sent")
-            refusal = directory.zkq(*run, "--send=archive", *words)
-        if refusal:
+        sends_archive = day["sends_archive"] and number > 0
+        if not sends_archive and directory.read("in/*"):
+            directory.ledger -= set(wanted) - set(directory.read(TRASH + "/**/*"))      # as with scp
+        wanted = wanted * sends_archive + directory.read("in/*")
+        if directory.zkq(*run, *["--send=archive"] * sends_archive, "--send=in", "--return=.", "--shell", script):
             raise Wrong("ordinary work was refused")
         if day["extension"]:
             trial.note("extension with " + day["extension"])
-            line = next(directory.lines)
-            directory.ledger.add(line)
-            directory.zkq(*run, day["extension"], "--return=archive", "--shell", "echo %s >>archive" % line)
-        if sorted(directory.read("archive")) != sorted(directory.ledger) or directory.read("in/*"):
-            raise Wrong("the archive does not have the only copy of each line", directory.read("archive"), directory.read("in/*"))
+            wanted.append(next(directory.lines))
+            directory.zkq(*run, day["extension"], "--return=archive", "--shell", "echo %s >>archive" % wanted[-1])
+        if sorted(directory.read("archive")) != sorted(wanted) or directory.read("in/*"):
+            raise Wrong("the archive does not have each line once", wanted, directory.read("archive"), directory.read("in/*"))
 
 
 @randomized.needs_hypothesis
@@ -131,7 +134,7 @@ class Sequences(unittest.TestCase):
             cluster.dispatcher("d1")
             cluster.worker("w1")
             cluster.ready(1).store(extra=["--log-level=info"])
-            randomized.check(cluster, cases, run_case, cases=10, all_cases=100)
+            randomized.check(cluster, cases, run_case, cases=10, all_cases=100, refused_max=REFUSED_MAX)
 
     def test_chain_of_receivers(self):
         self.check(chains(), run_chain)

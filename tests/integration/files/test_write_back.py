@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What a result may do to the user's directory, even if it is forged. test_local_run.py has the ordinary work."""
+"""What a result may do to the user's directory, even if it is forged. test_contract.py has the ordinary work."""
 import contextlib
 import glob
 import hashlib
@@ -7,6 +7,8 @@ import itertools
 import json
 import os
 import pathlib
+import re
+import shlex
 import shutil
 import signal
 import struct
@@ -15,7 +17,7 @@ import unittest
 
 from harness import conditions, storeclient, stories
 from harness.stories import Cluster
-from harness.userdir import Client
+from harness.userdir import TRASH, Client, read_trash
 from harness.zkserver import suspend
 
 ACL = "system.posix_acl_access"
@@ -26,7 +28,7 @@ def sha256(data):
 
 
 def deleted(path):
-    return "x c 0 0.000000000 0 - %s %s" % ("1" * 16, path)
+    return "x - 0 0.000000000 0 - %s %s" % ("1" * 16, path)
 
 
 def regular(path, data, mode=0o644):
@@ -39,7 +41,7 @@ def link(path, target):
 
 def read_files(top):
     return {str(path.relative_to(top)): os.readlink(path) if path.is_symlink() else path.read_text()
-            for path in pathlib.Path(top).rglob("*") if path.is_symlink() or not path.is_dir()}
+            for path in pathlib.Path(top).rglob("*") if (path.is_symlink() or not path.is_dir()) and TRASH not in path.parts}
 
 
 class WriteBack(unittest.TestCase):
@@ -108,7 +110,7 @@ class WriteBack(unittest.TestCase):
         messages = self.run_forged(client, options, [deleted("out/a"), deleted("source")], 125, return_spec={"return": ["."]})
         self.assertIn("source, which was not requested", messages)
         self.assertEqual(sorted(read_files(client.directory)), ["out/a", "source"])
-        self.assertIn("deleted 1 file\n", self.run_forged(client, options, [deleted("out/a")], 0))
+        self.assertIn("moved 1 deleted or emptied file", self.run_forged(client, options, [deleted("out/a")], 0))
         self.assertEqual(sorted(read_files(client.directory)), ["source"])
 
     def test_unsent_file_is_not_deleted(self):
@@ -134,7 +136,7 @@ class WriteBack(unittest.TestCase):
     def test_only_empty_directory_is_deleted(self):
         client = self.new_client("d/sent", "e/sent")
         client.zkq("run", "--send=.", "--return=.", "--shell", "rm -r d e; echo mine >%s" % client.path("d/new"))
-        self.assertEqual((read_files(client.directory), os.listdir(client.directory)), ({"d/new": "mine\n"}, ["d"]))
+        self.assertEqual((read_files(client.directory), sorted(os.listdir(client.directory))), ({"d/new": "mine\n"}, [TRASH, "d"]))
         client.zkq("run", "--send=.", "--return=.", "--shell", "rm -r d; touch d %s" % client.path("d/newer"), code=125)
         self.assertEqual(sorted(read_files(client.directory)), ["d/new", "d/newer"])
 
@@ -142,9 +144,10 @@ class WriteBack(unittest.TestCase):
         for pattern in "data", ".":
             client, elsewhere = self.new_client(), self.new_client("a", "b")
             os.symlink(elsewhere.directory, client.path("data"))
-            done = client.zkq("run", "--send=data", "--return=" + pattern, "rm", "data/a", code=125)
+            done = client.zkq("run", "--send=data", "--return=" + pattern, "--return=all", "--shell", "mv data/a all", code=125)
             self.assertIn("data/a, which the task has deleted, is below a symbolic link", done.stderr)
             self.assertEqual(sorted(read_files(elsewhere.directory)), ["a", "b"])
+            self.assertEqual(os.listdir(client.directory), ["data"])
 
     def test_failed_task_deletes_nothing(self):
         for options in [], ["--array=1"]:
@@ -152,13 +155,40 @@ class WriteBack(unittest.TestCase):
             client.zkq("run", *options, "--send=.", "--return=.", "--shell", "mv a b; exit 3", code=3)
             self.assertEqual(read_files(client.directory), {"a": "a"})
 
-    def test_deletion_needs_a_complete_result(self):
-        """The task may have moved the file to one that no pattern covers, or that is excluded."""
-        for lines in [deleted("a").replace("x c", "x -")], [deleted("a"), link("moved", "other")]:
-            client = self.new_client("a", "other")
-            messages = self.run_forged(client, ["--send=.", "--exclude=moved", "--return=."], lines, 125)
-            self.assertIn("not all that the task has written has arrived", messages)
-            self.assertEqual(sorted(read_files(client.directory)), ["a", "other"])
+    def test_protected_deletion_refuses_all_changes(self):
+        for removal in "rm .rc", "true >.rc", "ln -sf all .rc":
+            client, text = self.new_client(".rc", "all"), "---\n{send: ., return: ., shell: cat .rc >>all; %s}" % removal
+            self.assertIn("run it again with --trust-file", client.zkq("run", "--file=-", text=text, code=125).stderr)
+            client.zkq("run", "--trust-file", "--file=-", text=text)
+            self.assertEqual((client.read("all"), read_trash(client.directory)), ("all.rc", [(".rc", b".rc")]))
+
+    def test_received_deletion_needs_a_source_that_was_sent_the_file(self):
+        """The forger knows the contents, and claims that each file was sent."""
+        names = ["in/excluded", "in/sent", "unsent"]
+        lines = [deleted(name).replace("1" * 16, sha256(b"f" + sha256(name.encode()).encode())[:16] + "1" * 16) for name in names]
+        client, other = self.new_client(*names), self.new_client(*names)
+        sources = [one.submit("--send=in", "--exclude=excluded", "--return=in", "true") for one in (client, other)]
+        for option, left in ("--after=" + sources[0], names), ("--receive=" + sources[1], names), ("--receive=" + sources[0], names[::2]):
+            self.run_forged(client, [option, "--return=."], lines, 0)
+            self.assertEqual(sorted(read_files(client.directory)), left)
+
+    def test_deletion_passes_from_members_to_their_receiver(self):
+        client = self.new_client("in/1", "in/2", "in/3", "in/4")
+        client.submit("--array=1-2", "--send=in/{}", "--return=in", "rm", "in/{}")
+        client.zkq("run", "--receive=last", "--return=in", "true")
+        client.zkq("run", "--file=-", text="return: in\nstages: {a: {array: 3-4, send: 'in/{}', shell: 'rm in/{}'}, b: {receive: a, shell: ls}}")
+        self.assertEqual((read_files(client.directory), len(read_trash(client.directory))), ({}, 4))
+
+    def test_task_in_another_directory_deletes_nothing(self):
+        client, other = self.new_client("a"), self.new_client("b")
+        client.zkq("run", "--send=a", "--chdir=" + other.directory, "--return=.", "--shell", "rm $ZKQ_SCRATCH/a")
+        self.assertEqual(read_files(client.directory), {"a": "a", "b": "b"})
+
+    def test_result_cannot_reach_the_trash(self):
+        for line in regular(TRASH + "/id/a~", b""), regular("d/.ZKQ-TRASH/a", b""), deleted(TRASH), link("l", TRASH + "/id"):
+            client = self.new_client(TRASH + "/id/a~")
+            self.run_forged(client, ["--trust-file", "--send=.", "--return=."], [line.replace(" %s:0:0" % sha256(b""), "")], 125)
+            self.assertEqual((os.listdir(client.directory), client.read(TRASH + "/id/a~")), ([TRASH], TRASH + "/id/a~"))
 
     def test_input_of_a_failed_job_stays(self):
         client = self.new_client("1", "2")
@@ -166,6 +196,12 @@ class WriteBack(unittest.TestCase):
         done = client.zkq("run", "--array=1-2", "--send={}", "--return={}", "--shell", command, code=1)
         self.assertEqual(read_files(client.directory), {"1": "1", "2": "2"})
         self.assertIn("the files of 1 successful member were not written", done.stderr)
+        self.assertIn("would change the input of the job: 1;", done.stderr)
+        advice, = re.findall("zkq get .*; cp .*", done.stderr)
+        self.assertIn(advice, client.zkq("get", "--force", "last", code=1).stderr)
+        subprocess.run(advice.replace("zkq", shlex.join(self.cluster.program("zkq"))), shell=True, cwd=client.directory,
+                       env=self.cluster.environment, check=True)
+        self.assertEqual((client.read("1"), client.read("2")), ("1more\n", "2"))
 
     def test_get_deletes_nothing(self):
         client = self.new_client("a")
@@ -285,7 +321,7 @@ class WriteBack(unittest.TestCase):
     def test_link_does_not_lead_through_one_that_stays(self):
         client = self.new_client()
         os.symlink("/etc", client.path("etc"))
-        self.run_forged(client, ["--send=.", "--return=."], [deleted("etc").replace(" c ", " - "), link("x", "etc/passwd")], 125)
+        self.run_forged(client, ["--return=."], [deleted("etc"), link("x", "etc/passwd")], 125)
         self.assertEqual(os.listdir(client.directory), ["etc"])
 
     def test_replaced_file_is_not_more_readable(self):
@@ -450,15 +486,30 @@ class WriteBack(unittest.TestCase):
             client.zkq("get", "--directory=got", job)
             self.assertEqual([client.read("got/" + broken), client.zkq("run", "--receive", job, "cat", broken).stdout], ["corrected"] * 2)
 
-    def test_cleanup_stage_deletes_nothing(self):
-        """The archive is only passed on."""
-        client = self.new_client("d/a")
-        client.zkq("run", "--file=-", code=125, text="""stages:
-  pack: {send: d, shell: tar cf d.tar d, return: d.tar}
-  check: {receive: pack, shell: tar tf d.tar}
-  clean: {after: check, send: d, shell: rm d/a, return: d}
-""")
-        self.assertEqual(read_files(client.directory), {"d/a": "d/a"})
+    def test_edit_that_is_only_passed_on_is_named(self):
+        text = """send: .
+stages:
+  edit: {shell: echo more | tee -a kept delivered; touch same new; rm gone, return: .}
+  test: {receive: edit, shell: ls, return: delivered}
+"""
+        client = self.new_client("kept", "delivered", "same", "gone")
+        done = client.zkq("run", "-q", "--file=-", text=text)
+        self.assertIn("stage edit has changed 2 sent files only for later stages: gone, kept;", done.stderr)
+        client.zkq(*re.search("'zkq (get .*)'", done.stderr)[1].split())
+        self.assertEqual((client.read("kept"), client.read("DIR/kept")), ("kept", "keptmore\n"))
+
+    def test_removed_output_that_is_not_restored_is_named(self):
+        for pattern, options in (".", []), ("out", ["--reread", "--keep-results"]):
+            client = self.new_client("out/1", "source")
+            fixed = client.directory + ".fixed"
+            client.zkq("run", "--array=1-2", "--send=.", "--return=" + pattern,
+                       "--shell", "test -e out/{} || cp %s out/{}" % fixed, code=1)
+            pathlib.Path(fixed).touch()
+            os.unlink(client.path("out/1"))
+            done = client.zkq("retry", "-qf", *options, "last")
+            self.assertIn("1 sent file that you have since removed: out/1;", done.stderr)
+            client.zkq(*re.search("'zkq (get .*)'", done.stderr)[1].split())
+            self.assertEqual(sorted(read_files(client.directory)), ["out/1", "out/2", "source"])
 
     def test_get_spares_the_input_of_a_failed_job(self):
         client = self.new_client("1", "2")
@@ -491,23 +542,6 @@ class WriteBack(unittest.TestCase):
         client.zkq("run", "--send=.", "--exclude=build", "--return=.", "touch", "build", ".git/build")
         self.assertEqual(read_files(client.directory), {"out/a": "", ".git/HEAD": ".git/HEAD", ".git/build": ""})
 
-    def test_log_is_emptied_only_if_its_archive_arrives(self):
-        client, command = self.new_client("log"), ["--shell", "cp log old; : >log"]
-        self.assertIn("which the task has emptied", client.zkq("run", "--send=log", "--return=log", *command, code=125).stderr)
-        self.assertEqual(read_files(client.directory), {"log": "log"})
-        client.zkq("run", "--send=log", "--return=log", "--return=old", *command)
-        self.assertEqual(read_files(client.directory), {"log": "", "old": "log"})
-
-    def test_archive_of_deleted_input_is_not_replaced(self):
-        client, words = self.new_client("in/a", "all"), ["--send=in", "--return=.", "--shell", "cat in/* >>all; rm in/*"]
-        self.assertIn("all was not sent", client.zkq("run", *words, code=125).stderr)
-        self.assertEqual(read_files(client.directory), {"in/a": "in/a", "all": "all"})
-        client.zkq("run", "--send=all", *words)
-        self.assertEqual(read_files(client.directory), {"all": "allin/a"})
-        client.zkq("run", "--receive=last", "--return=all", "--shell", "printf + >>all")
-        self.assertIn("all was not sent", client.zkq("run", "--send=in", "--return=.", "touch", "all", code=125).stderr)
-        self.assertEqual(read_files(client.directory), {"all": "allin/a+"})
-
     def test_kept_stage_does_not_restore_a_removed_file(self):
         client = self.new_client("in/a", "in/b")
         client.write("p.yaml", "send: in\nstages:\n  a: {shell: touch app, return: .}\n"
@@ -525,14 +559,6 @@ class WriteBack(unittest.TestCase):
         self.assertIn("another version", client.zkq("run", "--send=.", "--receive", task, "true", code=125).stderr)
         self.assertIn("out/a differs", client.zkq("get", "--force", task, code=1).stderr)
         self.assertEqual(read_files(client.directory), {"out/a": "another result"})
-
-    def test_bytecode_and_directories_do_not_prevent_a_deletion(self):
-        command = ["--shell", "mkdir __pycache__ build; touch __pycache__/a.pyc; mv in/a build/app"]
-        for pattern in "in", ".":
-            client = self.new_client("in/a")
-            client.zkq("run", "--send=in", "--exclude=build", "--exclude=__pycache__", "--return=" + pattern,
-                       "--return=build/app", *command)
-            self.assertEqual(read_files(client.directory), {"build/app": "in/a"})
 
     def test_received_version_replaces_no_edit(self):
         """For each way in which a file can pass through two tasks, with and without an edit between them."""

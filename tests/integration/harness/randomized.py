@@ -133,11 +133,12 @@ class Search:
             print("  exercised: " + ", ".join("%s %d" % pair for pair in sorted(self.notes.items())))
 
 
-def check(cluster, strategy, run_case, cases, all_cases):
+def check(cluster, strategy, run_case, cases, all_cases, refused_max=1):
     """Calls run_case(trial, case) for cases that the strategy generates, and fails if it raises Wrong.
 
     A case must be plain data: its repr() identifies it. The test runs "cases" of them with a fixed seed, or "all_cases"
-    with a fresh seed if stories.OPTIONS.all is true."""
+    with a fresh seed if stories.OPTIONS.all is true. It also fails if the share of refused cases exceeds refused_max,
+    because a refused case shows little, and because a reference must not come to excuse ordinary work."""
     seed = int(os.environ.get("ZKQ_TEST_SEED") or (random.getrandbits(32) if stories.OPTIONS.all else FIXED_SEED))
     count = int(os.environ.get("ZKQ_TEST_CASES") or (all_cases if stories.OPTIONS.all else cases))
     search = Search(cluster, run_case, keep_going=os.environ.get("ZKQ_TEST_KEEP_GOING") == "1")
@@ -163,3 +164,6 @@ def check(cluster, strategy, run_case, cases, all_cases):
         search.print_summary()
     if search.errors:
         raise AssertionError("with %s: %d wrong outcomes" % (variables, search.errors.total()))
+    if count >= cases and search.outcomes["refused"] > refused_max * search.outcomes.total():
+        raise AssertionError("with %s: %d of %d cases were refused, and the limit is %d %%" % (
+            variables, search.outcomes["refused"], search.outcomes.total(), 100 * refused_max))

@@ -3,10 +3,13 @@
 import base64
 import io
 import os
+import pathlib
 import subprocess
 import tarfile
 
 from harness.stories import schema
+
+TRASH = ".zkq-trash"
 
 
 def archive(*entries):
@@ -19,6 +22,17 @@ def archive(*entries):
             info.size, info.linkname = (len(value), "") if kind == tarfile.REGTYPE else (0, value)
             tar.addfile(info, io.BytesIO(value) if kind == tarfile.REGTYPE else None)
     return base64.b64encode(data.getvalue()).decode()
+
+
+def read_trash(top):
+    """Returns the sorted pairs of an original path and its bytes, or the target of a link, in the trash of a directory."""
+    found = []
+    for directory in pathlib.Path(top, TRASH).glob("*"):
+        for path in directory.rglob("*~") if directory.is_dir() else []:
+            if path.is_symlink() or path.is_file():
+                data = os.fsencode(os.readlink(path)) if path.is_symlink() else path.read_bytes()
+                found.append((str(path.relative_to(directory))[:-1], data))
+    return sorted(found)
 
 
 class Client:

@@ -1,0 +1,245 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A model of the contract in zkq-files(7), which is the reference of test_contract.py. The numbers are its sentences.
+
+A tree maps paths to contents, and a result maps paths to Versions. Each member of an array counts as a task. Links,
+modes, times and exclusions are left to test_local_run.py, and trust to test_write_back.py.
+"""
+import collections
+import copy
+import dataclasses
+import itertools
+
+# command takes a tree, and returns what it writes, in which None deletes a path; or it returns None if it fails.
+Task = collections.namedtuple("Task", "name command send returns receive")
+Done = collections.namedtuple("Done", "task sent result submitted")
+Write = collections.namedtuple("Write", "task submitted contents")
+# refusal is the reason, or None.
+Outcome = collections.namedtuple("Outcome", "succeeds refusal directory")
+
+TWO_VERSIONS = "2: two tasks have written one path differently"
+CONFLICT = "4: the user has changed a file that the task has written"
+OTHER_VERSION = "7: a received file was made from another version than the sent one"
+REMOVED = "7: a kept result writes or passes on a sent file that the user has removed"
+DIFFERS = "8: get may not replace a file"
+
+
+class Refused(Exception):
+    pass
+
+
+@dataclasses.dataclass(frozen=True)
+class Version:
+    base: str | None    # the sent contents from which it was made
+    writes: tuple = ()
+
+    @property
+    def states(self):
+        return [self.base, *(write.contents for write in self.writes)]
+
+    @property
+    def contents(self):
+        return self.states[-1]
+
+    def follows(self, other):
+        return self.writes[:len(other.writes)] == other.writes
+
+
+@dataclasses.dataclass
+class Directory:
+    files: dict
+    trash: list = dataclasses.field(default_factory=list)       # of pairs of a path and its contents
+    edited: dict = dataclasses.field(default_factory=dict)      # for a path, the time of the user's last edit
+    now: int = 0                                                # the number of commands so far
+
+    def edit(self, writes):
+        self.files = without_deleted(self.files | writes)
+        self.edited |= dict.fromkeys(writes, self.now)
+
+
+def without_deleted(tree):
+    return {path: contents for path, contents in tree.items() if contents is not None}
+
+
+def covers(patterns, path):
+    return any(pattern == "." or path.startswith(pattern + "/") for pattern in patterns)
+
+
+def select(tree, patterns):
+    return {path: value for path, value in tree.items() if covers(patterns, path)}
+
+
+def choose(known, new):                                                                     # 2
+    if known is None or new.follows(known):
+        return new
+    if known.follows(new):
+        return known
+    if known.contents != new.contents:
+        raise Refused(TWO_VERSIONS)
+    return max(new, known, key=lambda version: len(version.writes))
+
+
+def merge(sources):
+    merged = {}
+    for source in sorted(sources, key=lambda done: done.submitted):
+        for path, version in source.result.items():
+            merged[path] = choose(merged.get(path), version)
+    return merged
+
+
+def execute(task, sent, sources, now):                                                      # 1
+    """Returns a Done, or None if the command fails."""
+    given = merge(sources)
+    for path, contents in sent.items():
+        if path not in given or not given[path].writes:
+            given[path] = Version(contents)
+        elif given[path].base is not None and contents not in given[path].states:           # 7
+            raise Refused(OTHER_VERSION)
+    writes = task.command(without_deleted({path: version.contents for path, version in given.items()}))
+    if writes is None:
+        return None
+    for path, contents in writes.items():
+        old = given.get(path, Version(None))
+        given[path] = Version(old.base, (*old.writes, Write(task.name, now, contents)))
+    return Done(task, sent, select(given, task.returns), now)
+
+
+class Run:
+    """One zkq run, or one retry with --follow.
+
+    Tasks come after their sources. done has the results of earlier tries and commands by name, and gets the new ones.
+    stored is the tree that a retry without --reread sends. Without keeps, a retry has --rerun-changed."""
+
+    def __init__(self, directory, tasks, done, stored=None, keeps=False):
+        directory.now += 1
+        self.directory, self.tasks, self.done, self.keeps = directory, tasks, done, keeps
+        self.before = dict(directory.files)
+        self.sent = {task.name: select(stored or self.before, task.send) for task in tasks}
+        self.inputs = [path for task in tasks for path in task.send]
+        self.received = {name for task in tasks for name in task.receive}
+        self.refusal = None
+
+    def is_changed(self, name):
+        return name in self.done and self.done[name].sent != self.sent[name]
+
+    def choose_kept(self):                                                                  # 7
+        for task in self.tasks:
+            if self.is_changed(task.name) and not self.keeps or not self.done.keys() >= set(task.receive):
+                self.done.pop(task.name, None)
+        for name in filter(self.is_changed, self.received & self.sent.keys()):
+            for path, version in self.done[name].result.items():
+                if None not in (version.base, version.contents) and path not in self.before:
+                    raise Refused(REMOVED)
+
+    def execute(self):
+        """Returns whether the job succeeds."""
+        for task in self.tasks:
+            if task.name in self.done or not self.done.keys() >= set(task.receive):
+                continue
+            try:
+                if done := execute(task, self.sent[task.name], [self.done[name] for name in task.receive], self.directory.now):
+                    self.done[task.name] = done
+            except Refused as error:
+                self.refusal = str(error)
+        return self.done.keys() >= self.sent.keys()
+
+    def list_final(self):                                                                   # 3
+        return [self.done[name] for name in self.sent if name in self.done and name not in self.received]
+
+    def find_sent(self, task, path, version):
+        """Returns the contents that this command has sent to a task, or to the sources whose change it passes on."""
+        found = [self.sent.get(task.name, {}).get(path)]
+        if version.base is not None or version.contents is None:
+            found += [self.find_sent(self.done[name].task, path, version) for name in task.receive]
+        return next((contents for contents in found if contents is not None), None)
+
+    def check_edits(self, path, version, sent, local):                                      # 4, 7
+        first, last = version.writes[0], version.writes[-1]
+        submitted = last.submitted if first.task in self.sent else first.submitted
+        is_reused = submitted < self.directory.now
+        if local is None:
+            if version.base is not None and is_reused and any(map(self.is_changed, self.sent)):
+                raise Refused(REMOVED)
+            is_edited = sent is not None and path in self.before
+        elif version.base is not None:
+            is_edited = local not in version.states or sent not in (None, local)
+        elif is_reused and local not in version.states and self.directory.edited.get(path, 0) >= submitted:
+            is_edited = True
+        elif sent is not None:
+            is_edited = local != sent
+        else:
+            is_edited = self.directory.edited.get(path) == self.directory.now
+        if is_edited:
+            raise Refused(CONFLICT)
+
+    def restores(self, task, path):                                                         # 7
+        return path in self.sent[task.name] and path not in self.before and covers(set(task.returns) - {"."}, path)
+
+    def plan(self, done, files, delivered):
+        """Returns what a result writes. delivered has the versions of the results before it."""
+        writes = {}
+        for path, version in done.result.items():
+            earlier, local = delivered.get(path), files.get(path)
+            sent = self.find_sent(done.task, path, version)
+            if choose(earlier, version) is not version or version.contents == local:
+                continue
+            if not version.writes:
+                if local is None and self.restores(done.task, path):
+                    writes[path] = version.contents
+                continue
+            if version.contents is None and sent is None and version.base is None:          # 5
+                continue
+            if earlier and earlier.contents == version.contents:
+                continue
+            if not earlier or earlier.contents != local:
+                self.check_edits(path, version, sent, local)
+            writes[path] = version.contents
+        return writes
+
+    def write_back(self, results, has_succeeded):
+        directory, delivered, refusal = copy.deepcopy(self.directory), {}, self.refusal
+        for done in results:
+            try:
+                writes = self.plan(done, directory.files, delivered)
+            except Refused as error:
+                refusal = str(error)
+                continue
+            for path, contents in writes.items():                                           # 6
+                if contents is None or directory.files.get(path) and not contents:
+                    directory.trash.append((path, directory.files[path]))
+            directory.files = without_deleted(directory.files | writes)
+            delivered |= {path: choose(delivered.get(path), version) for path, version in done.result.items() if version.writes}
+        return Outcome(has_succeeded and not refusal, refusal, directory)
+
+    def changes_input(self, done):                                                          # 3
+        return any(version.writes or path not in self.directory.files and path in self.sent[done.task.name]
+                   for path, version in select(done.result, self.inputs).items())
+
+    def list_outcomes(self, edits):
+        """Returns an Outcome for each order in which the results can arrive. The user makes the edits meanwhile."""
+        try:
+            self.choose_kept()
+        except Refused as error:
+            return [Outcome(False, str(error), self.directory)]
+        has_succeeded = self.execute()
+        self.directory.edit(edits)
+        ready = [done for done in self.list_final() if has_succeeded or not self.changes_input(done)]
+        return [self.write_back(order, has_succeeded) for order in itertools.permutations(ready)]
+
+
+def get(results, files, force):                                                             # 8
+    """Returns the files that zkq get may write, and the reason why it fails, or None. The results have equal patterns."""
+    try:
+        merged = merge(results)
+    except Refused as error:
+        return {}, str(error)
+    writes, refusal = {}, None
+    for path, version in merged.items():
+        local = files.get(path)
+        if version.contents in (None, local):
+            continue
+        is_output = version.contents != version.base or local in version.states
+        if local is None or force and is_output:
+            writes[path] = version.contents
+        elif version.writes or "." not in results[0].task.returns:
+            refusal = DIFFERS
+    return writes, refusal
