@@ -32,6 +32,7 @@ REFERENCE_PAGES = \
 # The guides are written in Markdown, in PAGE.md.
 GUIDE_PAGES = \
 	%D%/zkq-cookbook.7 \
+	%D%/zkq-files.7 \
 	%D%/zkq-guarantees.7 \
 	%D%/zkq-hooks.7 \
 	%D%/zkq-http.7 \

@@ -332,7 +332,7 @@ choose_script(const char *program, const char *directory, char **path)
 	return code;
 }
 
-/* Sets *path to a new string if the program is a local file that must be sent; see FILES in zkq-submit(1). */
+/* Sets *path to a new string if the program is a local file that must be sent; see SCRIPTS in zkq-submit(1). */
 static int
 find_script(const char *program, const char *directory, char **path)
 {

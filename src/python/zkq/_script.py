@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Finds the local script that a command runs, by the rules of FILES in zkq-submit(1).
+"""Finds the local script that a command runs, by the rules of SCRIPTS in zkq-submit(1).
 
 Only the zkq command applies "#ZKQ" lines, so a script that has them is refused.
 src/definition/text/directive.c has the same rules.
