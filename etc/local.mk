@@ -6,6 +6,7 @@ EXTRA_DIST += \
 	%D%/quickstart \
 	%D%/systemd/zkq-dispatcher.service.in \
 	%D%/systemd/zkq-runner.service.in \
+	%D%/systemd/zkq-shutdown.service.in \
 	%D%/systemd/zkq-store.service.in \
 	%D%/systemd/zkq-tunnel.service.in \
 	%D%/systemd/zkq-web.service.in \
@@ -24,10 +25,14 @@ dist_snakemake_SCRIPTS = \
 exampledir = $(docdir)/examples
 dist_example_DATA = %D%/examples/zkq-scaler %D%/zkq.conf
 
+sessiondropindir = $(systemdsystemunitdir)/session-.scope.d
+dist_sessiondropin_DATA = %D%/systemd/session-.scope.d/zkq.conf
+
 # The units contain installation directories, which are known only when make runs.
 systemdsystemunit_DATA = \
 	%D%/systemd/zkq-dispatcher.service \
 	%D%/systemd/zkq-runner.service \
+	%D%/systemd/zkq-shutdown.service \
 	%D%/systemd/zkq-store.service \
 	%D%/systemd/zkq-tunnel.service \
 	%D%/systemd/zkq-web.service \
@@ -40,6 +45,7 @@ $(systemdsystemunit_DATA): Makefile
 	    '$(srcdir)/$@.in' > $@.tmp && mv $@.tmp $@
 %D%/systemd/zkq-dispatcher.service: $(srcdir)/%D%/systemd/zkq-dispatcher.service.in
 %D%/systemd/zkq-runner.service: $(srcdir)/%D%/systemd/zkq-runner.service.in
+%D%/systemd/zkq-shutdown.service: $(srcdir)/%D%/systemd/zkq-shutdown.service.in
 %D%/systemd/zkq-store.service: $(srcdir)/%D%/systemd/zkq-store.service.in
 %D%/systemd/zkq-tunnel.service: $(srcdir)/%D%/systemd/zkq-tunnel.service.in
 %D%/systemd/zkq-web.service: $(srcdir)/%D%/systemd/zkq-web.service.in

@@ -43,4 +43,5 @@ fi
 %files -f files
 /opt/zkq
 %dir /etc/zkq
+%dir /usr/lib/systemd/system/session-.scope.d
 %config(noreplace) /etc/zkq/zkq.conf

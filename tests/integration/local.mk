@@ -118,6 +118,7 @@ EXTRA_DIST += \
 	%D%/http_api/test_routes.py \
 	%D%/install/__init__.py \
 	%D%/install/archive-tour \
+	%D%/install/shutdown.py \
 	%D%/install/test_archives.py \
 	%D%/install/test_images.py \
 	%D%/install/test_kubernetes.py \

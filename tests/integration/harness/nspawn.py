@@ -26,7 +26,8 @@ install -t /usr/local/share/zkq /opt/source/etc/zkq-tunnel
 cp -r /opt/source/src/web/console /usr/local/share/zkq
 cp -P /opt/build/.libs/libzkq.so* /usr/local/lib && ldconfig
 install -D -m 644 -t /usr/local/lib/systemd/system /opt/build/etc/systemd/*.service
-sed -i "/zkq-web\\|zkq-tunnel/!s|^ExecStart=[^ ]*/|ExecStart=/usr/local/sbin/|" /usr/local/lib/systemd/system/zkq-*.service
+sed -i "/sbin.zkq-/s|^ExecStart=[^ ]*/|ExecStart=/usr/local/sbin/|" /usr/local/lib/systemd/system/zkq-*.service
+cp -r /opt/source/etc/systemd/*.d /usr/local/lib/systemd/system
 systemd-sysusers /opt/source/etc/systemd/zkq.sysusers
 systemd-tmpfiles --create /opt/source/etc/systemd/zkq.tmpfiles
 systemctl daemon-reload

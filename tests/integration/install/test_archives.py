@@ -10,6 +10,7 @@ import unittest
 
 from harness import SOURCE, conditions, nspawn
 from harness.stories import OPTIONS
+from install import shutdown
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 OLD_KERNEL = SOURCE + "/tests/integration/harness/oldkernel.py"
@@ -109,7 +110,8 @@ class Unpacked(ArchiveCase):
 
 class Systemd(unittest.TestCase):
     def check_life_cycle(self, install, remove):
-        """A running task and the configuration survive an upgrade. Removal leaves the keys, and nothing in /usr."""
+        """A running task and the configuration survive an upgrade. Removal leaves the keys, and nothing in /usr.
+        At shutdown, tasks stop first."""
         with nspawn.Machine() as machine:
             self.assertIn("zkq admin init", machine.run(install))
             servers = machine.zookeeper()
@@ -128,6 +130,11 @@ class Systemd(unittest.TestCase):
             self.assertEqual({machine.pid(unit) for unit in pids}, {"0"})
             self.assertEqual(machine.run("ls -d /opt/zkq* /usr/*bin/zkq* /usr/share/zkq /usr/share/man/*/zkq* "
                                          "/usr/lib/systemd/system/zkq* /etc/systemd/system/*/zkq*", check=False), "")
+            shutdown.check_removed(machine)
+
+            machine.run(f"""set -e; {install}; zkq admin init --zk={servers}
+                systemctl enable --now zkq-dispatcher zkq-worker""")
+            shutdown.check_power_off(self, machine, lambda: machine.run(install))
 
     def test_install_script(self):
         self.check_life_cycle("cd /srv && tar xf /opt/build/zkq-*-x86_64.tar.gz && chown -R nobody zkq-* && "

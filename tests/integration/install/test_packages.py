@@ -13,6 +13,7 @@ import unittest
 from harness import nspawn, stories
 from harness.stories import OPTIONS
 from harness.zkserver import wait_until
+from install import shutdown
 
 PIPELINE = """stages:
   extract: {shell: seq 3000000 > rows, return: rows}
@@ -87,12 +88,14 @@ class Packages(unittest.TestCase):
             with tempfile.TemporaryFile("w+") as said:
                 removal = subprocess.Popen(machine.command("dpkg --remove zkq-worker"), stdout=said, stderr=said)
                 wait_until(lambda: "draining" in machine.run("systemctl show -P StatusText zkq-worker"), 20, "the worker drains")
+                shutdown.check_login(machine)
                 self.assertIn("RUNNING", machine.run("zkq show " + task))
                 machine.run("touch /run/go")
                 self.assertEqual(removal.wait(60), 0)
                 said.seek(0)
                 self.assertIn("waits for those that run", said.read())
             self.assertEqual(machine.end(task), ("done", 1))
+            shutdown.check_removed(machine)
 
             key = machine.run("cut -d: -f2- /etc/zkq/keys/admin").strip()
             self.assertIn("/etc/zkq/keys", machine.run("dpkg --purge python3-zkq zkq-store zkq-web zkq-worker zkq-dispatcher libzkq-dev zkq libzkq0"))
@@ -101,6 +104,11 @@ class Packages(unittest.TestCase):
                              "/etc/zkq/keys/admin\n/etc/zkq/keys/read\n/etc/zkq/keys/store\n/etc/zkq/keys/worker\n")
             self.assertIn("queues", machine.run("/usr/bin/python3 -c 'import kazoo.client as k; c = k.KazooClient(\"%s\"); c.start(); "
                                                 "c.add_auth(\"digest\", \"%s\"); print(c.get_children(\"/zkq\"))'" % (servers, key)))
+
+    def test_tasks_stop_first_at_shutdown(self):
+        with nspawn.Machine() as machine:
+            self.start(machine, "/opt/build")
+            shutdown.check_power_off(self, machine, lambda: machine.run("dpkg -i /opt/build/zkq-worker_*.deb"))
 
     def start_two_machines(self, head, node):
         """Follows the README on two machines that share only a private network. Only node has a worker.

@@ -83,11 +83,12 @@ class Pristine(unittest.TestCase):
                 pack, _, ssh = installation_step("sudo tar c").partition("|")
                 remote = shlex.quote(shlex.split(ssh)[-1])
                 node.type("echo %s | base64 -d | sh -c %s" % (head.type(pack + "| base64 -w0"), remote))
-                self.assertEqual(node.services(), ["zkq-runner", "zkq-worker"])
+                self.assertEqual(node.services(), ["zkq-runner", "zkq-shutdown", "zkq-worker"])
 
             with head, node:    # after a reboot
-                self.assertEqual(head.services(), ["zkq-dispatcher", "zkq-runner", "zkq-store", "zkq-web", "zkq-worker"])
-                self.assertEqual(node.services(), ["zkq-runner", "zkq-worker"])
+                self.assertEqual(head.services(),
+                                 ["zkq-dispatcher", "zkq-runner", "zkq-shutdown", "zkq-store", "zkq-web", "zkq-worker"])
+                self.assertEqual(node.services(), ["zkq-runner", "zkq-shutdown", "zkq-worker"])
                 head.run("systemctl reload zkq-dispatcher zkq-store zkq-web && systemctl stop zkq-worker")
                 head.save("/root/words.txt", "b\na\n")
                 for check in self.check_script, self.check_python, self.check_https, self.check_containers:

@@ -11,6 +11,7 @@ import unittest
 from harness import stories
 from harness.nspawn import SERVERS, Machine, readme
 from harness.zkserver import wait_until
+from install import shutdown
 
 
 @stories.slow
@@ -55,6 +56,28 @@ class Units(unittest.TestCase):
             wait_until(lambda: machine.process.poll() is not None, 30, "the machine is down")
             self.assertIn("returned", machine.console().partition(task)[2][:300])
             self.assertRegex(machine.console(), r"(?m)^/tmp/saved")
+
+    def check_power_off(self, prepare):
+        with Machine() as machine:
+            machine.run("""set -e
+                mkdir -p /etc/zkq /usr/local/etc && ln -sfT /etc/zkq /usr/local/etc/zkq
+                printf '[zookeeper]\nzk = %s\n[worker]\nuser = zkq-task\n' > /etc/zkq/zkq.conf
+                zkq admin init
+                systemctl enable --now zkq-dispatcher zkq-worker; zkq ping --wait""" % machine.install())
+            shutdown.check_power_off(self, machine, lambda: prepare(machine))
+
+    def test_tasks_stop_first_at_shutdown(self):
+        """Outside a shutdown, stopping the unit that provides the order does nothing to the tasks."""
+        self.check_power_off(lambda machine: machine.run("systemctl restart zkq-shutdown zkq-worker"))
+
+    def test_shutdown_during_a_drain(self):
+        """Logins do not wait for the drain, and the tasks still get their grace period."""
+        def drain(machine):
+            machine.run("systemctl stop --no-block zkq-worker")
+            wait_until(lambda: "draining" in machine.run("systemctl show -P StatusText zkq-worker"), 20, "it drains")
+            shutdown.check_login(machine)
+
+        self.check_power_off(drain)
 
     def test_daemons_read_only_their_own_keys(self):
         """Also after a rotation, which replaces the files, and inside as well as outside the units."""
