@@ -162,6 +162,7 @@ uint64_t dropped_bytes;
 
 bool kept_as_is;
 const char *skipped_for;
+int64_t unreached_start_ms;
 const char *kept_task, *end_reason; /* that results carry which did not end well; NULL = none */
 
 const char *
@@ -184,6 +185,7 @@ finish(const char *id_text, enum task_state state, int exit_code, const char *ou
 		    .attempt = attempt,
 		    .worker = "w1",
 		    .skipped_for = skipped_for,
+		    .start_at_ms = unreached_start_ms,
 		    .outcome = { .state = state,
 			.has_exit = true,
 			.exit_code = exit_code,

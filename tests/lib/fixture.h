@@ -73,6 +73,7 @@ extern bool worker_drains, worker_renders;
 /* Settings for finish(): output beyond the tail (both streams, stdout), the task of failures, the reason. */
 extern uint64_t more_bytes, more_out, dropped_bytes;
 extern const char *kept_task, *end_reason, *skipped_for;
+extern int64_t unreached_start_ms;
 extern bool kept_as_is; /* finish() does not sign kept_task */
 
 /* Creates a znode. format and the arguments after data give its path. */

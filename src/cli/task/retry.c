@@ -432,9 +432,37 @@ print_retry(const json_t *item)
 		    plural(get_count(kept, "members")), get_string_or(kept, "stage", "the job"));
 }
 
+/* --quiet does not hide this, because the user would wait in vain. */
+static void
+print_start_rule(const json_t *item)
+{
+	const char *id = get_string_or(item, "retried_as", "ID");
+	const int64_t at_ms = get_time(item, "start_at");
+	const int64_t members_at_ms = get_time(item, "members_start_at");
+	char time[32];
+
+	if (get_bool(item, "held"))
+		cli_message("%s was held, and so is its retry; to start it: zkq release %s", TASK_ID(item), id);
+	if (get_bool(item, "members_held"))
+		cli_message("members of %s were held, and so are their stages in the retry; to start them: "
+			    "zkq release --members %s",
+		    TASK_ID(item), id);
+	if (at_ms)
+		cli_message("the retry of %s keeps the start time %s; to start it now: zkq update --start-at=now %s",
+		    TASK_ID(item), cli_format_time(at_ms, time), id);
+	if (members_at_ms)
+		cli_message("stages in the retry of %s keep their start times, up to %s; to start them now: "
+			    "zkq update --start-at=now --members --state=delayed,blocked,held %s",
+		    TASK_ID(item), cli_format_time(members_at_ms, time), id);
+}
+
 static void
 print_warnings(const json_t *item)
 {
+	if (get_bool(item, "may_lack_dependents"))
+		cli_message_once(
+		    "warning: if other tasks were skipped because of a retried one, their results may have "
+		    "expired, and then they are not retried; submit those again with --after");
 	if (get_string(item, "final"))
 		cli_message("warning: the final stage %s has run; if it has removed files that a successful stage left "
 			    "on a shared file system, repeat that stage with --from",
@@ -483,6 +511,7 @@ report_retry(const json_t *item)
 		}
 		state.dependents += dependent;
 		print_retry(item);
+		print_start_rule(item);
 		print_warnings(item);
 		return EXIT_OK;
 	}

@@ -102,10 +102,10 @@ build_result(struct dispatcher *d, const struct request_item *item)
 	result.outcome.reason_code = stop && !request->wanted.reason ? stop->code : reason_by_state[request->end];
 	result_set_remark(&d->plan->arena, &result, stop ? stop->by : request->wanted.by, request->wanted.reason);
 	result.attempt = task->runs;
-	if (result.outcome.state == STATE_SKIPPED) {
-		result.held = condition_holds(task);
+	result.held = condition_holds(task);
+	result.start_at_ms = condition_start_ms(d->tree, task);
+	if (result.outcome.state == STATE_SKIPPED)
 		result.skipped_for = arena_string(&d->plan->arena, dependency_find_unmet(task));
-	}
 	result.by = d->by;
 	return result;
 }

@@ -299,11 +299,12 @@ struct rec_result {
 	int64_t at_wall_ms;
 	const struct rec_attempt *attempts; /* earlier attempts, as in the retry record */
 	int attempt_count;
-	const char *message; /* last text that the task wrote to ZKQ_MESSAGE_FILE; NULL = none */
-	const char *task;    /* the task's JSON if it did not succeed, else NULL */
-	uint64_t class_hash; /* class of the task, stored only if "task" is set; 0 = not given */
-	int priority;        /* priority of the task, stored only if "task" is set; < 0 = not given */
-	bool held;           /* the task was on hold when it was skipped, so a resubmitted copy starts on hold too */
+	const char *message;       /* last text that the task wrote to ZKQ_MESSAGE_FILE; NULL = none */
+	const char *task;          /* the task's JSON if it did not succeed, else NULL */
+	uint64_t class_hash;       /* class of the task, stored only if "task" is set; 0 = not given */
+	int priority;              /* priority of the task, stored only if "task" is set; < 0 = not given */
+	bool held;                 /* the task was on hold when it ended, so its retry starts on hold too */
+	int64_t start_at_ms;       /* likewise, a start time that it had not reached, server clock; 0 = none */
 	const char *skipped_for;   /* id of the direct dependency because of which the task was skipped, or NULL */
 	const struct rec_job *job; /* NULL unless it is the result of a job */
 	/* The files for standard output and standard error, or NULL. Encoding derives them from task or definition. */

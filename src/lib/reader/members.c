@@ -20,9 +20,6 @@
 #include "core/util/array.h"
 #include "lib/reader/describe.h"
 
-/* The data version of done/<seg> from which retention may have removed some of its results; see PROTOCOL.md. */
-#define VERSION_REMOVING 2
-
 /* ---- the job ---- */
 
 const char *

@@ -13,12 +13,22 @@ from ._async import Stream, operation, run_blocking
 from ._definition import Duration, decode, make_graph, make_task, to_request, to_seconds
 from ._download import Download, save_archive
 from ._errors import Error, Invalid, Json, OutputIncomplete, TaskFailed, Timeout, Unreachable, check_item, make_error
+from ._outage import log
 from ._upload import upload_input
 
 if TYPE_CHECKING:
     from ._client import Client
 
 OutputStream = Literal["stdout", "stderr", "both"]
+
+# The warnings for the members of an item of task.retry.
+RETRY_NOTICES = {
+    "held": "it is held, as the old one was; release() starts it",
+    "start_at": "it keeps the start time {}",
+    "members_held": "stages are held, as members of the old job were; release their members",
+    "members_start_at": "stages keep their start times, up to {}",
+    "may_lack_dependents": "tasks that were skipped because of the old one may have expired; submit those again",
+}
 
 LIVE_STATES = {"waiting", "held", "blocked", "delayed", "running", "stopping"}
 # After its timeout, wait() reads the state once more, for at most this long, so that wait(0) can succeed.
@@ -270,6 +280,9 @@ class Task:
         item = await self._call("task.retry", changes=changes, **request)
         if item["existed"] and is_corrected:
             raise Invalid(f"{self.id}: already retried as {item['retried_as']}; correct that one, or pass again=True")
+        for name, notice in RETRY_NOTICES.items():
+            if name in item:
+                log.warning("retry %s: %s", item["retried_as"], notice.format(item[name]))
         return await self._client.task.aio(item["retried_as"])
 
     async def _call(self, method: str, **request: Any) -> Json:

@@ -58,7 +58,8 @@ const chosenRows = ({ preview, queues }) => targets(preview).filter(row => queue
 /** Whether the action concerns only the task that the user pointed at, and neither stops nor hides it. */
 function isHarmless({ action: { method, request }, preview: { rows } }) {
 	const isOneTask = request.ids?.length === 1 && rows.length === 1 && !rows[0].isJob && !rows[0].isSkipped;
-	if (rows[0]?.item?.schedule) return false;
+	const item = rows[0]?.item ?? {};
+	if (item.schedule || (method === 'task.retry' && T.actions.retryNotice(item))) return false;
 	return isOneTask && ['task.retry', 'task.hold', 'task.release'].includes(method);
 }
 

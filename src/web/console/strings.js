@@ -144,7 +144,19 @@ export const T = {
 				job?.counts.running && `${number(job.counts.running)} running`,
 				retried_as && 'already retried',
 			]),
-		retryEffect({ existed, superseded, stages = {}, left_out, dependent, changed_schedule, kept }) {
+		retryNotice: ({ held, start_at, members_held, members_start_at, may_lack_dependents }) =>
+			list(
+				[
+					held && 'stays held until it is released',
+					start_at && `keeps the start time ${when(start_at)}`,
+					members_held && 'keeps stages held until their members are released',
+					members_start_at && `keeps start times of stages up to ${when(members_start_at)}`,
+					may_lack_dependents && 'without skipped dependent tasks that may have expired',
+				],
+				'; ',
+			),
+		retryEffect(item) {
+			const { existed, superseded, stages = {}, left_out, dependent, changed_schedule, kept } = item;
 			if (existed) return 'left out: already retried';
 			if (superseded) return 'left out: a later run has superseded it';
 			const repeated = Object.entries(stages).map(([name, n]) =>
@@ -157,6 +169,7 @@ export const T = {
 					kept && 'keeps results of an earlier definition',
 					dependent && 'follows the task that it depends on',
 					changed_schedule && 'without the later changes to its schedule',
+					T.actions.retryNotice(item),
 				],
 				'; ',
 			);

@@ -130,7 +130,7 @@ class Jobs(unittest.TestCase):
     def test_last_resort_is_a_problem(self):
         with Cluster() as cluster:
             client = start(cluster)
-            stages = [{"array": "1-260", "shell": "printf %04000d 0 >$ZKQ_RESULT_FILE"}, {"argv": ["true"], "hold": True}]
+            stages = [{"array": "1-260", "shell": "printf %04000d 0 >$ZKQ_RESULT_FILE"}, {"argv": ["true"], "start_in": 3600}]
             client.zkq("submit", "--file=-", text="".join(json.dumps(stage) + "\n" for stage in stages))
             cluster.wait(lambda: b"lost_results" in cluster.client.get(ROOT + "/queues")[0], 120, "results are removed")
             self.assertIn("ResultsRemoved", list_problems(cluster))

@@ -93,8 +93,39 @@ class Corrections(unittest.TestCase):
                 self.cluster.client.set(self.cluster.result_path(job), json.dumps(result).encode())
                 self.assertIn("stages are invalid", self.client.zkq("retry", "--unsigned", job, code=1).stderr)
 
+    def test_retry_starts_nothing_early(self):
+        """Each way to keep work waiting survives two retries, until the command that the retry proposes ends it."""
+        zkq = self.client.zkq
+        self.client.write("p.yaml", "stages: {a: {shell: 'true'}, b: {shell: 'true', after: a}}")
+        self.client.write("later.yaml", "stages: {b: {shell: 'true', start-at: 6h}}")
+        for submission, changes, part, state in (
+                ("--start-at=6h true", [], "", "delayed"),
+                ("--hold true", [], "", "held"),
+                ("--hold true", ["update --start-at=6h ID", "release ID"], "", "delayed"),
+                ("--start-at=6h p.yaml", [], "", "delayed"),
+                ("--start-at=6h p.yaml", ["hold ID", "update --start-at=now ID"], "", "held"),
+                ("--hold p.yaml", ["hold ID/b", "release ID", "wait ID/a"], "/b", "held"),
+                ("later.yaml", [], "/b", "delayed")):
+            with self.subTest(submission=submission, changes=changes):
+                task = self.client.submit(*submission.split())
+                for change in changes:
+                    zkq(*change.replace("ID", task).split())
+                for correction in "--time-limit=2h", "--reread":
+                    zkq("cancel", task)
+                    self.cluster.result(task)
+                    retry = zkq("retry", correction, task)
+                    task = retry.stdout.strip()
+                    self.assertEqual(json.loads(zkq("show", "--json", task + part).stdout)["items"][0]["state"], state)
+                proposal, = (line.partition(": zkq ")[2] for line in retry.stderr.splitlines() if "; to start " in line)
+                zkq(*shlex.split(proposal))
+                zkq("wait", task)
+
+        task = self.client.submit("--hold", "--start-at=6h", "true")
+        zkq("cancel", task)
+        zkq("retry", "--no-deps", "--wait", task)
+
     def test_overlapping_dependencies_are_shown(self):
-        self.client.write("p.yaml", "stages: {a: {shell: 'true', hold: true}, b: {shell: 'true', after: a},\n"
+        self.client.write("p.yaml", "stages: {a: {shell: 'true', start-at: 1h}, b: {shell: 'true', after: a},\n"
                                     "  c: {shell: 'true', final: true, after-any: a}}")
         job = self.client.zkq("submit", "p.yaml").stdout.strip()
         shown = json.loads(self.client.zkq("show", "--json", job + "/c").stdout)

@@ -82,6 +82,11 @@ normalize_stage(struct zkq_call *call, json_t *stages, size_t index, const json_
 	if (get_string(task, "idempotency_key"))
 		return call_fail(call, ZKQ_EINVAL,
 		    "idempotency_key: a job is accepted as a whole, so give the key to the job and not to its tasks");
+	/* It would look like an approval step, but keep the job from ending, and be gone after the first release. */
+	if (source == TASK_NEW && get_bool(task, "hold"))
+		return submit_reject(call,
+		    "hold: a stage cannot be held; hold the whole job, or submit this step separately with "
+		    "'zkq submit --hold --after=JOB', and approve it with 'zkq release'");
 
 	json_t *normal = submit_normalize(call, task, source, &error);
 	if (!normal)

@@ -91,16 +91,47 @@ leave_out_removed_workers(struct zkq_call *call, json_t *job)
 /* ---- the new job ---- */
 
 /*
- * Appends what the new job has of a stage. As in the retry of a single task, the start times and the hold are kept only
- * for members that were skipped.
+ * Gives the task of a new stage the hold and the start time of the members that it repeats. They share the task, so
+ * all wait if one of them did. As for a single task, the deadline is kept only after a skip.
  */
+static void
+keep_start_rule(const struct rebuild *rebuild, const char *numbers, json_t *task)
+{
+	json_t *details = rebuild->old->details;
+	int64_t at_ms = get_time(task, "start_at");
+	bool is_held = false;
+	bool was_skipped = false;
+	bool lacks_result = false;
+
+	EACH_NUMBER (number, numbers) {
+		const enum task_state state = rebuild->states[number];
+		const struct member_start *start = &rebuild->starts[number];
+
+		is_held |= start->held;
+		at_ms = MAX(at_ms, start->at_ms);
+		was_skipped |= state == STATE_SKIPPED;
+		lacks_result |= !start->is_known && (state == STATE_SKIPPED || state == STATE_CANCELLED);
+	}
+
+	if (lacks_result && get_ms(task, "start_in", 0))
+		at_ms = MAX(at_ms, rebuild->old->submitted_ms + get_ms(task, "start_in", 0));
+	delete_members(task, was_skipped ? "hold start_in" : "hold start_in start_by");
+	put_time(task, "start_at", at_ms);
+	if (at_ms > MAX(link_wall_ms(), get_time(details, "members_start_at")))
+		put_time(details, "members_start_at", at_ms);
+	if (is_held) {
+		put_bool(task, "hold", true);
+		put_bool(details, "members_held", true);
+	}
+}
+
+/* Appends what the new job has of a stage. */
 static int
 add_remainder(struct rebuild *rebuild, json_t *old, json_t *stages)
 {
 	struct number_list numbers = { 0 };
 	json_auto_t *items = json_array();
 	size_t position = 0;
-	bool skipped = false;
 
 	EACH_NUMBER (number, get_string(old, "numbers")) {
 		json_t *item = get_element(old, "items", position++);
@@ -114,7 +145,6 @@ add_remainder(struct rebuild *rebuild, json_t *old, json_t *stages)
 			    rebuild_name_member(rebuild, number));
 		if (item)
 			json_array_append(items, item);
-		skipped |= rebuild->states[number] == STATE_SKIPPED;
 	}
 
 	if (!numbers.text)
@@ -126,10 +156,10 @@ add_remainder(struct rebuild *rebuild, json_t *old, json_t *stages)
 	put_string(stage, "numbers", numbers.text);
 	if (json_array_size(items))
 		json_object_set(stage, "items", items);
-	if (!skipped || rebuild->set->no_deps)
-		delete_members(task, "hold start_at start_in start_by");
 	if (rebuild->set->no_deps)
-		delete_members(task, "after after_any after_fail");
+		delete_members(task, "after after_any after_fail hold start_at start_in start_by");
+	else
+		keep_start_rule(rebuild, numbers.text, task);
 	put_string(task, "retry_of", rebuild->job.name);
 	put_time(task, "at", link_wall_ms());
 	put_string(task, "by", rebuild->call->by);

@@ -2,8 +2,8 @@
 /*
  * rebuild.c: reads the stages of an ended job and the states of its members.
  *
- * The results of members are read only if the job's own result does not suffice. So a job can usually be retried after
- * retention has removed them.
+ * The results of members are needed only for their holds and start times, and if the job's own result lacks stages. So
+ * a job can usually be retried after retention has removed them.
  */
 #include "config.h"
 
@@ -19,7 +19,8 @@
 #include "lib/reader/locate.h"
 #include "lib/reader/member_names.h"
 
-#define SLICE_SIZE 250 /* results that are read together */
+#define SLICE_SIZE 250                            /* results that are read together */
+#define WAITED_STATES "expired,cancelled,skipped" /* a member can reach these while it is held or delayed */
 #define INVALID_MESSAGE "its stored stages are invalid; submit it again"
 
 struct rebuild *
@@ -37,6 +38,7 @@ rebuild_new(struct retry_set *set, const struct retry_task *old, json_t *entry)
 	rebuild->actions = xcalloc(MEMBER_NUMBER_MAX + 1, sizeof *rebuild->actions);
 	rebuild->changed = xcalloc(MEMBER_NUMBER_MAX + 1, sizeof *rebuild->changed);
 	rebuild->was_kept = xcalloc(MEMBER_NUMBER_MAX + 1, sizeof *rebuild->was_kept);
+	rebuild->starts = xcalloc(MEMBER_NUMBER_MAX + 1, sizeof *rebuild->starts);
 	return rebuild;
 }
 
@@ -48,6 +50,7 @@ rebuild_free(struct rebuild *rebuild)
 	free(rebuild->was_kept);
 	free(rebuild->changed);
 	free(rebuild->actions);
+	free(rebuild->starts);
 	free(rebuild->states);
 	free(rebuild);
 }
@@ -121,8 +124,6 @@ recreate_stage(const struct rec_result *result, uint32_t number)
 
 	if (result->priority >= 0)
 		put_int(task, "priority", result->priority);
-	if (result->held)
-		put_bool(task, "hold", true);
 	return json_pack("{sO so}", "task", task, "numbers", json_sprintf("%u", number));
 }
 
@@ -140,6 +141,8 @@ on_member_result(void *context, const struct zk_reply *reply)
 		return;
 
 	rebuild->states[number] = (uint8_t)result->outcome.state;
+	rebuild->starts[number] =
+	    (struct member_start){ .is_known = true, .held = result->held, .at_ms = result->start_at_ms };
 	if (number >= rebuild->first_stored || !result->task || slice->error != ZKQ_OK)
 		return;
 	if (rebuild->signing_key && !signature_verify_task(rebuild->signing_key, id, result->task)) {
@@ -175,12 +178,11 @@ add_to_slice(void *context, const struct task_id *id)
 	return read_slice(slice);
 }
 
-/* Reads the results of the unsuccessful members. */
+/* Reads the results of the members in these states, which are separated by commas. */
 static int
-read_members(struct rebuild *rebuild)
+read_members(struct rebuild *rebuild, const char *states)
 {
-	json_auto_t *selector =
-	    json_pack("{so}", "states", split_list("failed,timeout,lost,expired,cancelled,skipped"));
+	json_auto_t *selector = json_pack("{so}", "states", split_list(states));
 	const struct filter filter = filter_parse(selector, SELECT_ALL);
 	struct slice *slice = xcalloc(1, sizeof *slice);
 	struct member_search search = {
@@ -275,7 +277,9 @@ read_stages(struct rebuild *rebuild)
 
 	int error = check_numbers(rebuild);
 	if (error == ZKQ_OK && count_missing(rebuild, rebuild->stored))
-		error = read_members(rebuild);
+		error = read_members(rebuild, "failed,timeout,lost," WAITED_STATES);
+	else if (error == ZKQ_OK && !rebuild->set->no_deps)
+		error = read_members(rebuild, WAITED_STATES);
 	json_array_extend(rebuild_stages(rebuild), rebuild->stored);
 	return error;
 }

@@ -26,6 +26,13 @@ enum member_action {
 	MEMBER_SKIP,      /* it needs a member that is left out */
 };
 
+/* What kept a member from starting when it ended, according to its result. */
+struct member_start {
+	bool is_known; /* the result has been read */
+	bool held;
+	int64_t at_ms; /* 0 = none */
+};
+
 /* The arrays are indexed by member number, up to MEMBER_NUMBER_MAX. */
 struct rebuild {
 	struct zkq_call *call;
@@ -41,6 +48,7 @@ struct rebuild {
 	json_t *stored;        /* its elements are shared with rebuild_stages(), so a correction changes both */
 	uint32_t first_stored; /* the lowest number in the stored stages, or UINT32_MAX */
 	uint8_t *states;       /* the end state of an unsuccessful member, or 0 */
+	struct member_start *starts;
 
 	/* Set by changed_apply_correction() and actions_choose(). */
 	uint8_t *changed; /* the bits of lineage_compare() */

@@ -143,8 +143,14 @@ make_definition(struct retry_set *set, const struct retry_task *task, json_t **d
 
 	*definition = xcheck(parse_json_bytes(text, len, JSON_ALLOW_NUL, NULL));
 	arena_free(&arena);
-	if (when.hold)
+	if (when.hold) {
 		put_bool(*definition, "hold", true);
+		put_bool(task->details, "held", true);
+	}
+	if (when.at_ms > link_wall_ms())
+		put_time(task->details, "start_at", when.at_ms);
+	if (task->may_lack_dependents)
+		put_bool(task->details, "may_lack_dependents", true);
 	return add_turn(set->call, task, *definition);
 }
 
