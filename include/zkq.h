@@ -113,7 +113,12 @@ struct zkq_options {
 	 */
 	const char *url;
 	const char *ca_file; /* the certificates to trust for url; default: zkq.conf, SSL_CERT_FILE, the system's */
-	void *reserved[3];   /* must be zero */
+	/*
+	 * If set, a download without "timeout_seconds" outlasts five minutes in which its server is silent. Meanwhile,
+	 * this function gets the name of the server about once a minute.
+	 */
+	void (*on_download_wait)(const char *source);
+	void *reserved[2]; /* must be zero */
 };
 
 /*

@@ -37,6 +37,7 @@ libclient_a_SOURCES = \
 	%D%/handle/parse.c %D%/handle/parse.h \
 	%D%/handle/pool.c %D%/handle/pool.h \
 	%D%/handle/requests.c %D%/handle/requests.h \
+	%D%/handle/silence.c %D%/handle/silence.h \
 	%D%/handle/snapshot.c %D%/handle/snapshot.h \
 	%D%/handle/submission.c %D%/handle/submission.h \
 	%D%/methods/admin/acl_sweep.c %D%/methods/admin/acl_sweep.h \

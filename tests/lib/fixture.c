@@ -377,6 +377,14 @@ reset_fixture(void)
 
 /* ---- calls ---- */
 
+char awaited_source[100];
+
+static void
+on_download_wait(const char *source)
+{
+	snprintf(awaited_source, sizeof awaited_source, "%s", source);
+}
+
 struct zkq *
 open_handle(const char *root)
 {
@@ -384,6 +392,7 @@ open_handle(const char *root)
 		.root = root ? root : "/zkq",
 		.auth = "",
 		.config = "/dev/null",
+		.on_download_wait = on_download_wait,
 		.by = "anna@desk" };
 	struct zkq *opened;
 

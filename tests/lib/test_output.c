@@ -28,6 +28,7 @@ struct exchange {
 	size_t len;
 	bool breaks;         /* the connection is closed before the announced end */
 	void (*after)(void); /* may be NULL */
+	int silence_ms;      /* before it closes the connection, the server does nothing for this long */
 };
 #define BODY(text) .body = text, .len = sizeof text - 1
 
@@ -41,6 +42,7 @@ static const char *unsent;
 static size_t unsent_len;
 static size_t piece_size = SIZE_MAX; /* sent per virtual millisecond */
 
+static int silent_ms; /* what is left of script->silence_ms */
 static int finish_in_ms;
 static const char *final_tail;
 static uint32_t final_attempt = 1;
@@ -63,14 +65,8 @@ start_response(void)
 }
 
 static void
-continue_response(void)
+end_response(void)
 {
-	const ssize_t sent = tls_send(tls, unsent, unsent_len < piece_size ? unsent_len : piece_size);
-
-	unsent += sent > 0 ? sent : 0;
-	unsent_len -= sent > 0 ? (size_t)sent : 0;
-	if (unsent_len > 0)
-		return;
 	tls_free(tls);
 	tls = NULL;
 	close(peer);
@@ -83,11 +79,39 @@ continue_response(void)
 	script_left--;
 }
 
+/* Resets the connections that the client has made during the silence. */
+static void
+end_silence(void)
+{
+	end_response();
+	for (int fd; (fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC)) >= 0;)
+		close(fd);
+}
+
+static void
+continue_response(void)
+{
+	const ssize_t sent = tls_send(tls, unsent, unsent_len < piece_size ? unsent_len : piece_size);
+
+	unsent += sent > 0 ? sent : 0;
+	unsent_len -= sent > 0 ? (size_t)sent : 0;
+	if (unsent_len > 0)
+		return;
+	silent_ms = script->silence_ms;
+	if (silent_ms == 0)
+		end_response();
+}
+
 static void
 serve(void)
 {
 	if (finish_in_ms && --finish_in_ms == 0)
 		finish(id, STATE_DONE, 0, final_tail, final_attempt);
+	if (silent_ms > 0) {
+		if (--silent_ms == 0)
+			end_silence();
+		return;
+	}
 	if (peer < 0 && (peer = accept4(listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC)) < 0)
 		return;
 	if (!tls)
@@ -115,7 +139,7 @@ start_server(void)
 	listener = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 	setsockopt(listener, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
 	ck_assert_int_eq(bind(listener, (struct sockaddr *)&address, sizeof address), 0);
-	ck_assert_int_eq(listen(listener, 8), 0);
+	ck_assert_int_eq(listen(listener, 128), 0);
 	ck_assert_int_eq(getsockname(listener, (struct sockaddr *)&address, &len), 0);
 	snprintf(text, sizeof text, "127.0.0.1:%d", ntohs(address.sin_port));
 	make_worker(text);
@@ -673,6 +697,57 @@ START_TEST(large_output_is_not_buffered)
 }
 END_TEST
 
+/* Reads the output without a timeout. Returns how many virtual seconds that takes. */
+static int64_t
+time_download(const char *source)
+{
+	const int64_t began_ms = link_now_ms();
+
+	ck_assert_int_eq(invoke("task.output", "{'id':'%s'}", id), ZKQ_OK);
+	ck_assert_str_eq(get_string(reply, "source"), source);
+	return (link_now_ms() - began_ms) / 1000;
+}
+
+START_TEST(download_outlasts_silence)
+{
+	start_server();
+	make_ended(6, 0, 0);
+	EXPECT({ "/1/stdout?from=0", "", BODY("half"), .breaks = true, .silence_ms = 300000 },
+	    { "/1/stdout?from=4", "", BODY("..a\nb\n") });
+	ck_assert_int_ge(time_download("worker"), 300);
+	ck_assert_str_eq(items_as("data"), "half ..a\nb\n");
+	ck_assert_str_eq(awaited_source, "worker w1");
+}
+END_TEST
+
+START_TEST(dead_worker_is_awaited_once)
+{
+	start_server();
+	make_ended(6, 0, 0);
+	EXPECT({ "/1/stdout?from=0", "", BODY("half"), .breaks = true, .silence_ms = INT32_MAX });
+	ck_assert_int_lt(time_download("partial"), 400);
+	ck_assert_int_lt(time_download("tail"), 10);
+}
+END_TEST
+
+START_TEST(silence_that_is_not_awaited)
+{
+	start_server();
+	make_ended(4, 0, 0);
+	EXPECT({ "/1/stdout?from=0", "", BODY("half"), .breaks = true, .silence_ms = INT32_MAX });
+	ck_assert_int_lt(time_download("worker"), 10); /* the tail has the rest */
+
+	ck_assert_int_eq(invoke("task.output", "{'id':'%s','timeout_seconds':60}", id), ZKQ_OK);
+	ck_assert(get_bool(json_object_get(reply, "incomplete"), "retry_safe"));
+
+	zkq_close(handle);
+	handle = open_handle(NULL);
+	ck_assert_int_lt(time_download("tail"), 10); /* the worker has never responded, as behind a firewall */
+	ck_assert(!get_bool(json_object_get(reply, "incomplete"), "retry_safe"));
+	ck_assert_str_eq(awaited_source, "");
+}
+END_TEST
+
 int
 main(void)
 {
@@ -682,5 +757,6 @@ main(void)
 	    resume_requires_the_same_beginning, resume_reports_output_that_is_gone,
 	    resume_counts_the_attempts_that_are_gone, waiting_task_is_not_searched_for, follow_misses_an_attempt,
 	    follow_one_attempt, frames_across_connections, timestamps_across_connections, pieces_end_between_characters,
-	    alternating_lines_need_few_items, raw_pieces_are_not_split, large_output_is_not_buffered);
+	    alternating_lines_need_few_items, raw_pieces_are_not_split, large_output_is_not_buffered,
+	    download_outlasts_silence, dead_worker_is_awaited_once, silence_that_is_not_awaited);
 }

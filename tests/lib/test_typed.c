@@ -104,7 +104,7 @@ START_TEST(rejected_tasks)
 	ck_assert_int_eq(zkq_submit(handle, &(struct zkq_task){ command, .priority = 10 }, id), ZKQ_EINVAL);
 	ck_assert_int_eq(zkq_submit(handle, &(struct zkq_task){ command, .queue = "nosuch" }, NULL), ZKQ_ENOQUEUE);
 	ck_assert_int_eq(zkq_submit(handle, &(struct zkq_task){ command, .reserved[6] = id }, id), ZKQ_EINVAL);
-	ck_assert_int_eq(zkq_open(&(struct zkq_options){ .reserved[2] = id }, &(struct zkq *){ NULL }), ZKQ_ECONFIG);
+	ck_assert_int_eq(zkq_open(&(struct zkq_options){ .reserved[1] = id }, &(struct zkq *){ NULL }), ZKQ_ECONFIG);
 }
 END_TEST
 

@@ -515,9 +515,10 @@ find_missing_output(const json_t *reply)
 	if (!missing)
 		return NULL;
 	return xasprintf("it could not be fetched from worker %s (%" PRIu64 " of %" PRIu64
-			 " bytes are shown%s); check the worker's output port with 'zkq doctor'",
+			 " bytes are shown%s); check the network, and the worker's output port with 'zkq doctor', "
+			 "then run 'zkq logs %s'",
 	    worker ? worker : "?", bytes_shown(), out + err,
-	    output_stream_shown(0) > out ? ", all on standard output" : "");
+	    output_stream_shown(0) > out ? ", all on standard output" : "", state.id);
 }
 
 /*

@@ -133,6 +133,17 @@ fetch_announce(const json_t *ended, enum fetch_scope scope)
 	early_call_announce("task.manifest", request);
 }
 
+/* Prints the error of a download, and returns the exit code. */
+static int
+report_failure(const char *id, json_t *reply)
+{
+	json_t *error = json_object_get(reply, "error");
+
+	if (has_any(error, "code", "NoAnswer Unreachable"))
+		put_format(error, "hint", "the task has ended; to download its files later, run 'zkq get %s'", id);
+	return cli_report(reply);
+}
+
 int
 fetch_returned(const json_t *ended, struct manifest *returned, bool is_silent)
 {
@@ -152,7 +163,7 @@ fetch_returned(const json_t *ended, struct manifest *returned, bool is_silent)
 	if (has_string(error, "code", "Damaged"))
 		return cli_fail(EXIT_NO, "OutputIncomplete", id, !cli_has_accepted(), "%s",
 		    print_advice(get_string(error, "message")));
-	return cli_report(reply);
+	return report_failure(id, reply);
 }
 
 const char *
@@ -214,7 +225,7 @@ fetch_check_reply(const char *id, json_t *reply)
 	const json_t *problem = json_object_get(reply, "incomplete");
 
 	if (json_object_get(reply, "error"))
-		return cli_report(reply);
+		return report_failure(id, reply);
 	if (!problem)
 		return 0;
 	return cli_fail(has_string(problem, "code", "WorkerUnreachable") ? EXIT_UNAVAILABLE : EXIT_NO,

@@ -435,6 +435,7 @@ struct forward_rule {
 	/* Completes the request with what the server cannot know, and selects the callbacks. May be NULL. */
 	int (*prepare)(struct forward *forward);
 	bool waits;      /* may last for any time, and does not count towards SHORT_CALLS_MAX */
+	bool downloads;  /* as in struct remote_call */
 	bool ordered;    /* starts only when the earlier calls with this flag have ended */
 	bool adds_tasks; /* even a caller that has cancelled the call must learn that its outcome is unknown */
 	bool idempotent; /* writes, but is as safe to repeat as a read */
@@ -443,7 +444,7 @@ struct forward_rule {
 
 extern const struct method method_admin_keys, method_cluster_ping, method_input_put, method_job_submit,
     method_schedule_check, method_schedule_run, method_schedule_set, method_task_cancel, method_task_files,
-    method_task_output, method_task_retry, method_task_submit, method_task_wait;
+    method_task_manifest, method_task_output, method_task_retry, method_task_submit, method_task_wait;
 
 static const struct forward_rule rules[] = {
 	{ &method_admin_keys, .served = true },
@@ -455,8 +456,9 @@ static const struct forward_rule rules[] = {
 	{ &method_schedule_run, .adds_tasks = true },
 	{ &method_schedule_set, .prepare = prepare_schedule_change },
 	{ &method_task_cancel, .prepare = prepare_cancel },
-	{ &method_task_files, .prepare = prepare_files },
-	{ &method_task_output, .prepare = prepare_output },
+	{ &method_task_files, .prepare = prepare_files, .downloads = true },
+	{ &method_task_manifest, .downloads = true },
+	{ &method_task_output, .prepare = prepare_output, .downloads = true },
 	{ &method_task_retry, .adds_tasks = true },
 	{ &method_task_submit, .prepare = prepare_tasks, .ordered = true, .adds_tasks = true },
 	{ &method_task_wait, .prepare = prepare_wait, .waits = true },
@@ -561,6 +563,7 @@ forward_call(struct zkq_call *call)
 		    .repeat = reads ? REPEAT_WHOLE : REPEAT_NEVER,
 		    .reads = reads,
 		    .waits = is_waiting(call),
+		    .downloads = rule_of(call)->downloads,
 		    .patience_ms = MAX(call->timeout_ms, get_ms(request, "wait_seconds", 0)),
 		    .on_item = emit_item } };
 	int error = prepare(&forward);

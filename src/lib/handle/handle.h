@@ -36,6 +36,12 @@ struct zkq {
 	/* by "QUEUE WORKER": the time until which its status 503 is final; may be NULL */
 	struct json_t *busy_workers;
 
+	/* For silence.h: */
+	void (*on_download_wait)(const char *source);
+	struct json_t *sources;  /* by name: the time until which a silent one is awaited; may be NULL */
+	char *unreported_source; /* for on_download_wait, or NULL */
+	int64_t next_report_ms;
+
 	/* The connection: */
 	struct remote *remote; /* with a URL, else NULL. The link then never connects; see remote.h. */
 	struct link *link;

@@ -21,6 +21,7 @@
 #include "base/tls.h"
 #include "base/words.h"
 #include "core/util/alloc.h"
+#include "lib/handle/silence.h"
 
 #define SOCKETS_MAX 8          /* libcurl waits for two attempts to connect, or for its resolver */
 #define READ_SIZE (256 * 1024) /* large reads make downloads cheaper */
@@ -235,6 +236,9 @@ create_connection(struct https_client *client)
 	curl.easy_setopt(easy, CURLOPT_USERAGENT, "zkq/" PACKAGE_VERSION);
 	curl.easy_setopt(easy, CURLOPT_BUFFERSIZE, (long)READ_SIZE);
 	curl.easy_setopt(easy, CURLOPT_NOSIGNAL, 1L);
+	curl.easy_setopt(easy, CURLOPT_TCP_KEEPALIVE, 1L);
+	curl.easy_setopt(easy, CURLOPT_TCP_KEEPIDLE, (long)KEEPALIVE_S);
+	curl.easy_setopt(easy, CURLOPT_TCP_KEEPINTVL, (long)KEEPALIVE_S);
 	if (client->ca_file)
 		curl.easy_setopt(easy, CURLOPT_CAINFO, client->ca_file);
 

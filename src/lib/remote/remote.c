@@ -16,6 +16,7 @@
 #include "core/util/alloc.h"
 #include "lib/handle/error.h"
 #include "lib/handle/handle.h"
+#include "lib/handle/silence.h"
 #include "lib/remote/https.h"
 
 #define LINK_KEY_MARK "#key="
@@ -47,6 +48,7 @@ struct exchange {
 	int64_t silent_ms; /* if the request has timed out: for how long the server had been silent */
 	size_t scanned;    /* the length of the complete messages at the start of https->data */
 	bool delivered;    /* an item has been passed on */
+	bool is_cut;       /* the server has responded, but then the connection was closed */
 	bool is_throttled; /* the server exists, but has too many requests */
 	char why[HTTPS_MESSAGE_SIZE];
 };
@@ -292,6 +294,7 @@ advance_exchange(struct exchange *exchange, int64_t silence_ms)
 		lose_exchange(exchange, https->why);
 	else if (is_silent)
 		lose_exchange(exchange, "no response in time");
+	exchange->is_cut = has_messages && https->state != HTTPS_RUNNING;
 	if (is_silent && https->state == HTTPS_RUNNING)
 		exchange->silent_ms = silence_ms;
 }
@@ -348,20 +351,26 @@ fails_fast(const struct zkq_call *call)
 static int
 repeat_exchanges(struct zkq_call *call, struct remote_call *remote)
 {
+	const struct remote *server = call->handle->remote;
 	int64_t outage_ms = NEVER; /* when it began */
 
 	for (int64_t delay_ms = FIRST_DELAY_MS;; delay_ms = MIN(2 * delay_ms, LAST_DELAY_MS)) {
 		struct exchange exchange = { .call = call, .remote = remote };
 
 		run_exchange(&exchange);
+		if (remote->reply || exchange.delivered)
+			silence_end(call->handle, server->url);
 		if (exchange.state == EXCHANGE_ENDED)
 			return exchange.error;
 		if (exchange.state == EXCHANGE_LOST || exchange.delivered)
 			remote->lost++;
 		if (outage_ms == NEVER || exchange.delivered)
 			outage_ms = link_now_ms() - exchange.silent_ms;
+		silence_note(call->handle, server->url, server->reached);
+
 		const bool is_patient = link_now_ms() + delay_ms - outage_ms < remote->patience_ms ||
-		    (remote->waits && call->handle->remote->reached);
+		    (remote->downloads && !exchange.is_cut && silence_extends(call, server->url)) ||
+		    (remote->waits && server->reached);
 
 		if (!is_patient || (remote->repeat == REPEAT_NEVER && remote->lost) ||
 		    (!remote->lost && !exchange.is_throttled && fails_fast(call)))

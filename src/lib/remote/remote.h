@@ -27,6 +27,7 @@ struct remote_call {
 	enum remote_repeat repeat;
 	bool reads;          /* repeating the command is safe whatever has happened to this request */
 	bool waits;          /* once the handle has reached the server, an outage may last for any time */
+	bool downloads;      /* the patience is extended as in handle/silence.h */
 	int64_t patience_ms; /* for an outage, and for a silent server */
 	/* Receives a borrowed item, and returns ZKQ_OK or an error that ends the call. NULL = there are none. */
 	int (*on_item)(struct remote_call *remote, json_t *item);

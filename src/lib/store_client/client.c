@@ -7,6 +7,7 @@
 #include "lib/store_client/client.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -173,8 +174,7 @@ transfer(struct store_client *client, struct store_request *request, struct http
 			error = call_poll(client->call, &(struct pollfd){ .fd = http->fd, .events = http_events(http) },
 			    1, until_ms);
 		} else {
-			http_close(http);
-			strcpy(http->reason, "timed out");
+			http_fail(http, ETIMEDOUT);
 		}
 	}
 	return error;
@@ -219,6 +219,7 @@ try_instance(struct store_client *client, struct store_request *request, struct 
 		http_close(http);
 		return fail_plainly(client, error);
 	}
+	http_note_source(http, STORE_SOURCE);
 	if (http->state == HTTP_BODY || http->state == HTTP_END)
 		return ZKQ_OK;
 
@@ -321,6 +322,7 @@ forward_piece(struct store_client *client, const char *method, const char *sha25
 	struct remote_call remote = { .method = method,
 		.request = request,
 		.repeat = REPEAT_WHOLE,
+		.downloads = client->right == STORE_READ,
 		.patience_ms = MAX(call->timeout_ms, STORE_PATIENCE_MS) };
 	const int error = remote_run(call, &remote);
 

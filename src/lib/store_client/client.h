@@ -25,8 +25,9 @@
 #include "lib/handle/requests.h"
 #include "lib/store_client/http.h"
 
-#define STORE_PATIENCE_MS 5000 /* outlasts the restart of an instance, or the replacement of its tokens */
-#define STORE_ENDPOINTS_MAX 16 /* of more addresses, a client uses a random selection */
+#define STORE_PATIENCE_MS 5000        /* outlasts the restart of an instance, or the replacement of its tokens */
+#define STORE_SOURCE "the file store" /* for handle/silence.h */
+#define STORE_ENDPOINTS_MAX 16        /* of more addresses, a client uses a random selection */
 
 /*
  * A client owns no resources. It can be copied, and reused in a later call, which saves the reads from ZooKeeper. A new

@@ -23,6 +23,7 @@
 
 #include "core/util/alloc.h"
 #include "lib/handle/pool.h"
+#include "lib/handle/silence.h"
 
 /* The most that one call of http_work() reads, so that other calls of the handle are not delayed. */
 #define READ_SIZE 65536
@@ -83,6 +84,24 @@ break_request(struct http *http, const char *reason)
 }
 
 void
+http_fail(struct http *http, int error)
+{
+	http->socket_error = error;
+	break_request(http, error ? strerror(error) : "the connection was closed");
+}
+
+void
+http_note_source(const struct http *http, const char *source)
+{
+	const int error = http->socket_error;
+
+	if (http->state == HTTP_END || http->state == HTTP_REFUSED || error == ECONNREFUSED)
+		silence_end(http->handle, source);
+	else if (error == ETIMEDOUT || error == ENETDOWN || error == ENETUNREACH || error == EHOSTUNREACH)
+		silence_note(http->handle, source, http->status != 0);
+}
+
+void
 http_close(struct http *http)
 {
 	if (http_open_now(http))
@@ -131,6 +150,9 @@ connect_to(const char *address)
 	if (fd >= 0) {
 		setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
 		setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &(int){ UNSENT_MAX }, sizeof(int));
+		setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &(int){ 1 }, sizeof(int));
+		setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &(int){ KEEPALIVE_S }, sizeof(int));
+		setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &(int){ KEEPALIVE_S }, sizeof(int));
 	}
 
 	if (fd >= 0 && connect(fd, found->ai_addr, found->ai_addrlen) && errno != EINPROGRESS) {
@@ -150,7 +172,7 @@ open_connection(struct http *http)
 	http->transferred = http->request_sent = http->body_sent = 0;
 	http->fd = connect_to(http->endpoint.address);
 	if (http->fd < 0)
-		break_request(http, strerror(errno));
+		http_fail(http, errno);
 }
 
 void
@@ -207,7 +229,7 @@ handle_socket_error(struct http *http, int error)
 	} else if (http->wrong_key || (error == EPROTO && !http->transferred)) {
 		break_request(http, "the server on this port does not have the announced TLS key");
 	} else {
-		break_request(http, error ? strerror(error) : "the connection was closed");
+		http_fail(http, error);
 	}
 }
 

@@ -49,6 +49,7 @@ struct http {
 	bool may_repeat;      /* the connection is from the pool, and nothing has been received for this request */
 	bool keep_alive;      /* the connection can serve another request after this response */
 	bool wrong_key;       /* in HTTP_BROKEN: the server does not have the key of the pin */
+	int socket_error;     /* in HTTP_BROKEN: the errno, or 0 */
 	uint64_t transferred; /* bytes in both directions, without the handshake */
 	char reason[320];     /* HTTP_REFUSED: the start of the body; HTTP_BROKEN: the cause. May be "". */
 	char head[4096];      /* the status line and the headers; later, the line with the size of a chunk */
@@ -93,5 +94,9 @@ void http_work(struct http *http, http_data_fn *data, void *context);
 void http_parse(struct http *http, const char *bytes, size_t size, http_data_fn *data, void *context);
 /* Returns whether the request is in progress. */
 bool http_open_now(const struct http *http);
+/* Breaks off a request that is in progress. error is an errno such as ETIMEDOUT, or 0 for a closed connection. */
+void http_fail(struct http *http, int error);
+/* Records whether the server of a request with a handle has responded or was silent; see handle/silence.h. */
+void http_note_source(const struct http *http, const char *source);
 /* Aborts a request that is in progress. Does nothing otherwise, also for a zeroed struct. */
 void http_close(struct http *http);

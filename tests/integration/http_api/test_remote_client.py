@@ -488,6 +488,28 @@ class Outages(Case):
         write(self.cluster.folder + "/zkq.conf", "[client]\ntimeout = 2s\n")
         self.expect(self.zkq("get", "-c", "zkq.conf", "--directory=again", "last"), 69, "no reply from")
 
+    @stories.slow
+    def test_download_outlasts_silence(self):
+        """With --timeout, it gives up instead, and names the command that repeats it."""
+        self.serve()
+        write(self.cluster.folder + "/zkq.conf", "[client]\ntimeout = 2s\n")
+        command = "run", "-c", "zkq.conf", "--return=out", "--shell=seq 500000 >out"
+        numbers = "".join("%d\n" % n for n in range(1, 500001))
+        self.zkq.forwarder.swallow_after(1 << 20, DOWN)
+        run = self.zkq.start(*command)
+        self.assertTrue(any("waiting to continue the download" in line for line in run.stderr))
+        self.zkq.forwarder.forward()
+        self.expect(finish(run), 0)
+        self.assertTrue(read(self.cluster.folder + "/out") == numbers)
+
+        os.remove(self.cluster.folder + "/out")
+        self.zkq.forwarder.swallow_after(1 << 20, DOWN)
+        outcome = self.zkq(*command, "--timeout=15s")
+        self.expect(outcome, 125, "run 'zkq get ")
+        self.zkq.forwarder.forward()
+        self.expect(self.zkq(*re.search("run 'zkq (.*)'", outcome[2])[1].split()), 0)
+        self.assertTrue(read(self.cluster.folder + "/out") == numbers)
+
     def test_zookeeper_is_down(self):
         """The reference is the same command with a direct connection. Commands that wait survive the outage."""
         self.serve(own_server=True)

@@ -112,6 +112,8 @@ output_download(struct output *output)
 		if (output->items.lines && output_lines_complete(output->items.lines))
 			output_set_error(output, ENOUGH_LINES);
 	}
+	if (fetch->reached)
+		fetch_note_reached(output->call, fetch);
 	fetch_close(fetch);
 	return fetch_is_complete(fetch);
 }
@@ -148,6 +150,16 @@ download_rest(struct output *output, const struct fetch_facts *facts)
 	return fetch_is_complete(&output->fetch);
 }
 
+/* Like download_rest(), but waits for a source that has fallen silent. */
+static bool
+download_patiently(struct output *output, const struct fetch_facts *facts)
+{
+	while (!download_rest(output, facts))
+		if (!fetch_await_source(output->call, &output->fetch, &output->error))
+			return false;
+	return true;
+}
+
 /* record is a task that has ended, or an element of its "attempts"; it may be NULL. */
 static struct fetch_facts
 facts_of(const json_t *record, bool stored, const uint64_t *sizes)
@@ -165,7 +177,7 @@ output_download_file(struct output *output, const char *worker, uint64_t size)
 	    facts_of(output->task, get_bool(output->task, "stored"), (uint64_t[2]){ size });
 
 	output_select_attempt(output, worker, output_last_attempt(output));
-	return download_rest(output, &facts);
+	return download_patiently(output, &facts);
 }
 
 enum output_source
@@ -178,8 +190,9 @@ output_read_attempt(struct output *output, const char *worker, int attempt)
 	if (!worker)
 		worker = has_delivered(output, attempt) ? output->fetch.worker : get_string_or(record, "worker", "");
 	output_select_attempt(output, worker, attempt);
-	bool complete = download_rest(output, &facts);
 
+	/* A follower must not wait for the worker of an earlier attempt while the next one runs elsewhere. */
+	bool complete = output->options.follow ? download_rest(output, &facts) : download_patiently(output, &facts);
 	if (!complete && !*worker)
 		complete = download_from_any_worker(output, attempt);
 	if (output->fetch.truncated)
@@ -269,13 +282,20 @@ deliver_last_attempt(struct output *output, const char *tail, size_t len)
 		return SOURCE_WORKER;
 	}
 
-	const bool complete = download_rest(output, &facts);
+	while (!download_rest(output, &facts) && output->error == ZKQ_OK) {
+		if (fetch->delivered && deliver_rest(output, tail, len))
+			return SOURCE_WORKER;
+		if (!fetch_await_source(output->call, fetch, &output->error))
+			break;
+	}
+
+	const bool complete = fetch_is_complete(fetch);
 	if (output->error != ZKQ_OK || (complete && !output_dropped_bytes(output)))
 		return SOURCE_WORKER;
 	if (fetch->delivered && complete)
 		return SOURCE_DROPPED;
 	if (fetch->delivered)
-		return deliver_rest(output, tail, len) ? SOURCE_WORKER : SOURCE_PARTIAL;
+		return SOURCE_PARTIAL;
 	if (!tail_is_all && (output->items.known[0].bytes || output->items.known[1].bytes))
 		return SOURCE_PARTIAL; /* the tail does not continue what the caller has */
 

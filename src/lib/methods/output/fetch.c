@@ -7,18 +7,22 @@
 #include "lib/methods/output/fetch.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "lib/handle/handle.h"
+#include "lib/handle/silence.h"
 
 #define PATH_SIZE 320
 #define STORE_SILENCE_MS 20000 /* a store may have to wait for its backend */
 #define AVOID_STORE_MS 60000   /* a store that is down must not delay the output of each member of a job */
 #define UPLOAD_DELAY_MS 5000   /* the time after the end of an attempt within which its upload usually arrives */
 #define POLL_MS 200
+#define REPEAT_MS 1000 /* without a route, requests to a silent source fail at once */
+#define SOURCE_SIZE (sizeof "worker " + WORKER_NAME_MAX)
 #define NEW_KEY_MS 2000     /* the time within which a restarted HTTP process usually announces its key */
 #define BUSY_MS 5000        /* outlasts the bursts of small downloads with which other clients occupy a worker */
 #define STILL_BUSY_MS 60000 /* a worker that stays busy must not delay each member of a job by BUSY_MS */
@@ -34,6 +38,45 @@ bool
 fetch_is_complete(const struct fetch *fetch)
 {
 	return fetch->streams[0].complete && fetch->streams[1].complete;
+}
+
+/* ---- silent sources ---- */
+
+static const char *
+name_worker(const struct fetch *fetch, char source[SOURCE_SIZE])
+{
+	snprintf(source, SOURCE_SIZE, "worker %s", fetch->worker);
+	return source;
+}
+
+void
+fetch_note_reached(struct zkq_call *call, const struct fetch *fetch)
+{
+	char source[SOURCE_SIZE];
+
+	silence_end(call->handle, name_worker(fetch, source));
+}
+
+bool
+fetch_worker_is_awaited(const struct zkq_call *call, const struct fetch *fetch)
+{
+	char source[SOURCE_SIZE];
+
+	return silence_is_awaited(call->handle, name_worker(fetch, source));
+}
+
+bool
+fetch_await_source(struct zkq_call *call, const struct fetch *fetch, int *error)
+{
+	char source[SOURCE_SIZE];
+
+	if (*error != ZKQ_OK)
+		return false;
+	if (!(fetch_store_has_failed(fetch) && silence_extends(call, STORE_SOURCE)) &&
+	    !silence_extends(call, name_worker(fetch, source)))
+		return false;
+	*error = call_sleep(call, REPEAT_MS);
+	return *error == ZKQ_OK;
 }
 
 /* ---- the request ---- */
@@ -240,8 +283,9 @@ check_sizes(struct fetch *fetch, const struct fetch_facts *facts)
 }
 
 static int
-receive_all(struct zkq_call *call, struct fetch *fetch, int64_t silence_ms)
+receive_all(struct zkq_call *call, struct fetch *fetch, const char *source, int64_t silence_ms)
 {
+	const uint64_t start = fetch_position(fetch);
 	int64_t until_ms = link_now_ms() + silence_ms;
 	int error = ZKQ_OK;
 
@@ -253,10 +297,14 @@ receive_all(struct zkq_call *call, struct fetch *fetch, int64_t silence_ms)
 		if (ready.revents && fetch_receive(fetch))
 			until_ms = link_now_ms() + silence_ms;
 		else if (link_now_ms() >= until_ms)
-			break;
+			http_fail(&fetch->http, ETIMEDOUT);
 		if (error == ZKQ_OK && fetch->items->lines && output_lines_complete(fetch->items->lines))
 			error = ENOUGH_LINES;
 	}
+	/* A piece is requested from its beginning again, so a part of it is no lasting progress. */
+	if (fetch_position(fetch) > start && !fetch->options->piece)
+		silence_end(call->handle, source);
+	http_note_source(&fetch->http, source);
 	fetch_close(fetch);
 	return error;
 }
@@ -288,7 +336,12 @@ request_from_worker(struct zkq_call *call, struct fetch *fetch)
 {
 	const int64_t began_ms = link_now_ms();
 	char key[QUEUE_NAME_MAX + WORKER_NAME_MAX + sizeof " "];
+	char source[SOURCE_SIZE];
 	int error;
+
+	/* Reading the address waits for the connection. */
+	if (!fetch->endpoint.address[0] && !call->handle->connected)
+		silence_report(call->handle, "ZooKeeper");
 
 	/* A worker limits each queue separately, and the users of zkq-web share a handle. */
 	snprintf(key, sizeof key, "%s %s", fetch->options->store->queue, fetch->worker);
@@ -296,8 +349,8 @@ request_from_worker(struct zkq_call *call, struct fetch *fetch)
 
 	do {
 		error = fetch_open(call, fetch);
-		if (error == ZKQ_OK && http_open_now(&fetch->http))
-			error = receive_all(call, fetch, FINAL_SILENCE_MS);
+		if (error == ZKQ_OK && fetch->endpoint.address[0])
+			error = receive_all(call, fetch, name_worker(fetch, source), FINAL_SILENCE_MS);
 		if (error != ZKQ_OK || link_now_ms() >= began_ms + find_patience_ms(&fetch->http, was_busy))
 			break;
 		error = call_sleep(call, POLL_MS);
@@ -340,7 +393,7 @@ request_from_store(struct zkq_call *call, struct fetch *fetch, const struct fetc
 	if (fetch->store_error != ZKQ_OK)
 		return call_check(call);
 	fetch->truncated = fetch->http.incomplete;
-	const int error = receive_all(call, fetch, STORE_SILENCE_MS);
+	const int error = receive_all(call, fetch, STORE_SOURCE, STORE_SILENCE_MS);
 	if (check_sizes(fetch, facts))
 		return error;
 	const bool ended = fetch->http.state == HTTP_END;

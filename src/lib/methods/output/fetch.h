@@ -81,6 +81,15 @@ void fetch_close(struct fetch *fetch);
  * error of call_read(). Unless fetch_is_complete() afterwards, fetch->http has the worker's last response.
  */
 int fetch_rest(struct zkq_call *call, struct fetch *fetch, const struct fetch_facts *facts);
+/*
+ * Returns whether an incomplete download should be repeated because a source is silent (handle/silence.h), and pauses
+ * before that. Returns false unless *error is ZKQ_OK, and may set it to an error of call_wait().
+ */
+bool fetch_await_source(struct zkq_call *call, const struct fetch *fetch, int *error);
+/* Returns whether the worker has fallen silent so recently that a caller should try again. */
+bool fetch_worker_is_awaited(const struct zkq_call *call, const struct fetch *fetch);
+/* Records that the worker has responded to a request of fetch_open(). */
+void fetch_note_reached(struct zkq_call *call, const struct fetch *fetch);
 /* Sets fetch->store_error. For a while after an outage, the calls of the handle ask the worker first. */
 void fetch_note_store(struct zkq_call *call, struct fetch *fetch, int error);
 /* Returns whether the store may have the output, but could not deliver it. */

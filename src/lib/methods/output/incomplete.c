@@ -129,6 +129,7 @@ incomplete_add_causes(const struct output *output, json_t *problem)
 	put_format(problem, "message", "%s%s", get_string(problem, "message"),
 	    fetch_describe_causes(output->call, &output->fetch));
 	if (!fetch_is_complete(&output->fetch) &&
-	    (output->fetch.store_error == ZKQ_ESTOREDOWN || is_worker_busy(output)))
+	    (output->fetch.store_error == ZKQ_ESTOREDOWN || is_worker_busy(output) ||
+		fetch_worker_is_awaited(output->call, &output->fetch)))
 		put_bool(problem, "retry_safe", true);
 }

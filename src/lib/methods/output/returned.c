@@ -33,7 +33,7 @@ on_worker_data(void *context, const char *data, size_t size)
 		store->on_progress(store->context);
 }
 
-/* Each of these two functions returns whether it has got the piece. */
+/* Each of these three functions returns whether it has got the piece. */
 static bool
 ask_worker(struct piece_download *download)
 {
@@ -44,6 +44,7 @@ ask_worker(struct piece_download *download)
 	};
 
 	download->size = 0;
+	fetch->streams[0] = (struct fetch_stream){ 0 };
 	fetch->items = &items;
 	fetch->endpoint = tree->endpoint;
 	fetch_expect_more(fetch);
@@ -68,6 +69,22 @@ ask_store(struct piece_download *download, bool patient)
 	fetch_note_store(store->call, &download->fetch, error);
 	download->tree->error = error == ZKQ_OK ? ZKQ_OK : call_check(store->call);
 	return error == ZKQ_OK;
+}
+
+static bool
+ask_all(struct piece_download *download)
+{
+	const struct returned_tree *tree = download->tree;
+	/* The store comes first, because the address of a dead worker costs a timeout. */
+	const bool store_first = !tree->worker_first && link_now_ms() >= tree->store->call->handle->avoid_store_ms;
+	bool found = store_first && ask_store(download, false);
+
+	if (!found && tree->error == ZKQ_OK)
+		found = ask_worker(download);
+	/* Meanwhile, the store may have restarted, or the worker may have finished its upload. */
+	if (!found && tree->error == ZKQ_OK && download->fetch.store_error != ZKQ_EDAMAGED)
+		found = ask_store(download, true);
+	return found;
 }
 
 /* Sets store->why to "BEFORE worker NAME AFTER", followed by the causes and any advice. */
@@ -100,6 +117,8 @@ is_removed(struct zkq_call *call, const char *worker)
 static int
 explain_failure(const struct fetch *fetch)
 {
+	const struct store_client *store = fetch->options->store;
+
 	if (fetch->http.state == HTTP_END)
 		return explain(fetch, ZKQ_EDAMAGED, "its files are missing or damaged on ", "");
 	if (fetch->http.status == 503)
@@ -109,9 +128,10 @@ explain_failure(const struct fetch *fetch)
 	if (fetch->store_error == ZKQ_ENOAUTH)
 		return explain(fetch, ZKQ_ENOAUTH, "this access key may not read its files from the store or from ",
 		    "");
-	if (fetch_store_has_failed(fetch))
+	if (fetch_store_has_failed(fetch) ||
+	    (store->right == STORE_READ && fetch_worker_is_awaited(store->call, fetch)))
 		return explain(fetch, ZKQ_ESTOREDOWN, "", " cannot be reached");
-	if (is_removed(fetch->options->store->call, fetch->worker))
+	if (is_removed(store->call, fetch->worker))
 		return explain(fetch, ZKQ_ENOENT, "its files were on ", ", which has been removed");
 	return explain(fetch, ZKQ_EBUSY, "its files are on ", ", which has stopped or cannot be reached");
 }
@@ -126,17 +146,13 @@ returned_get_piece(struct returned_tree *tree, const char *sha256, char *buffer,
 		.buffer = buffer,
 		.capacity = PIECE_MAX,
 		.fetch = { .options = &options, .attempt = tree->attempt } };
-	/* The store comes first, because the address of a dead worker costs a timeout. */
-	const bool store_first = !tree->worker_first && link_now_ms() >= store->call->handle->avoid_store_ms;
+	bool found;
 
 	tree->error = ZKQ_OK;
 	snprintf(download.fetch.worker, sizeof download.fetch.worker, "%s", tree->worker);
-	bool found = store_first && ask_store(&download, false);
-	if (!found && tree->error == ZKQ_OK)
-		found = ask_worker(&download);
-	/* Meanwhile, the store may have restarted, or the worker may have finished its upload. */
-	if (!found && tree->error == ZKQ_OK && download.fetch.store_error != ZKQ_EDAMAGED)
-		found = ask_store(&download, true);
+	do
+		found = ask_all(&download);
+	while (!found && fetch_await_source(store->call, &download.fetch, &tree->error));
 	*size = download.size;
 	if (tree->error != ZKQ_OK)
 		snprintf(store->why, sizeof store->why, "%s", zkq_strerror(tree->error));

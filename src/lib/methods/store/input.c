@@ -23,6 +23,7 @@
 #include "lib/handle/connect.h"
 #include "lib/handle/handle.h"
 #include "lib/handle/method.h"
+#include "lib/handle/silence.h"
 
 #define LINE_SIZE (SHA256_HEX_SIZE + sizeof "8388608\n")
 #define IDENTITY_SIZE (QUEUE_NAME_MAX + SHA256_HEX_SIZE + sizeof "/ -9223372036854775808 1")
@@ -547,7 +548,9 @@ run_get(struct zkq_call *call, const json_t *request)
 	if (json_object_get(request, "size"))
 		error = input_read_pieces(&client, request, &pieces, &count);
 	for (int i = 0; error == ZKQ_OK && written && i < count; i++) {
-		error = store_get_piece(&client, pieces[i].sha256, data, pieces[i].size, &len);
+		do
+			error = store_get_piece(&client, pieces[i].sha256, data, pieces[i].size, &len);
+		while ((error == ZKQ_ESTOREDOWN || error == ZKQ_EUNREACHABLE) && silence_extends(call, STORE_SOURCE));
 		if (error == ZKQ_OK)
 			written = write((int)get_count(request, "fd"), data, len) == (ssize_t)len;
 	}
