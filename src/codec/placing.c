@@ -117,6 +117,21 @@ placing_label(struct labels *labels, const char *name, const char *value)
 	return NULL;
 }
 
+static const char *
+describe_where_error(struct arena *arena, const char *expression, const char *why, int at)
+{
+	if (why != where_ambiguous)
+		return arena_printf(arena, "%s, at character %d of '%s'", why, at + 1, expression);
+
+	const char *value = expression + at;
+	const int len = (int)strspn(value, "+-.0123456789");
+
+	return arena_printf(arena,
+	    "%.*s may be a version or a fraction; quote a version, as in '%.*s\"%.*s\"%s'; a fraction must be scaled "
+	    "to a whole number, also in the label",
+	    len, value, at, expression, len, value, value + len);
+}
+
 const char *
 placing_where(struct arena *arena, struct placing *placing, const char *expression)
 {
@@ -125,7 +140,7 @@ placing_where(struct arena *arena, struct placing *placing, const char *expressi
 	int at = 0;
 
 	if (!where_parse(expression, &where, &why, &at))
-		return arena_printf(arena, "%s, at character %d of '%s'", why, at + 1, expression);
+		return describe_where_error(arena, expression, why, at);
 	if (!where.count)
 		return "is empty; give a condition such as zone==eu, or omit it to allow any worker";
 	return where_format(&where, placing->where) ? NULL : "longer than 256 bytes";

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Tests label expressions: evaluation, the canonical form, and errors with their positions. */
 #include <check.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -50,12 +51,16 @@ START_TEST(test_evaluation)
 		"!(gpu==1)",
 		"ssd==''",
 		"owner=='A. Ng & sons'",
-		"price==1.5",
+		"price==1.50",
+		"price!=1.5",
+		"price<2",
+		"mem>=1.5G",
+		"cores>7.5",
 		"os>debian9",
 		"os<debian100",
 		"version>=0.9.9",
 		"version<0.10.10",
-		"version>0.10",
+		"version>'0.10'",
 		"us || zone==eu && ssd",
 		"!!ssd",
 		"(us || zone==eu) && !(us && ssd)",
@@ -88,6 +93,40 @@ START_TEST(test_evaluation)
 }
 END_TEST
 
+/* Evaluates the stored form of the expression. */
+static bool
+selects(const char *has, const char *comparison, const char *wanted)
+{
+	struct labels labels = { .list = { { "v", "" } }, .count = 1 };
+	char text[WHERE_MAX + 1];
+	struct where where;
+	const char *why;
+	int at;
+
+	strcpy(labels.list[0].value, has);
+	snprintf(text, sizeof text, "v%s'%s'", comparison, wanted);
+	ck_assert(where_parse(text, &where, &why, &at) && where_format(&where, text));
+	ck_assert(where_parse(text, &where, &why, &at));
+	return where_holds(&where, &labels);
+}
+
+START_TEST(test_versions)
+{
+	static const char *const ascending[] = { "3", "3.1", "3.8", "3.9.18", "3.10", "3.10.1", "3.12", "3.80",
+		"10.0" };
+	const int count = sizeof ascending / sizeof *ascending;
+
+	for (int i = 0; i < count; i++)
+		for (int j = 0; j < count; j++) {
+			ck_assert_int_eq(selects(ascending[i], "==", ascending[j]), i == j);
+			ck_assert_int_eq(selects(ascending[i], "!=", ascending[j]), i != j);
+			ck_assert_int_eq(selects(ascending[i], ">=", ascending[j]), i >= j);
+			ck_assert_int_eq(selects(ascending[i], "<=", ascending[j]), i <= j);
+		}
+	ck_assert(selects("12", ">=", "12.0") && selects("3.10.0", "<=", "3.10") && selects("1.5G", "==", "1536M"));
+}
+END_TEST
+
 START_TEST(test_canonical_form)
 {
 	static const char *const pairs[][2] = {
@@ -95,6 +134,7 @@ START_TEST(test_canonical_form)
 		{ "  zone  ==  eu  ", "zone==eu" },
 		{ "zone=='eu'&&(ssd&&(cores>=8))", "zone==eu && ssd && cores>=8" },
 		{ "(a||b)||c&&(d||e)", "a || b || c && (d || e)" },
+		{ "a>=\"3.10\"&&b=='3.10'&&c==\"it's\"", "a>='3.10' && b==3.10 && c==\"it's\"" },
 		{ "!!a", "a" },
 		{ "!(!a)", "a" },
 		{ "!(a==1)||!(a)", "!(a==1) || !a" },
@@ -140,6 +180,8 @@ START_TEST(test_syntax_errors)
 		const char *why;
 	} wrongs[] = {
 		{ "zone=eu", 4, "use == to test for equality" },
+		{ "python>= 3.10", 9, where_ambiguous },
+		{ "ssd && price<1.5", 13, where_ambiguous },
 		{ "a & b", 2, "use && instead of &" },
 		{ "a | b", 2, "use || instead of |" },
 		{ "a b", 2, "expected && or ||" },
@@ -248,6 +290,7 @@ main(void)
 	TCase *tcase = tcase_create("where");
 
 	tcase_add_test(tcase, test_evaluation);
+	tcase_add_test(tcase, test_versions);
 	tcase_add_test(tcase, test_canonical_form);
 	tcase_add_test(tcase, test_canonical_form_too_long);
 	tcase_add_test(tcase, test_syntax_errors);

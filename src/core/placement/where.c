@@ -15,14 +15,19 @@
  *     unary:       "!" unary | "(" expression ")" | label | label comparison value
  *     comparison:  "==" "!=" "<" "<=" ">" ">="
  *     label:       a lowercase letter, then lowercase letters, digits and "_"
- *     value:       letters, digits and any of _ - . : / @ + , % ~, or any text without a quote in 'quotes'
+ *     value:       letters, digits and any of _ - . : / @ + , % ~, or any text in 'single' or "double" quotes
  *
  * Spaces are allowed between tokens. A label alone is true if the worker has it, whatever its value. Every comparison
  * with a missing label is false, including !=, so !(zone==eu) matches more workers than zone!=eu. Two values are
  * compared numerically if both are numbers: 8, -1.5, 16G (K, M, G, T and P are powers of 1024). Otherwise they are
  * compared as text: == requires identical bytes, and the order treats runs of digits as numbers, so that 9.2.1 <
  * 9.10.0.
+ *
+ * A value such as 3.10 may be a fraction or a version, and the two are ordered differently. It is therefore text, and
+ * ordering by it requires quotes. Only for the labels cores and mem is it a number.
  */
+
+const char where_ambiguous[] = "the value may be a version or a fraction";
 
 struct parser {
 	const char *text, *p;
@@ -72,6 +77,35 @@ parse_number(const char *text, double *number)
 	for (const char *u = units; u <= unit; u++)
 		*number *= 1024;
 	return true;
+}
+
+/* Returns whether a built-in label is numeric. Comparing such a label with a word is rejected as a mistake. */
+static bool
+label_is_number(const char *name)
+{
+	return strcmp(name, "cores") == 0 || strcmp(name, MEMORY) == 0;
+}
+
+/* Returns whether this value of a label could be read both as a version and as a fraction. */
+static bool
+is_ambiguous(const char *name, const char *value)
+{
+	double number;
+	const char *rest = decimal_read(value, &number);
+
+	return rest && !*rest && strchr(value, '.') && !label_is_number(name);
+}
+
+static bool
+is_ordering(enum where_op op)
+{
+	return op == WHERE_LT || op == WHERE_LE || op == WHERE_GT || op == WHERE_GE;
+}
+
+static bool
+needs_version_quotes(const struct where_term *term)
+{
+	return is_ordering(term->op) && is_ambiguous(term->label.name, term->label.value);
 }
 
 /* ---- parsing ---- */
@@ -137,36 +171,32 @@ parse_name(struct parser *parser, char name[RESOURCE_NAME_MAX + 1])
 }
 
 static bool
-parse_value(struct parser *parser, char value[LABEL_VALUE_MAX + 1])
+parse_value(struct parser *parser, struct where_term *term)
 {
 	int len = 0;
 
 	skip_spaces(parser);
-	bool quoted = *parser->p == '\'';
+	const char quote = *parser->p;
+	const bool quoted = quote == '\'' || quote == '"';
 	const char *from = parser->p + quoted;
 	if (quoted)
-		while ((unsigned char)from[len] >= ' ' && from[len] != 0x7f && from[len] != '\'')
+		while ((unsigned char)from[len] >= ' ' && from[len] != 0x7f && from[len] != quote)
 			len++;
 	else
 		while (is_value_char(from[len]))
 			len++;
-	if (quoted && from[len] != '\'')
+	if (quoted && from[len] != quote)
 		return parse_error(parser,
 		    from[len] ? "control character in quoted text" : "the closing quote is missing");
 	if (!quoted && len == 0)
 		return parse_error(parser, "expected a value: a word, a number, or text in 'quotes'");
 	if (len > LABEL_VALUE_MAX)
 		return parse_error(parser, "the value is too long");
-	memcpy(value, from, (size_t)len);
+	memcpy(term->label.value, from, (size_t)len);
+	if (!quoted && needs_version_quotes(term))
+		return parse_error(parser, where_ambiguous);
 	parser->p = from + len + quoted;
 	return true;
-}
-
-/* Returns whether a built-in label is numeric. Comparing such a label with a word is rejected as a mistake. */
-static bool
-label_is_number(const char *name)
-{
-	return strcmp(name, "cores") == 0 || strcmp(name, MEMORY) == 0;
 }
 
 static bool
@@ -185,7 +215,7 @@ parse_comparison(struct parser *parser)
 	if (term.op != WHERE_EXISTS) {
 		const char *value = parser->p;
 
-		if (!parse_value(parser, term.label.value))
+		if (!parse_value(parser, &term))
 			return false;
 		const bool numeric = label_is_number(term.label.name);
 
@@ -297,7 +327,10 @@ put_comparison(struct formatter *formatter, const struct where_term *term)
 			append_text(formatter, comparisons[i].symbol);
 	while (is_value_char(value[bare]))
 		bare++;
-	const char *quote = value[0] && !value[bare] ? "" : "'";
+
+	const char *quote = "";
+	if (!value[0] || value[bare] || needs_version_quotes(term))
+		quote = strchr(value, '\'') ? "\"" : "'";
 	append_text(formatter, quote);
 	append_text(formatter, value);
 	append_text(formatter, quote);
@@ -396,14 +429,41 @@ natural_compare(const char *a, const char *b)
 	return strcmp(a, b);
 }
 
-static bool
-compare_values(enum where_op op, const char *has, const char *wanted)
+/* Copies a version without its trailing zeros, so that 12, 12.0 and 12.0.0 are ordered alike. */
+static const char *
+trim_version(const char *version, char copy[LABEL_VALUE_MAX + 1])
 {
-	double a, b;
-	int order =
-	    parse_number(has, &a) && parse_number(wanted, &b) ? (a > b) - (a < b) : natural_compare(has, wanted);
+	size_t len = strlen(version);
 
-	switch (op) {
+	while (len > 2 && strncmp(version + len - 2, ".0", 2) == 0)
+		len -= 2;
+	snprintf(copy, LABEL_VALUE_MAX + 1, "%.*s", (int)len, version);
+	return copy;
+}
+
+/* Compares the value that a worker has with that of the term, like strcmp(). */
+static int
+compare_values(const struct where_term *term, const char *has)
+{
+	const char *name = term->label.name;
+	const char *wanted = term->label.value;
+	const bool is_text = is_ambiguous(name, wanted) || (is_ambiguous(name, has) && !is_ordering(term->op));
+	char copies[2][LABEL_VALUE_MAX + 1];
+	double a, b;
+
+	if (!is_text && parse_number(has, &a) && parse_number(wanted, &b))
+		return (a > b) - (a < b);
+	if (!is_ordering(term->op))
+		return strcmp(has, wanted);
+	return natural_compare(trim_version(has, copies[0]), trim_version(wanted, copies[1]));
+}
+
+static bool
+term_holds(const struct where_term *term, const char *has)
+{
+	const int order = compare_values(term, has);
+
+	switch (term->op) {
 	case WHERE_EQ:
 		return order == 0;
 	case WHERE_NE:
@@ -438,7 +498,7 @@ where_holds(const struct where *where, const struct labels *labels)
 		} else {
 			const char *value = label_value(labels, term->label.name);
 
-			stack[++top] = value && compare_values(term->op, value, term->label.value);
+			stack[++top] = value && term_holds(term, value);
 		}
 	}
 	return stack[top];

@@ -36,6 +36,9 @@ struct where {
 	int count;
 };
 
+/* The error for ordering by an unquoted value such as 3.10. Its offset is that of the value. */
+extern const char where_ambiguous[];
+
 /*
  * Parses text; "" matches every worker. On a syntax error, returns false and sets *why to a static message and *at to
  * the byte offset of the error.
