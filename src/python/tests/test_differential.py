@@ -100,6 +100,14 @@ DATA = {
     "function as an argument": Data(
         "PARAMS.update(rate=item) or extra(), extra is model", "PARAMS = {}\ndef model(): return PARAMS.get('rate')",
         argument="home.model"),
+    "shared file": Data("{files}, (HERE / 'data/b.txt').exists(), str(HERE.resolve())", change=WRITE, options="cwd='.'"),
+    "shared file in a child": Data(
+        "ask_child() if item == 0 else None",
+        "import multiprocessing\ndef locate(): return str(HERE)\ndef ask_child():\n"
+        "    with multiprocessing.get_context('fork' if multiprocessing.parent_process() else 'spawn').Pool(1) as pool:\n"
+        "        return pool.apply(locate)", options="cwd='.'", places=("module", "package")),
+    "edit in a shared project": Data(**CODE, change="edit({edit})", options="cwd='.'",
+                                     failure="(differs|has changed).*reload"),
 }
 PLACES = "main", "notebook", "module", "package"
 # The number of calls, the options of the executor, and those of map(), or None for submit().
@@ -275,7 +283,7 @@ def generate(seed, directory):
         subprocess.run(["git", "init", "-q", directory], check=True)
     may_fail = place in data.fails_in and (data.fails_unchanged or time != "never")
     # The manual lists this difference: most edits are noticed without the earlier text of the module, but not this one.
-    is_known = kind == "edit" and time == "before importing zkq" and "'22 + 0'" in program
+    is_known = kind.startswith("edit") and time == "before importing zkq" and "'22 + 0'" in program
     command = [sys.executable, "-u", *(["-c", program] if place == "notebook" else ["main.py"]), "first"]
     return f"{kind}, in {place}, {style}, changed {time}", command, ".*" if is_known else may_fail and data.failure
 

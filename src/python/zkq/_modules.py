@@ -159,7 +159,7 @@ class Snapshot:
                         "with importlib.reload()", path)
         places = {name: list(map(self.get_place, tops)) for name, tops in self.local_paths.items()}
         expected = sorted(entry for package in self.packages.values() for entry in package.expected)
-        self._contents[_runner.LOCAL_FILE] = json.dumps([places, expected])
+        self._contents[_runner.LOCAL_FILE] = json.dumps([places, expected, self._list_copies()])
         files = Files(sent, self._contents, directory=directory, exclude=exclude, share=share)
         for name, source in sorted(self._sources.items()):
             files.add_missing(name, source, replace=isinstance(source, bytes))
@@ -178,6 +178,16 @@ class Snapshot:
         """Return the directory on the worker that has a top-level module, relative to the scratch directory."""
         directory = self._options.directory
         return top.parent.relative_to(directory).as_posix() if top.parent.is_relative_to(directory) else "."
+
+    def _locate_copy(self, name: str, top: Path) -> Path:
+        return Path(self.get_place(top), name if top.is_dir() else name + top.suffix)
+
+    def _list_copies(self) -> dict[str, str]:
+        """Return the name on the worker for the file or the directories of each top-level module that is sent."""
+        sent = self._options.send + self._options.share
+        return {str(top): self._locate_copy(name, top).as_posix()
+                for name, tops in self.local_paths.items() for top in tops
+                if name in self.packages or any(map(top.is_relative_to, sent))}
 
     def covers(self, modules: set[str]) -> bool:
         """Return whether the bundle has the current code and files for these modules."""
@@ -204,7 +214,7 @@ class Snapshot:
             name = pending.pop().partition(".")[0]
             for top in [] if name in seen else _find_local(name):
                 self.packages[name] = ImportedPackage(name)
-                base = Path(self.get_place(top), name if top.is_dir() else name + top.suffix)
+                base = self._locate_copy(name, top)
                 unignored = _list_unignored(top) if top.is_dir() else None
                 for path in self._walk(top, []):
                     target = (base / path.relative_to(top)).as_posix()

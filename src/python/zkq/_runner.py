@@ -204,18 +204,61 @@ def explain_load_error(error: BaseException) -> LoadError:
     return LoadError(describe(error, "cannot load the function and its arguments"))
 
 
+class SentLoader(importlib.machinery.SourceFileLoader):
+    """Runs the sent text of a module under the client's path, whose file may have been edited since."""
+
+    def __init__(self, name: str, path: str, copy: str) -> None:
+        super().__init__(name, path)
+        self._copy = copy
+
+    def get_code(self, fullname: str) -> types.CodeType:
+        return self.source_to_code(self.get_data(self._copy), self.path)
+
+
+def translate(path: str, pairs: Iterable[tuple[str, str]]) -> list[str]:
+    """Return the path with the new prefix for each pair of an old and a new one that applies to it."""
+    return [new + path[len(old) :] for old, new in pairs if (path + "/").startswith(old + "/")]
+
+
 class LocalFinder:
-    """Finds the client's local modules among the sent files, and never in an installed package of the same name."""
+    """Finds the client's local modules among the sent files, and never in an installed package of the same name.
 
-    def __init__(self, scratch: str) -> None:
+    With cwd, a module gets the client's path if that is readable here, so that __file__ leads to the shared project.
+    """
+
+    def __init__(self, scratch: str, has_cwd: bool) -> None:
         with open(LOCAL_FILE, encoding="utf-8") as file:
-            places, self._expected = json.load(file)
+            places, self._expected, copies = json.load(file)
         self._places = {name: [os.path.normpath(f"{scratch}/{one}") for one in places[name]] for name in places}
+        self._copies = {top: f"{scratch}/{copies[top]}" for top in copies if has_cwd and os.access(top, os.R_OK)}
         sys.path[:0] = filter(os.path.isdir, {scratch}.union(*self._places.values()).difference(sys.path))
+        # The interpreters that multiprocessing and joblib start inherit only the search path.
+        sys.path[:0] = sorted(set(map(os.path.dirname, self._copies)))
 
-    def find_spec(self, name: str, path: object, target: object = None) -> importlib.machinery.ModuleSpec | None:
-        if name not in self._places:
-            return None
+    def find_spec(self, name: str, path: Any, target: object = None) -> importlib.machinery.ModuleSpec | None:
+        if name in self._places:
+            return self._move_to_project(self._find_top_level(name))
+        copies = [copy for directory in path or () for copy in translate(str(directory), self._copies.items())]
+        sent = importlib.machinery.PathFinder.find_spec(name, copies)
+        return self._move_to_project(sent) if sent else None
+
+    def _list_originals(self, path: str) -> list[str]:
+        """Return the client's paths for a sent one. The parts of a namespace package can share a sent directory."""
+        originals = translate(path, [(copy, top) for top, copy in self._copies.items()])
+        return list(filter(os.path.exists, originals)) or originals or [path]
+
+    def _move_to_project(self, spec: importlib.machinery.ModuleSpec) -> importlib.machinery.ModuleSpec:
+        if not self._copies:
+            return spec
+        if spec.submodule_search_locations:
+            originals = (one for path in spec.submodule_search_locations for one in self._list_originals(path))
+            spec.submodule_search_locations = list(dict.fromkeys(originals))
+        if spec.origin and spec.origin.endswith(".py"):
+            copy, spec.origin = spec.origin, self._list_originals(spec.origin)[0]
+            spec.loader = SentLoader(spec.name, spec.origin, copy)
+        return spec
+
+    def _find_top_level(self, name: str) -> importlib.machinery.ModuleSpec:
         sent = importlib.machinery.PathFinder.find_spec(name, self._places[name])
         if sent is None:
             remedy = f"add 'import {name}' to the function, or name its file in Executor(send=...)"
@@ -705,7 +748,7 @@ def main(version: str) -> int:
         threads = os.environ.get("OMP_NUM_THREADS", "")
         os.environ.setdefault(name, threads if threads.isdigit() else str(max(1, int(float(os.environ["ZKQ_CPUS"])))))
     os.environ["ZKQ_ATTEMPT"] = str(int(os.environ["ZKQ_ATTEMPT"]) + plan["earlier_attempts"])
-    finder = LocalFinder(scratch)
+    finder = LocalFinder(scratch, bool(plan["cwd"]))
     sys.meta_path[:] = [finder, SpawnHook(), *sys.meta_path, PlaceholderImporter()]
     known = list_files([scratch])
     directory = os.environ["PWD"] = plan["cwd"] or scratch
