@@ -123,6 +123,7 @@ END_TEST
 START_TEST(test_invalid_expressions)
 {
 #define CHECK_DATE " is not supported; let the command check the date, as in \"Other dialects\" in zkq-cron(1)"
+#define QUARTZ "; give weekdays by name, because Quartz counts Sunday as 1"
 #define FIVE \
 	" instead of five: minute, hour, day of month, month, day of week, such as 30 2 * * * for 02:30 every " \
 	"day"
@@ -131,11 +132,11 @@ START_TEST(test_invalid_expressions)
 	} rows[] = {
 		{ "", "0 fields" FIVE },
 		{ "30", "1 field" FIVE },
-		{ "0 30 2 * * *", "6 fields" FIVE "; seconds and years are not supported" },
+		{ "0 30 2 * * *", "6 fields" FIVE "; seconds and years are not supported" QUARTZ },
 		{ "60 * * * *", "minute: \"60\" is not a number from 0 to 59" },
 		{ "0 24 * * *", "hour: \"24\" is not a number from 0 to 23" },
 		{ "0 0 0 * *", "day of month: \"0\" is not a number from 1 to 31" },
-		{ "0 0 ? * 1", "day of month: \"?\" is not supported; write * instead" },
+		{ "0 0 ? * 1", "day of month: \"?\" is not supported; write * instead" QUARTZ },
 		{ "H/15 * * * *", "minute: \"H/15\" is not supported; write ~ instead of H" },
 		{ "0/5 * * * *", "minute: \"0/5\" has a step but no range: write */10 or 5-59/10" },
 		{ "0 0 15W * ?", "day of month: \"15W\"" CHECK_DATE },
@@ -164,7 +165,9 @@ START_TEST(test_invalid_expressions)
 		    "byte 2 is not ASCII; look for full-width or typographic commas, asterisks, dashes and spaces" },
 		{ "@reboot",
 		    "@reboot is not supported; use @hourly, @daily, @weekly, @monthly, @yearly or @every 90m" },
-		{ "@daily 5", "unexpected text after @daily" },
+		{ "@daily 5", "unexpected text after @daily; give one expression for each schedule" },
+		{ "@weekly,@monthly", "unexpected text after @weekly; give one expression for each schedule" },
+		{ "@every 1h30", "@every requires an interval from 1s to 366d, such as @every 90m or @every 1h30m" },
 		{ "@every", "@every requires an interval from 1s to 366d, such as @every 90m or @every 1h30m" },
 		{ "@every 90", "@every requires an interval from 1s to 366d, such as @every 90m or @every 1h30m" },
 		{ "@every 30m1h", "@every requires an interval from 1s to 366d, such as @every 90m or @every 1h30m" },

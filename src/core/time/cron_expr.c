@@ -14,6 +14,8 @@
 #define EVERY_MAX_S (366 * DAY_S)
 #define LAST_DAY 1u   /* the bit for "L" in cron_expr.days */
 #define QUOTED_MAX 24 /* bytes of invalid input that an error message quotes */
+/* Seconds and "?" suggest Quartz, whose weekdays would all shift by one if the user only removed them. */
+#define QUARTZ_ADVICE "; give weekdays by name, because Quartz counts Sunday as 1"
 
 static const struct field {
 	const char *name;
@@ -171,7 +173,8 @@ parse_part(struct reader *reader, uint64_t *set)
 	}
 	if (*from == 'H' || *from == '?')
 		return parse_error(reader, from,
-		    *from == 'H' ? "is not supported; write ~ instead of H" : "is not supported; write * instead");
+		    *from == 'H' ? "is not supported; write ~ instead of H"
+				 : "is not supported; write * instead" QUARTZ_ADVICE);
 	if (!accept_char(reader, '*')) {
 		if (*reader->p != '~' && !parse_value(reader, &first))
 			return false;
@@ -266,7 +269,8 @@ parse_fields(struct reader *reader, struct cron_expr *times)
 		snprintf(reader->why, CRON_EXPR_WHY_SIZE,
 		    "%d field%s instead of five: minute, hour, day of month, month, day of week, "
 		    "such as 30 2 * * * for 02:30 every day%s",
-		    count, count == 1 ? "" : "s", count > FIELDS ? "; seconds and years are not supported" : "");
+		    count, count == 1 ? "" : "s",
+		    count > FIELDS ? "; seconds and years are not supported" QUARTZ_ADVICE : "");
 		return false;
 	}
 	skip_blanks(reader);
@@ -301,19 +305,21 @@ parse_every(struct reader *reader, struct cron_expr *times)
 	} units[] = { { 'd', DAY_S }, { 'h', 3600 }, { 'm', 60 }, { 's', 1 } };
 	int64_t sum = 0;
 	int count, next = 0;
+	bool lacks_unit = false;
 
 	skip_blanks(reader);
 	while (next < 4 && parse_number(reader, &count)) {
 		while (next < 4 && units[next].unit != *reader->p)
 			next++;
-		if (next == 4)
+		lacks_unit = next == 4;
+		if (lacks_unit)
 			break;
 		sum += (int64_t)count * units[next++].seconds;
 		reader->p++;
 	}
 	skip_blanks(reader);
 	times->every_s = sum;
-	if (*reader->p == '\0' && sum > 0 && sum <= EVERY_MAX_S)
+	if (*reader->p == '\0' && !lacks_unit && sum > 0 && sum <= EVERY_MAX_S)
 		return true;
 	snprintf(reader->why, CRON_EXPR_WHY_SIZE,
 	    "@every requires an interval from 1s to 366d, such as @every 90m or @every 1h30m");
@@ -363,8 +369,9 @@ cron_expr_parse(const char *text, const char *name, struct cron_expr *times, cha
 	}
 	for (size_t i = 0; i < sizeof nicknames / sizeof *nicknames; i++)
 		if (strcmp(word, nicknames[i].name) == 0) {
-			if (count_fields(reader.p) > 1) {
-				snprintf(why, CRON_EXPR_WHY_SIZE, "unexpected text after %s", word);
+			if (count_fields(reader.p + strlen(word)) > 0) {
+				snprintf(why, CRON_EXPR_WHY_SIZE,
+				    "unexpected text after %s; give one expression for each schedule", word);
 				return false;
 			}
 			reader.p = nicknames[i].fields;

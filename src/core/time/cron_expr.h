@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 #define CRON_EXPR_MAX 256 /* bytes in an expression; a list of all 60 minutes takes 170 */
-#define CRON_EXPR_WHY_SIZE 192
+#define CRON_EXPR_WHY_SIZE 256
 
 /* A parsed expression. The fields are bit sets: bit 5 of hours is five o'clock. Sunday is always bit 0 of weekdays. */
 struct cron_expr {

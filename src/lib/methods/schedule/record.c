@@ -370,7 +370,8 @@ encode_job(struct zkq_call *call, const json_t *request, struct rec_schedule *re
 		return reject(call, "job", "a schedule starts either a task or a job");
 	if (json_object_get(job, "all_workers"))
 		return reject(call, "all_workers",
-		    "not possible for a schedule, because workers added later would be left out");
+		    "not possible for a schedule, because workers added later would be left out; create one "
+		    "schedule for each worker, with --where=worker==NAME");
 	if (!json_object_get(job, "name"))
 		put_string(job, "name", get_string(request, "name"));
 
