@@ -25,6 +25,7 @@
 #define DELIVERY_TIMEOUT_S 60 /* longer than the greeting delay of a mail server */
 /* subject bytes per encoded word, so that a header line fits into 76 columns (RFC 2047) */
 #define ENCODED_WORD_BYTES 15
+#define REPLY_SHOWN_BYTES 500 /* enough for the error of a chat service, but not for a whole web page */
 #define ID_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-"
 
 static bool test, dry_run;
@@ -165,16 +166,32 @@ disarm_markup(char *text)
 			*at = '(';
 }
 
+/* Some services reject a message in the body of a reply with status 200. Only the user can interpret that. */
+static void
+print_reply(FILE *reply)
+{
+	char text[REPLY_SHOWN_BYTES + 1] = "";
+	const ssize_t len = pread(fileno(reply), text, REPLY_SHOWN_BYTES, 0);
+
+	for (ssize_t i = 0; i < len; i++)
+		if ((unsigned char)text[i] < ' ')
+			text[i] = ' ';
+	if (len > 0)
+		cli_message("the webhook has replied: %s%s", text, len == REPLY_SHOWN_BYTES ? "..." : "");
+}
+
 /* Returns 0 if the answer has a status of 2xx, or else the exit code after printing an error. */
 static int
 post_json(const char *url, const char *id, FILE *body)
 {
 	FILE *config = open_memory_file();
 	FILE *answer = open_memory_file();
+	FILE *reply = open_memory_file();
 	char config_path[32];
+	char reply_path[32] = "/dev/null";
 	char status[4] = "";
 	const char *const argv[] = { "curl", "--disable", "--silent", "--show-error", "--globoff", "--output",
-		"/dev/null", "--write-out", "%{http_code}", "--header", "Content-Type: application/json", "--header",
+		reply_path, "--write-out", "%{http_code}", "--header", "Content-Type: application/json", "--header",
 		"Expect:", "--data-binary", "@-", "--config", config_path, NULL };
 
 	/*
@@ -187,12 +204,17 @@ post_json(const char *url, const char *id, FILE *body)
 	print_format(config, "\"\nheader = \"Idempotency-Key: %s\"\n", id);
 	fflush(config);
 	snprintf(config_path, sizeof config_path, "/dev/fd/%d", fileno(config));
+	if (test)
+		snprintf(reply_path, sizeof reply_path, "/dev/fd/%d", fileno(reply));
+
 	int code = run_program(argv, body, answer, "curl");
+	print_reply(reply);
 	if (code == EXIT_OK && (pread(fileno(answer), status, 3, 0) != 3 || status[0] != '2'))
 		code = cli_fail(EXIT_TEMPORARY, "NotDelivered", NULL, true,
 		    "not delivered: the webhook has answered with HTTP status %s; check its URL", status);
 	fclose(config);
 	fclose(answer);
+	fclose(reply);
 	return code;
 }
 
@@ -289,7 +311,7 @@ deliver(const char *target, json_t *events)
 		code = send_to_webhook(target, id, subject, body, events);
 
 	if (code == EXIT_OK && !dry_run && !settings.quiet)
-		cli_message("message %s was accepted by %s", id, address ? "sendmail" : "the webhook");
+		cli_message("message %s was passed to %s", id, address ? "sendmail" : "the webhook");
 	free(body);
 	free(subject);
 	free(id);

@@ -43,6 +43,7 @@ class Receivers:
                     receivers.refused.append(body["id"])
                 self.send_response(status)
                 self.end_headers()
+                self.wfile.write(b'{"errcode":\n7}\x1b')
 
             def log_message(self, *_):
                 pass
@@ -153,6 +154,7 @@ class Delivery(unittest.TestCase):
                              ('/hooks/t0ken?a=[1]"', "q.1.hook", "q.1.hook", [failure()]))
             self.assertTrue(post["text"].startswith("zkq: backup failed: exit 2\n"), post)
             self.assertNotIn(to.url.encode(), seen[0])
+            self.assertIn('has replied: {"errcode": 7} \n', to.notify("--test", to.url).stderr)
             for to.status in (302, 404, 500):
                 done = to.notify("--test", to.url)
                 self.assertEqual(done.returncode, 75)
