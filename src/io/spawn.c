@@ -21,6 +21,8 @@
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "core/util/alloc.h"
@@ -326,6 +328,7 @@ static int
 inspect_program(const char *file, int number, struct spawn_error *error)
 {
 	char line[SPAWN_INTERPRETER + 8];
+	struct statfs mount;
 	int fd = open(file, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 	ssize_t len = fd >= 0 ? read(fd, line, sizeof line - 1) : 0;
 
@@ -335,6 +338,8 @@ inspect_program(const char *file, int number, struct spawn_error *error)
 		close(fd);
 	if (fd >= 0 || access(file, F_OK) == 0)
 		error->file_exists = true;
+	if (number == EACCES && statfs(file, &mount) == 0 && mount.f_flags & ST_NOEXEC)
+		error->is_noexec = true;
 	line[len > 0 ? len : 0] = '\0';
 	if (strncmp(line, "#!", 2) != 0)
 		return number;
@@ -552,6 +557,8 @@ exec_failure_reason(const struct spawn_error *error, char text[REASON_SIZE])
 {
 	const char *interpreter = error->interpreter;
 
+	if (error->is_noexec)
+		return "permission denied: its file system is mounted with noexec";
 	if (strchr(interpreter, '\r'))
 		return SPAWN_CARRIAGE_RETURN;
 	if (interpreter[0]) {

@@ -36,6 +36,7 @@ struct spawn_error {
 	bool in_root_directory; /* cwd could not be entered, so the child uses /; see spawn.may_lack_cwd */
 	int stream;             /* SPAWN_OUTPUT: the index in spawn.output_paths */
 	bool file_exists;       /* SPAWN_EXEC: the file exists, but lacks its interpreter, its loader or a permission */
+	bool is_noexec;         /* SPAWN_EXEC: the file system of the file is mounted with noexec */
 	/* SPAWN_EXEC: the unusable interpreter from the "#!" line, including any trailing carriage return */
 	char interpreter[SPAWN_INTERPRETER];
 };

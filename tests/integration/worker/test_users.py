@@ -4,6 +4,7 @@
 The worker has a private /etc/passwd in a mount namespace. The tests need root.
 """
 import glob
+import json
 import os
 import re
 import signal
@@ -11,7 +12,7 @@ import subprocess
 import sys
 import unittest
 
-from harness import claims, conditions, stories
+from harness import claims, conditions, stories, userdir
 from harness.accounts import ANNA, BERT, CARL, OWN, PEOPLE, PID_MAX, ROOMS, SECRET, Machine
 from harness.stories import Cluster, running
 
@@ -152,6 +153,7 @@ class Users(unittest.TestCase):
         why = 'queue later: no user "carl"'
         self.cluster.wait(lambda: why in self.cluster.zkq("worker", "list").stdout, 10, "the user has been looked up")
         self.assertIn(why, self.cluster.zkq("explain", one).stdout)
+        self.assertIn(why, json.loads(self.cluster.zkq("explain", "--json", one).stdout)["items"][0]["notice"])
         self.assertIn(why, self.cluster.zkq("doctor").stdout)
         self.cluster.write_people(PEOPLE % self.cluster.folder + CARL)
         self.worker.signal(signal.SIGHUP)
@@ -160,6 +162,19 @@ class Users(unittest.TestCase):
         self.cluster.write_people(PEOPLE % self.cluster.folder)
         self.worker.signal(signal.SIGHUP)
         self.cluster.wait(lambda: why in self.cluster.zkq("worker", "list").stdout, 10, "the queue is not served any more")
+
+    def test_state_directory_with_noexec(self):
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            program, state = cluster.program, cluster.folder + "/state-w1"
+            mount = 'mkdir "$0" && mount -t tmpfs -o noexec,mode=755 none "$0" && exec "$@"'
+            cluster.program = lambda name: ["unshare", "-m", "sh", "-c", mount, state] + program(name)
+            cluster.worker("w1")
+            cluster.program = program
+            cluster.ready(1)
+            client = userdir.Client(cluster, "user")
+            client.write("job.sh", "#!/bin/sh\n")
+            self.assertRegex(client.zkq("run", "./job.sh", code=126).stderr, "mounted with noexec; .*--state-dir")
 
     def test_fork_bomb_stays_inside(self):
         # The limit counts all processes of a user id, so no test that runs at the same time may use this one.

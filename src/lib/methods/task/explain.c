@@ -396,6 +396,22 @@ mismatch_remedy(struct arena *arena, const struct found_task *found)
 	return refusal_text_remedy(arena, places, count, &found->task->class->round.place);
 }
 
+/* A worker may have the queue in its configuration already. Its "unserved" then has an entry "queue NAME: REASON". */
+static const char *
+no_worker_remedy(struct arena *arena, const struct found_task *found)
+{
+	const char *entry = arena_printf(arena, "queue %s: ", found->task->segment->queue->name);
+
+	for (const struct worker **worker = worker_sort(arena, tree_of(found)); *worker; worker++) {
+		const struct snapshot_record *record = tree_snapshot_record(found->snapshot, *worker);
+		const char *unserved = record ? record->record.unserved : NULL;
+
+		if (unserved && strstr(unserved, entry))
+			return arena_printf(arena, "worker %s cannot serve %s", (*worker)->name, unserved);
+	}
+	return reason_remedy(REASON_NO_WORKER);
+}
+
 static const char *
 format_id(struct arena *arena, const struct task *task)
 {
@@ -451,6 +467,8 @@ find_remedy(struct arena *arena, const struct found_task *found)
 		return limit_remedy(arena, found);
 	if (to && reason >= REASON_NO_WORKER && reason < REASON_READY)
 		return move_remedy(arena, found, to);
+	if (reason == REASON_NO_WORKER)
+		return no_worker_remedy(arena, found);
 	if (reason == REASON_NO_MATCH)
 		return mismatch_remedy(arena, found);
 	return reason_remedy(reason);

@@ -338,7 +338,8 @@ check_users(void)
 
 	if (geteuid() != 0) {
 		log_info(
-		    "worker %s: all tasks run as %s; anyone who can submit to this worker can read other users' tasks",
+		    "worker %s: not root, so it serves only queues whose user is unset or %s; anyone who can submit to "
+		    "this worker can read other users' tasks",
 		    worker_options.name, own ? own->pw_name : "this user");
 		return true;
 	}

@@ -315,10 +315,11 @@ validate_user(struct users *users, const struct served *served, const struct use
 	*user = &entry->user;
 	if (entry->answer == ANSWER_NONE)
 		snprintf(why, WHY_SIZE, "the user lookup failed or timed out");
+	else if (!root && (entry->answer == ANSWER_MISSING || entry->user.identity.uid != geteuid()))
+		snprintf(why, WHY_SIZE,
+		    "only root can run tasks as %.64s; set 'user' (--user) to the worker's own user", served->user);
 	else if (entry->answer == ANSWER_MISSING)
 		snprintf(why, WHY_SIZE, "no user \"%.64s\"", served->user);
-	else if (!root && entry->user.identity.uid != geteuid())
-		snprintf(why, WHY_SIZE, "only root can run tasks as %.64s", served->user);
 	else if (!root)
 		*user = NULL;
 	else if (own && own->answer == ANSWER_FOUND && own->user.identity.uid == entry->user.identity.uid)

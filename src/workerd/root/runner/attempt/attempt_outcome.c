@@ -125,6 +125,8 @@ spawn_error_hint(const struct attempt *attempt, const struct spawn_error *error)
 		return "; a negative value requires root, or LimitNICE= in the worker's service";
 	if (error->stage == SPAWN_EXEC && error->error == ENOENT && !error->file_exists)
 		return not_found_hint(attempt->spec.argv[0]);
+	if (error->stage == SPAWN_EXEC && error->is_noexec)
+		return "; move the program, or for a sent one, the worker's --state-dir";
 	if (error->stage == SPAWN_EXEC && error->error == EAGAIN)
 		return "; the task's user has too many processes";
 	return "";
