@@ -596,6 +596,7 @@ add_stage(struct compiler *c, const struct stage *stage)
 	uint32_t number;
 
 	common->priority = stage->spec.priority;
+	common->time_limit_ms = stage->spec.time_limit_ms;
 	common->class_text = class_text_of(c->arena, &stage->spec);
 	common->class_hash = text_hash(common->class_text, strlen(common->class_text));
 	common->key_hash = affinity_hash(stage->spec.affinity);

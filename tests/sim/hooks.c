@@ -324,11 +324,9 @@ check_markers(struct check *check, const char *queue, const struct rec_hook *hoo
 	for (int i = 0; i < hook->target_count; i++) {
 		const struct node marker =
 		    reported_marker(queue, hook->problem_subject, hook->problem, hook->targets[i]);
-		const bool explained = hook->problem == PROBLEM_SCHEDULE_OVERDUE &&
-		    find_marker(check, &marker, PROBLEM_SCHEDULE_FAILED) >= 0;
 		const int64_t changed_ms = changed ? schedule->stat.mtime_ms : 0;
 
-		if (!explained && !(repeated && hook->early) && find_marker(check, &marker, hook->problem) < changed_ms)
+		if (!(repeated && hook->early) && find_marker(check, &marker, hook->problem) < changed_ms)
 			invariant_break(check->invariant, "%s does not hear of the problem of %s", hook->targets[i],
 			    hook->problem_subject);
 	}

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "core/model/plan.h"
+#include "core/time/overdue.h"
 #include "core/time/schedule.h"
 #include "core/time/schedule_run.h"
 #include "core/util/rng.h"
@@ -323,8 +324,46 @@ START_TEST(test_overdue)
 	schedule.times = rows[_i].times;
 	ck_assert(schedule_calendar(&schedule, "s", &times, &zone, why));
 	cursor = (struct rec_cursor){ .done_ms = rows[_i].done * 60000, .paused_ms = rows[_i].paused * 60000 };
-	ck_assert_int_eq(schedule_overdue_ms(&times, &zone, &cursor, rows[_i].changed * 60000),
+	ck_assert_int_eq(overdue_deadline_ms(&schedule, &(struct calendar){ times, zone }, &cursor,
+			     rows[_i].changed * 60000),
 	    rows[_i].overdue * 60000);
+}
+END_TEST
+
+/* The hourly run for minute 120 is unfinished. Whenever the schedule is changed after that, its deadline stays. */
+START_TEST(test_overdue_with_an_unfinished_run)
+{
+	static const struct {
+		enum overlap overlap;
+		enum task_state previous;
+		int64_t started, limit, overdue;
+	} rows[] = {
+		{ OVERLAP_SKIP, STATE_DONE, 121, 0, 190 },
+		{ OVERLAP_SKIP, STATE_DONE, 121, 30, 190 },
+		{ OVERLAP_SKIP, STATE_DONE, 150, 300, 450 },
+		{ OVERLAP_SKIP, STATE_DONE, 121, 9000, 190 + 1440 },
+		{ OVERLAP_SKIP, STATE_DONE, 0, 300, 190 },
+		{ OVERLAP_SKIP, STATE_FAILED, 121, 300, 190 },
+		{ OVERLAP_REPLACE, STATE_CANCELLED, 121, 300, 130 },
+	};
+	struct rec_run runs[] = { { .at_ms = 60 * 60000, .state = rows[_i].previous }, { .at_ms = 120 * 60000 } };
+	struct rec_try try = {
+		.at_ms = 120 * 60000, .started_ms = rows[_i].started * 60000, .time_limit_ms = rows[_i].limit * 60000
+	};
+	const struct rec_cursor table = { .at_ms = try.at_ms,
+		.done_ms = rows[_i].previous == STATE_DONE ? 61 * 60000 : 0,
+		.runs = runs,
+		.run_count = 2,
+		.live = &try,
+		.live_count = 1 };
+	const struct rec_schedule hourly = { .times = "@hourly", .overlap = rows[_i].overlap };
+	struct calendar calendar;
+	char why[CRON_EXPR_WHY_SIZE];
+
+	ck_assert(schedule_calendar(&hourly, "s", &calendar.times, &calendar.zone, why));
+	for (int64_t changed = 120; changed < 3000; changed += 25)
+		ck_assert_int_eq(overdue_deadline_ms(&hourly, &calendar, &table, changed * 60000),
+		    rows[_i].overdue * 60000);
 }
 END_TEST
 
@@ -346,6 +385,7 @@ main(void)
 	tcase_add_test(tcase, test_clock_set_back);
 	tcase_add_loop_test(tcase, test_each_run_is_counted_once, 0, 4);
 	tcase_add_loop_test(tcase, test_overdue, 0, 5);
+	tcase_add_loop_test(tcase, test_overdue_with_an_unfinished_run, 0, 7);
 	suite_add_tcase(suite, tcase);
 	SRunner *runner = srunner_create(suite);
 	srunner_run_all(runner, CK_ENV);

@@ -467,9 +467,12 @@ track_problem(struct dispatcher *d, struct txn *txn, const struct entry *entry, 
 	const struct rec_cursor *table = schedule_table(hooks->queue, record->problem_subject);
 	/* An open failure of a backfill prevents the recovery, but must not hide an outage that follows a success. */
 	const int64_t done_ms = table && table->done_ms <= entry->ctime_ms ? table->done_ms : 0;
-	const int64_t changed_ms = MAX(entry->changed_ms, done_ms);
+	int64_t changed_ms = MAX(entry->changed_ms, done_ms);
 	const int64_t dismissed_ms = table && table->dismissed_ms <= entry->ctime_ms ? table->dismissed_ms : 0;
 
+	if (record->problem == PROBLEM_SCHEDULE_OVERDUE)
+		changed_ms =
+		    MAX(changed_ms, schedule_overdue_cause_ms(hooks->queue, record->problem_subject, entry->ctime_ms));
 	marker.report.at_ms = (uint64_t)entry->ctime_ms;
 	marker.report.cause = record->cause;
 	marker.report.minute = (uint32_t)(clock_for_deadlines(d->tree) / 60000);

@@ -54,15 +54,6 @@ has_same_subject_and_target(const struct node *one, const struct node *other)
 	return one->hash == other->hash && strcmp(one->subject, other->subject) == 0;
 }
 
-/* A schedule whose runs fail also becomes overdue, which the list of problems does not show either. */
-static bool
-explains(enum problem_code known, enum problem_code code)
-{
-	if (code == PROBLEM_SCHEDULE_OVERDUE && known == PROBLEM_SCHEDULE_FAILED)
-		return true;
-	return known == code;
-}
-
 /* A report from the future, after the clock was set back, would hide later changes. */
 static bool
 is_outdated(const struct node *known, const struct node *marker, int64_t changed_ms)
@@ -84,7 +75,7 @@ reported_covers(const struct reported *reported, const struct node *marker, int6
 	for (int i = 0; i < reported->count; i++) {
 		const struct node *known = &reported->markers[i];
 
-		if (has_same_subject_and_target(known, marker) && explains(known->problem, marker->problem) &&
+		if (has_same_subject_and_target(known, marker) && known->problem == marker->problem &&
 		    !is_outdated(known, marker, changed_ms) &&
 		    !(marker->report.at_ms && may_report_cause(known, marker)))
 			return true;

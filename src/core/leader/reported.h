@@ -22,8 +22,8 @@ struct node reported_marker(const char *queue, const char *subject, enum problem
 void reported_load(struct reported *reported, const struct zk_reply *listing);
 void reported_free(struct reported *reported);
 /*
- * Returns whether the target knows of the problem, or of one that explains it. A report from before changed_ms, which
- * may be 0, does not count. If marker->report is set, with the present minute, a new cause can be news too.
+ * Returns whether the target knows of the problem. A report from before changed_ms, which may be 0, does not count.
+ * If marker->report is set, with the present minute, a new cause can be news too.
  */
 bool reported_covers(const struct reported *reported, const struct node *marker, int64_t changed_ms);
 /* Returns report.at_ms of the marker for the same problem and target, or 0 if there is none. */

@@ -23,7 +23,7 @@
 #include "core/leader/tries.h"
 #include "core/leader/txn.h"
 #include "core/model/job.h"
-#include "core/time/schedule.h"
+#include "core/time/overdue.h"
 #include "core/time/schedule_run.h"
 #include "core/tree/class.h"
 #include "core/tree/condition.h"
@@ -39,8 +39,9 @@
 #define CHANGES_MS 1000          /* changes in quick succession are read together */
 #define POLL_INTERVAL_MS 100     /* the delay with which ended and waiting tries are noticed */
 #define FOLLOWED_POLL_MS 5000    /* the delay with which a follower notices that a waiting try was cancelled */
-#define RECENT_CHANGE_MS 600000  /* longer than most failovers */
-#define CLOCK_MOVED_MS 1000      /* a larger jump of the clock makes all schedules due for a check */
+#define STARTS_POLL_MS 5000 /* the delay with which the table shows that a try executes; spares short runs a write */
+#define RECENT_CHANGE_MS 600000 /* longer than most failovers */
+#define CLOCK_MOVED_MS 1000     /* a larger jump of the clock makes all schedules due for a check */
 
 enum check_phase {
 	CHECK_IDLE,
@@ -86,7 +87,7 @@ struct schedule {
 	struct rec_cursor sent;
 	int64_t next_ms;                    /* the time of the next check, on the servers' clock */
 	int64_t created_ms;                 /* on the servers' clock */
-	int64_t overdue_ms;                 /* the result of schedule_overdue_ms(); 0 = the record is invalid */
+	int64_t overdue_ms;                 /* the result of overdue_deadline_ms(); 0 = the record is invalid */
 	int32_t record_bytes, cursor_bytes; /* the sizes of their data when they were last read */
 	/* For alerts: */
 	const struct hooks *hooks; /* the hooks of the last valid record, in hooks_arena; may be NULL */
@@ -103,6 +104,7 @@ struct schedules {
 	int checks;                    /* the number of checks in progress */
 	int64_t round_ms;              /* when all records are read again */
 	int64_t poll_ms;               /* the earliest time for the next poll of the tries */
+	int64_t starts_ms;             /* when to look again for tries that have begun or ceased to execute */
 	bool must_poll;                /* the state of a try is not known */
 	uint32_t tasks_gone;           /* queue.tasks_gone at the last poll */
 	struct read *cursors, *orphan; /* the children of cursors/, and one that has no schedule */
@@ -618,7 +620,8 @@ decide_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_rep
 		if (input.error || input.live_task)
 			schedule_run_decide(arena, &input, &decided);
 	}
-	schedule->overdue_ms = schedule_overdue_ms(input.times, input.zone, &decided.cursor, reply->stat.mtime_ms);
+	decided.changed |= tries_record_starts(schedule->queue, &decided.cursor, input.now_ms);
+	schedule->overdue_ms = overdue_deadline_ms(record, &schedule->calendar, &decided.cursor, reply->stat.mtime_ms);
 	if (!decided.cursor_in_future)
 		schedule->ahead_ms = 0;
 	else if (!schedule->ahead_ms)
@@ -1048,6 +1051,18 @@ schedule_poll_tries(struct dispatcher *d, struct queue *queue)
 		plan_wake(d->plan, schedules->poll_ms);
 }
 
+static void
+poll_starts(struct dispatcher *d, struct schedules *schedules)
+{
+	if (d->now_ms >= schedules->starts_ms) {
+		schedules->starts_ms = d->now_ms + STARTS_POLL_MS;
+		for (struct schedule *schedule = schedules->all; schedule; schedule = schedule->hh.next)
+			if (tries_have_stale_starts(schedule->queue, &schedule->table))
+				check_soon(d, schedule);
+	}
+	plan_wake(d->plan, schedules->starts_ms);
+}
+
 void
 schedule_run(struct dispatcher *d, struct queue *queue)
 {
@@ -1056,6 +1071,7 @@ schedule_run(struct dispatcher *d, struct queue *queue)
 	if (!schedules->all)
 		return;
 	follow_clock(d, schedules);
+	poll_starts(d, schedules);
 	if (d->now_ms >= schedules->round_ms) {
 		schedules->round_ms = d->now_ms + REREAD_INTERVAL_MS;
 		for (struct schedule *schedule = schedules->all; schedule; schedule = schedule->hh.next)
@@ -1089,6 +1105,18 @@ lacks_followed(const struct schedule *schedule)
 	return schedule->follows[0] && schedule_is_absent(schedule->queue, schedule->follows);
 }
 
+int64_t
+schedule_overdue_cause_ms(const struct queue *queue, const char *name, int64_t now_ms)
+{
+	const struct schedule *schedule = find_schedule(queue, name);
+
+	if (!schedule || is_suspended(schedule) || schedule->overdue_ms > now_ms)
+		return 0;
+	const int64_t done_ms = schedule->table.done_ms <= now_ms ? schedule->table.done_ms : 0;
+
+	return MAX(done_ms, overdue_stuck_since_ms(&schedule->calendar, &schedule->table, now_ms));
+}
+
 void
 schedule_diagnose(struct problem_list *list, const struct queue *queue)
 {
@@ -1117,9 +1145,9 @@ schedule_diagnose(struct problem_list *list, const struct queue *queue)
 			continue;
 		problem->hooks = schedule->hooks;
 		problem->changed_ms = schedule->changed_ms;
-		/* A report from before the last success does not explain why the schedule is overdue now. */
-		if (problem->code == PROBLEM_SCHEDULE_OVERDUE && schedule->table.done_ms <= list->now_ms)
-			problem->changed_ms = MAX(problem->changed_ms, schedule->table.done_ms);
+		if (problem->code == PROBLEM_SCHEDULE_OVERDUE)
+			problem->changed_ms =
+			    MAX(problem->changed_ms, schedule_overdue_cause_ms(queue, schedule->name, list->now_ms));
 		if (live)
 			problem->id = *live;
 	}

@@ -12,13 +12,16 @@
 #include <sys/param.h>
 #include <utlist.h>
 
+#include "core/time/overdue.h"
 #include "core/tree/awaited.h"
 #include "core/tree/condition.h"
+#include "core/tree/job.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
 #include "core/tree/request_queue.h"
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
+#include "core/tree/worker.h"
 #include "core/util/alloc.h"
 
 struct tracked {
@@ -232,6 +235,48 @@ tries_track(struct tree *tree, struct tries *tries, const struct rec_cursor *tab
 	}
 }
 
+/* ---- execution ---- */
+
+/* Returns whether the tree shows that a try has begun or ceased to execute since its table was written. */
+static bool
+has_stale_start(const struct queue *queue, const struct rec_try *try)
+{
+	const struct task *task = segment_find_task(queue, &try->id);
+	bool executes;
+
+	if (!task || (task->job && !task->job->known))
+		return false;
+	if (task->job)
+		executes = task->job->claimed > 0;
+	else
+		executes = task->phase == TASK_CLAIMED && !worker_reports_unstarted(task->aux.claim);
+	return executes != (try->started_ms != 0);
+}
+
+bool
+tries_have_stale_starts(const struct queue *queue, const struct rec_cursor *table)
+{
+	for (int i = 0; i < table->live_count; i++)
+		if (has_stale_start(queue, &table->live[i]))
+			return true;
+	return false;
+}
+
+bool
+tries_record_starts(const struct queue *queue, struct rec_cursor *table, int64_t now_ms)
+{
+	bool changed = false;
+
+	for (struct rec_try *try = table->live; try < table->live + table->live_count; try++) {
+		if (!has_stale_start(queue, try))
+			continue;
+		/* now_ms is an estimate, and may precede the success that this try has waited for. */
+		try->started_ms = try->started_ms ? 0 : MAX(now_ms, table->done_ms + 1);
+		changed = true;
+	}
+	return changed;
+}
+
 /* ---- cancellation before admission ---- */
 
 static bool
@@ -372,7 +417,8 @@ tries_admit(struct tree *tree, const struct queue *queue, const char *name, cons
 		node->condition.text = arena_string(arena, node->condition.text);
 		run_table_start_try(arena, table,
 		    &(struct rec_try){ task_id_of(node->queue, node->seg, node->task.token), turn->at_ms, turn->trigger,
-			.by_user = true, .backfill = turn->backfill, .variant = turn->variant });
+			.by_user = true, .backfill = turn->backfill, .variant = turn->variant,
+			.time_limit_ms = turn->trigger == RUN_MANUAL ? overdue_time_limit_ms(record) : 0 });
 	}
 	return admitted;
 }

@@ -33,6 +33,11 @@ enum tries_state tries_poll(struct tree *tree, struct tries *tries);
 /* Applies the known outcomes and dismissals to a copy of the table. Returns false if there are no outcomes. */
 bool tries_record(struct arena *arena, const struct tries *tries, struct rec_cursor *table);
 
+/* Returns whether tries_record_starts() would change the table. */
+bool tries_have_stale_starts(const struct queue *queue, const struct rec_cursor *table);
+/* Updates rec_try.started_ms in a copy of the table, and returns whether any changed. now_ms is a server time. */
+bool tries_record_starts(const struct queue *queue, struct rec_cursor *table, int64_t now_ms);
+
 /* Returns whether the time of a waiting try needs a row before that try may end. */
 bool tries_lacks_row(const struct rec_cursor *table, const struct turn *turn);
 /* Adds those rows for the tries of the named schedule that are being cancelled. Returns whether there are any. */

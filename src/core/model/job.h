@@ -14,6 +14,7 @@
 /* The settings that all members of a stage share. */
 struct job_stage {
 	int priority;
+	int64_t time_limit_ms; /* of each member; 0 = none */
 	uint64_t class_hash, key_hash;
 	const char *class_text;
 	const struct condition *conditions;

@@ -132,7 +132,7 @@ struct schedule_facts {
 	bool dated;        /* a user has repeated one of them for its time, so that no other run ends its failure */
 	struct task_id failed_run;
 	bool has_live_run;
-	bool overdue; /* by schedule_overdue_ms() */
+	bool overdue; /* by overdue_deadline_ms() */
 };
 
 /* Adds the problem of a schedule, which has at most one, and returns it or NULL. */

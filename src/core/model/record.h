@@ -896,9 +896,11 @@ struct rec_try {
 	struct task_id id;
 	int64_t at_ms;
 	enum run_trigger trigger;
-	bool by_user;     /* a client has submitted it, so it does not count for the overlap policy */
-	int64_t backfill; /* a number that the tries of one backfill share; 0 = none */
-	int64_t variant;  /* a hash of the variables and arguments that a user has given it; 0 = none */
+	bool by_user;          /* a client has submitted it, so it does not count for the overlap policy */
+	int64_t backfill;      /* a number that the tries of one backfill share; 0 = none */
+	int64_t variant;       /* a hash of the variables and arguments that a user has given it; 0 = none */
+	int64_t started_ms;    /* since when the leader has seen it execute, on the server clock; 0 = it does not */
+	int64_t time_limit_ms; /* the longest that it can execute, from overdue_time_limit_ms(); 0 = unknown */
 };
 
 /* The leader's progress through a schedule, which it updates in the transaction that creates each task. */

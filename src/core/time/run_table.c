@@ -95,6 +95,15 @@ run_table_open_failure(const struct rec_cursor *table)
 	return NULL;
 }
 
+const struct rec_run *
+run_table_oldest_waiting(const struct rec_cursor *table)
+{
+	for (int i = 0; i < table->run_count; i++)
+		if (table->runs[i].reason == NO_TASK_WAITING)
+			return &table->runs[i];
+	return NULL;
+}
+
 bool
 run_table_has_forgotten(const struct rec_cursor *table, int64_t at_ms)
 {

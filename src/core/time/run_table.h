@@ -22,6 +22,8 @@ const struct rec_try *run_table_find_live(const struct rec_cursor *table, int64_
 const struct rec_try *run_table_find_token(const struct rec_cursor *table, const char *token);
 /* Returns the row of the latest time whose failure is open, or NULL. */
 const struct rec_run *run_table_open_failure(const struct rec_cursor *table);
+/* Returns the row of the earliest time that waits for the followed schedule, or NULL. */
+const struct rec_run *run_table_oldest_waiting(const struct rec_cursor *table);
 /* Returns whether the table may have had a row for this time, but has none now. */
 bool run_table_has_forgotten(const struct rec_cursor *table, int64_t at_ms);
 /* Returns whether the table proves that this time was not scheduled, as happens after a change of the times. */

@@ -1,23 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * schedule.c: the calendar and the overdue time of a schedule.
+ * schedule.c: the calendar of a schedule.
  */
 #include "core/time/schedule.h"
 
 #include <stdio.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "core/model/plan.h"
 #include "core/model/start_rule.h"
-
-#define OVERDUE_MAX_S \
-	(24 * 3600) /* longest wait for a success, so that a failed monthly task is noticed within a day */
 
 static bool
 same_text(const char *a, const char *b)
 {
 	return a && b ? strcmp(a, b) == 0 : a == b;
+}
+
+int64_t
+schedule_next_ms(const struct calendar *calendar, int64_t after_ms)
+{
+	const int64_t next_s = calendar_next(&calendar->times, &calendar->zone, after_ms / 1000);
+
+	return next_s == CALENDAR_NEVER ? NEVER : next_s * 1000;
 }
 
 const char *
@@ -78,37 +82,4 @@ schedule_restart_cursor(const struct rec_schedule *schedule, int64_t changed_ms,
 	cursor->rule = schedule->rule;
 	cursor->late_ms = 0;
 	return true;
-}
-
-/* Returns whether the last SCHEDULE_BLOCKED_RUNS runs, all after since_ms, were skipped because an earlier one ran. */
-static bool
-is_blocked(const struct rec_cursor *cursor, int64_t since_ms)
-{
-	int count = 0;
-
-	for (int i = cursor->run_count - 1; i >= 0 && count < SCHEDULE_BLOCKED_RUNS; i--) {
-		const struct rec_run *run = &cursor->runs[i];
-
-		if (run->trigger == RUN_MANUAL)
-			continue;
-		if (run->reason != NO_TASK_OVERLAP || run->at_ms <= since_ms)
-			break;
-		count++;
-	}
-	return count == SCHEDULE_BLOCKED_RUNS;
-}
-
-int64_t
-schedule_overdue_ms(const struct cron_expr *times, const struct zone *zone, const struct rec_cursor *cursor,
-    int64_t changed_ms)
-{
-	const int64_t since_ms = MAX(changed_ms, MAX(cursor->done_ms, cursor->paused_ms));
-
-	if (is_blocked(cursor, since_ms))
-		return cursor->at_ms;
-	const int64_t first_s = calendar_next(times, zone, since_ms / 1000);
-	if (first_s == CALENDAR_NEVER)
-		return NEVER;
-	const int64_t second_s = calendar_next(times, zone, first_s);
-	return (second_s - first_s < OVERDUE_MAX_S ? second_s : first_s + OVERDUE_MAX_S) * 1000 + SCHEDULE_GRACE_MS;
 }

@@ -8,7 +8,7 @@
 #include <sys/param.h>
 
 #include "core/model/plan.h"
-#include "core/time/schedule.h"
+#include "core/time/overdue.h"
 
 #define DUE_MAX (2 * SCHEDULE_RUN_CATCH_UP_MAX) /* runs per decision; a long outage needs several decisions */
 #define QUEUE_FULL_RETRY_MS 1000
@@ -220,7 +220,9 @@ create_run(struct arena *arena, const struct schedule_run_input *input, struct s
 	struct rec_cursor *cursor = &decision->cursor;
 
 	assert(decision->created_run_ms == 0);
-	run_table_start_try(arena, cursor, &(struct rec_try){ .id = input->next, .at_ms = at_ms });
+	run_table_start_try(arena, cursor,
+	    &(struct rec_try){
+		.id = input->next, .at_ms = at_ms, .time_limit_ms = overdue_time_limit_ms(input->schedule) });
 	schedule_run_miss_overtaken(arena, decision);
 	decision->changed = true;
 	decision->created_run_ms = at_ms;

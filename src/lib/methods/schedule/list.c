@@ -16,6 +16,7 @@
 
 #include "base/conf.h"
 #include "core/model/job.h"
+#include "core/time/overdue.h"
 #include "core/tree/queue.h"
 #include "core/util/alloc.h"
 #include "core/util/array.h"
@@ -489,13 +490,11 @@ describe_following(struct reading *reading, json_t *item, const struct schedule_
 }
 
 static void
-describe_future(json_t *item, const struct schedule_znodes *schedule, const struct calendar *calendar, int64_t now_ms)
+describe_future(json_t *item, const struct schedule_znodes *schedule, const struct calendar *calendar)
 {
 	const struct rec_cursor *cursor = &schedule->cursor;
 	const int64_t next_s = calendar_next(&calendar->times, &calendar->zone, cursor->at_ms / 1000);
 
-	put_bool(item, "overdue",
-	    schedule_overdue_ms(&calendar->times, &calendar->zone, cursor, schedule->set_ms) <= now_ms);
 	if (next_s == CALENDAR_NEVER)
 		return;
 
@@ -566,7 +565,9 @@ describe_schedule(struct reading *reading, json_t *item, struct schedule_znodes 
 	if (!problem && !schedule->paused && !record.schedule.removed) {
 		const int64_t now_ms = ensemble_clock_now(reading->call->handle);
 
-		describe_future(item, schedule, &calendar, now_ms);
+		put_bool(item, "overdue",
+		    overdue_deadline_ms(&record.schedule, &calendar, &schedule->cursor, schedule->set_ms) <= now_ms);
+		describe_future(item, schedule, &calendar);
 		if (reading->query.upcoming_series)
 			describe_upcoming_series(item, &calendar, now_ms);
 		if (reading->query.upcoming)
