@@ -184,7 +184,8 @@ abbreviate_event(const json_t *event)
 {
 	static const char *const keys[] = { "event", "queue", "schedule", "id", "name", "state", "exit", "signal",
 		"reason", "error_line", "error_hash", "worker", "stage", "member_name", "item", "hook_of", "code",
-		"title", "detail", "missed", "scheduled_time", "date", "time_of_day", "gaps", "reason_code" };
+		"title", "detail", "missed", "scheduled_time", "date", "time_of_day", "variant", "gaps",
+		"other_failures", "reason_code" };
 	const json_t *member = json_array_get(json_object_get(event, "failed_members"), 0);
 	json_t *brief = json_object();
 
@@ -203,6 +204,23 @@ string_of(const json_t *event, const char *key)
 	return json_string_value(json_object_get(event, key));
 }
 
+static uint32_t
+variant_of(const json_t *event)
+{
+	return (uint32_t)json_integer_value(json_object_get(event, "variant"));
+}
+
+/* Runs with other variables or arguments do other work, so their events must not replace each other. */
+static const char *
+format_schedule_topic(struct arena *arena, const json_t *event)
+{
+	const char *schedule = string_of(event, "schedule");
+
+	if (schedule && variant_of(event))
+		return arena_printf(arena, "%s/%u", schedule, (unsigned)variant_of(event));
+	return arena_string(arena, schedule);
+}
+
 static struct hook_event
 describe_event(struct arena *arena, const json_t *event)
 {
@@ -215,7 +233,7 @@ describe_event(struct arena *arena, const json_t *event)
 		.brief = format_line(arena, brief),
 		.subject = !id && schedule ? arena_printf(arena, "schedule %s", schedule)
 					   : arena_string(arena, id ? id : code),
-		.topic = arena_string(arena, of_service ? id : schedule),
+		.topic = of_service ? arena_string(arena, id) : format_schedule_topic(arena, event),
 		.name_hash = name_hash(name ? name : "") };
 }
 
@@ -248,7 +266,9 @@ read_events(struct reader *reader, void *record)
 		text_append(&lines, format_line(reader->arena, event));
 		if (hook->state == STATE_DONE && json_is_object(event)) {
 			jansson_set(event, "event", json_string("recovered"));
-			json_object_del(event, "gaps"); /* the leader appends that */
+			/* The leader appends these. */
+			json_object_del(event, "gaps");
+			json_object_del(event, "other_failures");
 		}
 		messages[i] = describe_event(reader->arena, event);
 	}
@@ -259,6 +279,7 @@ read_events(struct reader *reader, void *record)
 	hook->messages = messages;
 	hook->event_count = (int)json_array_size(array);
 	hook->name = name && task_name_ok(name) ? arena_string(reader->arena, name) : NULL;
+	hook->variant = variant_of(json_array_get(array, 0));
 	hook->cause = hash_cause(reader->arena, json_array_get(array, 0));
 }
 

@@ -264,11 +264,12 @@ const struct field result_fields[] = { { ROW(rec_result, "id", FIELD_ID, id) }, 
 	TIME(rec_result, "submitted", submitted_wall_ms), FIELD(rec_result, "command", command),
 	OWN(write_item, read_item), FIELD(rec_result, "hook_of", hook_of), FIELD(rec_result, "schedule", schedule),
 	FIELD(rec_result, "scheduled_time", scheduled_time), FIELD(rec_result, "date", date),
-	FIELD(rec_result, "time_of_day", time_of_day), FIELD(rec_result, "description", description),
-	FIELD(rec_result, "held", held), TIME(rec_result, "start_at", start_at_ms),
-	FIELD(rec_result, "skipped_for", skipped_for), FIELD(rec_result, "cancelled_by", cancelled_by),
-	FIELD(rec_result, "by", by), TIME(rec_result, "at", at_wall_ms), OWN(write_task, read_task),
-	OWN(encode_job_result, decode_job_result), END };
+	FIELD(rec_result, "time_of_day", time_of_day), FIELD(rec_result, "variant", variant),
+	FIELD(rec_result, "description", description), FIELD(rec_result, "held", held),
+	TIME(rec_result, "start_at", start_at_ms), FIELD(rec_result, "skipped_for", skipped_for),
+	FIELD(rec_result, "cancelled_by", cancelled_by), FIELD(rec_result, "by", by),
+	TIME(rec_result, "at", at_wall_ms), OWN(write_task, read_task), OWN(encode_job_result, decode_job_result),
+	END };
 
 /* ---- retry records ---- */
 

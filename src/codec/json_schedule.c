@@ -162,7 +162,6 @@ static const struct field detailed_run_fields[] = { LIST(rec_cursor, "last", run
 /*
  * The rows without details are one string, "older". Each is a letter for its outcome, in upper case if it is an open
  * failure. The seconds since the previous row, or since 1970, precede the letter if they differ from the last interval.
- * Before both comes "(<variant>)" if that differs from the variant of the previous row, or from 0.
  */
 static const char state_letters[STATES] = { [STATE_WAITING] = 'u',
 	[STATE_DONE] = 'd',
@@ -187,7 +186,7 @@ write_runs(struct text *text, const void *record)
 	struct rec_cursor detailed = { .runs = arena_alloc(text->arena,
 					   ((size_t)cursor->run_count + 1) * sizeof *cursor->runs) };
 	struct text older = { .arena = text->arena };
-	int64_t previous_s = 0, interval_s = -1, variant = 0;
+	int64_t previous_s = 0, interval_s = -1;
 
 	for (int i = 0; i < cursor->run_count; i++) {
 		const struct rec_run *run = &cursor->runs[i];
@@ -196,10 +195,6 @@ write_runs(struct text *text, const void *record)
 		if (run->id || run->why) {
 			detailed.runs[detailed.run_count++] = *run;
 			continue;
-		}
-		if (run->variant != variant) {
-			variant = run->variant;
-			text_append(&older, arena_printf(text->arena, "(%lld)", (long long)variant));
 		}
 		if (run->at_ms / 1000 - previous_s != interval_s) {
 			interval_s = run->at_ms / 1000 - previous_s;
@@ -226,7 +221,7 @@ read_runs(struct reader *reader, void *record)
 	const int64_t last_s = 253402300799; /* the end of the year 9999 */
 	const char *older = read_string(reader, "older");
 	struct rec_cursor *cursor = record, detailed = { 0 };
-	int64_t at_s = 0, interval_s = 0, variant = 0;
+	int64_t at_s = 0, interval_s = 0;
 
 	fields_read(reader, detailed_run_fields, &detailed);
 	cursor->runs = arena_alloc(reader->arena,
@@ -234,14 +229,6 @@ read_runs(struct reader *reader, void *record)
 	for (cursor->run_count = 0; cursor->run_count < detailed.run_count; cursor->run_count++)
 		cursor->runs[cursor->run_count] = detailed.runs[cursor->run_count];
 	for (char *next = (char *)older; next && *next; next++) {
-		if (*next == '(') {
-			variant = strtoll(next + 1, &next, 10);
-			if (*next != ')' || variant < 0) {
-				reader_fail(reader, "older", "invalid");
-				return;
-			}
-			next++;
-		}
 		if (isdigit((unsigned char)*next))
 			interval_s = strtoll(next, &next, 10);
 		if (!*next || interval_s > last_s - at_s) {
@@ -256,8 +243,7 @@ read_runs(struct reader *reader, void *record)
 		cursor->runs[cursor->run_count++] = (struct rec_run){ .at_ms = at_s * 1000,
 			.state = state ? (enum task_state)(state - state_letters) : STATE_WAITING,
 			.reason = reason ? (enum no_task_reason)(reason - reason_letters) : NO_TASK_NONE,
-			.open = letter != (unsigned char)*next,
-			.variant = variant };
+			.open = letter != (unsigned char)*next };
 	}
 	qsort(cursor->runs, (size_t)cursor->run_count, sizeof *cursor->runs, compare_runs);
 }

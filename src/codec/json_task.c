@@ -19,6 +19,7 @@
 #include "codec/signature.h"
 #include "codec/template.h"
 #include "codec/time.h"
+#include "core/model/turn.h"
 #include "core/util/alloc.h"
 #include "core/util/date.h"
 #include "core/util/json_scan.h"
@@ -1332,6 +1333,7 @@ static void
 decode_parsed_task(struct arena *arena, const char *data, size_t len, json_t *parsed, struct rec_task *task)
 {
 	struct task_spec spec;
+	struct turn turn;
 	bool ok = decode(arena, data, len, parsed, &spec, NULL, &task->invalid);
 
 	/* An invalid task keeps its exact text, which is shown in its result. */
@@ -1351,6 +1353,7 @@ decode_parsed_task(struct arena *arena, const char *data, size_t len, json_t *pa
 	spec.hooks.scheduled_time = ok ? spec.scheduled_time : NULL;
 	spec.hooks.date = ok ? spec.date : NULL;
 	spec.hooks.time_of_day = ok ? spec.time_of_day : NULL;
+	spec.hooks.variant = ok && spec.when.turn && turn_parse(spec.when.turn, &turn) ? turn.variant : 0;
 	task->hooks = hooks_copy(arena, &spec.hooks);
 	if (task->invalid)
 		return;

@@ -394,6 +394,8 @@ write_reported(struct out *out, const struct node *node)
 	if (node->report.at_ms)
 		out_add(out, ".%" PRIu64 ".%" PRIu32 ".%" PRIu32, node->report.at_ms, node->report.cause,
 		    node->report.minute);
+	if (node->report.at_ms && node->variant)
+		out_add(out, ".%" PRIu32, node->variant);
 }
 
 static void
@@ -810,7 +812,7 @@ read_schedule(struct in in, struct node *node)
 static bool
 read_reported(struct in in, struct node *node)
 {
-	struct in subject, code, hash, time, cause;
+	struct in subject, code, hash, time, cause, minute;
 
 	if (!in_until(&in, '.', &subject) || !in_until(&in, '.', &code) || !read_worker(subject, node))
 		return false;
@@ -820,10 +822,15 @@ read_reported(struct in in, struct node *node)
 			return false;
 	if (!in_until(&in, '.', &hash))
 		return in_hex(in, 8, &node->hash);
-	return in_hex(hash, 8, &node->hash) && in_until(&in, '.', &time) && in_until(&in, '.', &cause) &&
-	    in_number(time, 1, INT64_MAX, &node->report.at_ms) &&
+	if (!in_until(&in, '.', &time) || !in_until(&in, '.', &cause))
+		return false;
+	if (!in_until(&in, '.', &minute))
+		minute = in;
+	else if (!in_number32(in, 1, UINT32_MAX, &node->variant))
+		return false;
+	return in_hex(hash, 8, &node->hash) && in_number(time, 1, INT64_MAX, &node->report.at_ms) &&
 	    in_number32(cause, 0, UINT32_MAX, &node->report.cause) &&
-	    in_number32(in, 0, UINT32_MAX, &node->report.minute);
+	    in_number32(minute, 0, UINT32_MAX, &node->report.minute);
 }
 
 static bool

@@ -19,6 +19,7 @@ static struct arena arena;
 static struct rec_cursor table;
 static struct calendar calendar;
 static const char *encoded;
+static int64_t variant; /* of the next tries */
 
 static void
 setup(void)
@@ -48,9 +49,11 @@ static void
 run(int64_t at_ms, enum run_trigger trigger, enum task_state state)
 {
 	static int number;
-	struct rec_try try = {
-		.id = { "default" }, .at_ms = at_ms, .trigger = trigger, .by_user = trigger != RUN_REGULAR
-	};
+	struct rec_try try = { .id = { "default" },
+		.at_ms = at_ms,
+		.trigger = trigger,
+		.by_user = trigger != RUN_REGULAR,
+		.variant = variant };
 	struct record record = { .kind = REC_CURSOR };
 	struct arena next = { 0 };
 	const char *why;
@@ -97,9 +100,9 @@ START_TEST(keeps_the_failure_of_a_date_until_it_ends)
 		if (i == 420)
 			run(FIRST_MS, RUN_DATED, STATE_FAILED);
 	}
-	ck_assert(run_table_open_failure(&table)->at_ms == FIRST_MS && run_table_open_failure(&table)->id);
+	ck_assert(run_table_open_failure(&table, 0)->at_ms == FIRST_MS && run_table_open_failure(&table, 0)->id);
 	run(FIRST_MS, RUN_DATED, STATE_DONE);
-	ck_assert_ptr_null(run_table_open_failure(&table));
+	ck_assert_ptr_null(run_table_open_failure(&table, 0));
 	ck_assert_int_eq(run_table_find(&table, FIRST_MS)->state, STATE_DONE);
 }
 END_TEST
@@ -109,9 +112,9 @@ START_TEST(a_backfill_does_not_displace_the_latest_failure)
 	run(FIRST_MS, RUN_REGULAR, STATE_FAILED);
 	for (int i = 100; i > 0; i--)
 		run(FIRST_MS - i * DAY_MS, RUN_DATED, STATE_DONE);
-	ck_assert_ptr_nonnull(run_table_open_failure(&table)->id);
+	ck_assert_ptr_nonnull(run_table_open_failure(&table, 0)->id);
 	run(FIRST_MS + 1, RUN_MANUAL, STATE_DONE);
-	ck_assert_ptr_null(run_table_open_failure(&table));
+	ck_assert_ptr_null(run_table_open_failure(&table, 0));
 	ck_assert_int_eq(run_table_find(&table, FIRST_MS)->state, STATE_FAILED);
 }
 END_TEST
@@ -263,19 +266,28 @@ START_TEST(backfilled_total_needs_all_its_loads)
 }
 END_TEST
 
-START_TEST(keeps_the_variants_of_rows_without_details)
+/* Many runs share a millisecond, and most variants are rare enough for their rows to be among the oldest. */
+START_TEST(only_the_same_variant_ends_a_failure)
 {
-	int64_t variants[120];
+	bool has_failed[30] = { false };
 	struct rng rng;
 
 	rng_seed(&rng, 1);
-	for (int i = 0; i < 120; i++) {
-		variants[i] = (int64_t)rng_below(&rng, 3) * (INT32_MAX / 2);
-		run(FIRST_MS + i * DAY_MS, RUN_DATED, STATE_DONE);
-		table.runs[i].variant = variants[i];
+	for (int i = 0; i < 400; i++) {
+		const int64_t done_ms = table.done_ms;
+
+		variant = i % 4 ? 1 + (int64_t)rng_below(&rng, 29) : 0;
+		const struct turn turn = { .at_ms = FIRST_MS + i / 4 * DAY_MS + (variant != 0),
+			.trigger = variant ? RUN_MANUAL : RUN_REGULAR,
+			.variant = variant };
+
+		has_failed[variant] = rng_below(&rng, 2);
+		run(run_table_row_time(&table, &turn), turn.trigger, has_failed[variant] ? STATE_FAILED : STATE_DONE);
+		ck_assert(!variant || table.done_ms == done_ms);
+		for (int other = 0; other < 30; other++)
+			ck_assert_int_eq(run_table_open_failure(&table, other) != NULL, has_failed[other]);
 	}
-	for (int i = 0; i < 120; i++)
-		ck_assert_int_eq(run_table_find(&table, FIRST_MS + i * DAY_MS)->variant, variants[i]);
+	variant = 0;
 }
 END_TEST
 
@@ -316,7 +328,7 @@ main(void)
 	tcase_add_test(tcase, later_success_stands_for_a_skipped_time);
 	tcase_add_loop_test(tcase, follower_accepts_a_backfill_of_former_times, 0, 3);
 	tcase_add_test(tcase, backfilled_total_needs_all_its_loads);
-	tcase_add_test(tcase, keeps_the_variants_of_rows_without_details);
+	tcase_add_test(tcase, only_the_same_variant_ends_a_failure);
 	tcase_add_loop_test(tcase, latest_time_agrees_with_the_next, 0, 4);
 	suite_add_tcase(suite, tcase);
 	SRunner *runner = srunner_create(suite);

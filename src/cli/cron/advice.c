@@ -108,43 +108,11 @@ on_try(void *tries, json_t *task)
 	json_t *words = ensure_array(try, "extra");
 
 	put_value(tries, get_string_or(task, "id", ""), try);
+	put_bool(try, "has_variables",
+	    json_object_size(json_object_get(json_object_get(lineage, "corrections"), "env")) > 0);
 	if (get_bool(lineage, "ignore_follows"))
 		add_string(words, "--ignore-follows");
 	add_run_options(words, lineage);
-}
-
-/* Fills an empty array with the options of a try. A retry is of no use, because it can have further corrections. */
-static void
-on_variant_try(void *words, json_t *task)
-{
-	const json_t *definition = json_object_get(task, "task");
-
-	if (json_array_size(words) == 0 && !get_string(definition, "retry_of"))
-		add_run_options(words, json_object_get(definition, "lineage"));
-}
-
-char *
-advice_format_variant(const json_t *schedule, const char *first, const char *last, long long variant)
-{
-	if (!variant)
-		return advice_format_run(schedule, first, last);
-
-	json_auto_t *ids = json_array();
-	json_auto_t *options = json_array();
-
-	EACH_ITEM (row, json_object_get(schedule, "last"))
-		if (get_count(row, "variant") == variant && get_string(row, "id"))
-			add_string(ids, get_string(row, "id"));
-	if (json_array_size(ids) > 0)
-		cli_try("task.get", json_pack("{sO}", "ids", ids), on_variant_try, options, NULL);
-	if (json_array_size(options) == 0)
-		return NULL;
-
-	json_auto_t *words = make_command(schedule);
-
-	add_date(words, schedule, first, last);
-	json_array_extend(words, options);
-	return join_command(words);
 }
 
 /* Consecutive times of a schedule that one command can run. */
@@ -222,7 +190,7 @@ take_tries(json_t *tries, const json_t *row)
 
 	json_object_foreach (tries, id, try)
 		if (has_prefix(get_string_or(row, "at", ""), get_string_or(try, "date", "")) &&
-		    get_time(try, "scheduled_time") == at_ms)
+		    get_time(try, "scheduled_time") == at_ms && !get_bool(try, "has_variables"))
 			json_array_append(taken, try);
 
 	EACH_ITEM (item, taken)
@@ -292,15 +260,21 @@ advice_list_repeats(const json_t *schedule, const json_t *ids, const char *optio
 	cli_try("task.get", json_pack("{sO}", "ids", ids), on_try, tries, NULL);
 	add_manual_runs(commands, listed, tries);
 	add_scheduled_runs(commands, listed, tries, option);
-	if (settings.quiet || settings.json || !get_time(listed, "zone_changed"))
+	if (settings.quiet || settings.json)
 		return commands;
 
-	/* The remaining tries have matched no row. */
-	json_object_foreach (tries, id, try)
-		if (get_string(try, "date"))
-			cli_message(
-			    "%s: no command is proposed for %s (%s): its time has another date in the new time zone",
-			    get_string(schedule, "name"), get_string(try, "date"), id);
+	/* No command for the time of a row repeats the remaining tries. */
+	json_object_foreach (tries, id, try) {
+		const char *why = NULL;
+
+		if (get_bool(try, "has_variables"))
+			why = "it is a retry with its own variables";
+		else if (get_time(listed, "zone_changed"))
+			why = "its time has another date in the new time zone";
+		if (why && get_string(try, "date"))
+			cli_message("%s: no command is proposed for %s (%s): %s", get_string(schedule, "name"),
+			    get_string(try, "date"), id, why);
+	}
 	return commands;
 }
 

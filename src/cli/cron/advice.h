@@ -13,13 +13,8 @@
  */
 char *advice_format_run(const json_t *schedule, const char *first, const char *last);
 /*
- * Like advice_format_run(), with the variables and arguments of the schedule's rows that have this "variant". Returns
- * NULL if no task shows them any more. Calls a method.
- */
-char *advice_format_variant(const json_t *schedule, const char *first, const char *last, long long variant);
-/*
  * Returns a new array of the commands that run the times of these unfinished tries, and no others, with their variables
- * and arguments and with option. Prints a message instead for a try whose date would change. Calls methods.
+ * and arguments and with option. Prints a message instead for a try that none can repeat. Calls methods.
  */
 json_t *advice_list_repeats(const json_t *schedule, const json_t *ids, const char *option);
 /* Prints such commands on standard error. */

@@ -268,33 +268,25 @@ is_missing(const json_t *schedule, const json_t *run)
 struct missing {
 	const char *first, *last;
 	int count;
-	long long variant;
 };
 
 /* Prints the line for a range, if it has any times, and empties the range. */
 static void
 flush_missing(const json_t *schedule, struct missing *range)
 {
-	char first[CRON_TEXT], last[CRON_TEXT];
-
 	if (range->count == 0)
 		return;
 
-	char *command = advice_format_variant(schedule, range->first, range->last, range->variant);
+	char *command = advice_format_run(schedule, range->first, range->last);
 
-	print_out("Missing   %d time%s", range->count, plural(range->count));
-	if (command)
-		print_out(": %s\n", print_advice(command));
-	else
-		print_out(" from %s to %s; repeat that backfill with its variables and arguments\n",
-		    cron_clock(range->first, first), cron_clock(range->last, last));
+	print_out("Missing   %d time%s: %s\n", range->count, plural(range->count), print_advice(command));
 	free(command);
 	range->count = 0;
 }
 
 /*
  * Prints how many scheduled times have not succeeded, and the command that runs them. A range must not include times
- * without a row, which would run too, or times with other variables or arguments. Each of these begins another line.
+ * without a row, which would run too, so these begin another line.
  */
 static void
 print_missing(const json_t *schedule)
@@ -302,15 +294,12 @@ print_missing(const json_t *schedule)
 	struct missing range = { 0 };
 
 	EACH_ITEM (run, json_object_get(schedule, "last")) {
-		const long long variant = get_count(run, "variant");
-		const bool is_other_work = variant != range.variant && !has_string(run, "trigger", "manual");
-
-		if (is_other_work || get_bool(run, "before_gap"))
+		if (get_bool(run, "before_gap"))
 			flush_missing(schedule, &range);
 		if (!is_missing(schedule, run))
 			continue;
 		if (range.count == 0)
-			range = (struct missing){ .last = get_string(run, "at"), .variant = variant };
+			range = (struct missing){ .last = get_string(run, "at") };
 		range.first = get_string(run, "at");
 		range.count++;
 	}

@@ -75,7 +75,7 @@ static const struct option_row options[] = {
 	    .name = "env",
 	    .argument = "VARIABLE[=VALUE]",
 	    .kind = OPTION_LIST,
-	    .help = "set an environment variable for this run" },
+	    .help = "set an environment variable for this run; not with --date" },
 	TRUST_FILE_ROW,
 	CRON_QUEUE_ROW,
 	{ 0 },
@@ -215,14 +215,6 @@ print_failures(const json_t *reply)
 
 	for (size_t i = 0; i < json_array_size(others) && i < FAILURES_SHOWN; i++) {
 		const char *at = get_string_or(json_array_get(others, i), "scheduled_time", "");
-
-		if (get_count(json_array_get(others, i), "variant")) {
-			cli_message("%s: this does not make up for %s, which had its own variables or arguments; "
-				    "see: zkq cron show %s -Q %s",
-			    name, cron_clock(at, time), name, get_string(reply, "queue"));
-			continue;
-		}
-
 		char *command = advice_format_run(reply, at, NULL);
 
 		cli_message("%s: this does not make up for %s; to run that time: %s", name, cron_clock(at, time),
@@ -358,7 +350,7 @@ add_variables(const json_t *holder, json_t *variables)
 		add_variables(stage, variables);
 }
 
-/* Loads the permit of a schedule, which may be NULL. With variables, the new runs get their own, for their retries. */
+/* Loads the permit of a schedule, which may be NULL. With variables, the new run gets its own, for its retries. */
 static void
 prepare_permit(const json_t *schedule, const json_t *request, const json_t *reply)
 {
@@ -369,9 +361,6 @@ prepare_permit(const json_t *schedule, const json_t *request, const json_t *repl
 	declared_add(permit_get_declared(), request);
 	if (get_string(reply, "id"))
 		permit_save_task(queue, get_string(reply, "id"));
-
-	EACH_ITEM (run, json_object_get(reply, "runs"))
-		permit_save_task(queue, get_string(run, "id"));
 }
 
 /* Waits for a single run. schedule may be NULL without --follow. variables are those of --env, or NULL. */
@@ -491,7 +480,8 @@ const struct command command_cron_run = {
 	.about = "run a schedule now, or for past times",
 	.usage = "zkq cron run [OPTIONS] SCHEDULE [-- ARG...]",
 	.examples = "zkq cron run --follow nightly\n"
-		    "zkq cron run --date 'last tue' -e REGION=eu report -- --draft\n"
+		    "zkq cron run -e REGION=eu report -- --draft\n"
+		    "zkq cron run --date 'last tue' report\n"
 		    "zkq cron run --date 2026-11-01..2026-11-30 -j 3 load",
 	.notes = "The task gets the date in $ZKQ_DATE, and the arguments after its own. "
 		 "Prints the id of the task. It waits for an unfinished run, unless the schedule allows "

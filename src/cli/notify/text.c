@@ -66,6 +66,21 @@ find_cause(const json_t *event)
 	return member ? member : event;
 }
 
+static char *
+describe_recovery(const json_t *event)
+{
+	const char *scope = get_count(event, "variant") ? " for the variables and arguments of this run" : "";
+	const long long failures = get_count(event, "other_failures");
+	const long long gaps = get_count(event, "gaps");
+
+	if (failures > 0)
+		return xasprintf("has recovered%s, but has %lld failure%s with other variables or arguments", scope,
+		    failures, plural(failures));
+	if (gaps > 0)
+		return xasprintf("has recovered%s, but has %lld gap%s", scope, gaps, plural(gaps));
+	return xasprintf("has recovered%s", scope);
+}
+
 /* Returns what has happened, such as "failed: exit 2". */
 static char *
 describe_event(const json_t *event)
@@ -75,11 +90,8 @@ describe_event(const json_t *event)
 
 	if (has_string(event, "event", "missed"))
 		return xasprintf("missed its scheduled time: %s", get_string_or(event, "reason", "unknown reason"));
-	if (has_string(event, "event", "recovered") && get_count(event, "gaps") > 0)
-		return xasprintf("has recovered, but has %lld gap%s", get_count(event, "gaps"),
-		    plural(get_count(event, "gaps")));
 	if (has_string(event, "event", "recovered"))
-		return xstrdup("has recovered");
+		return describe_recovery(event);
 	if (has_string(event, "event", "test"))
 		return xstrdup("notification: delivery works");
 	if (find_cause(event) != event && strcmp(state, "cancelled") == 0)

@@ -308,7 +308,8 @@ report_task(struct scan *scan, struct problem problem, const struct task *task)
 	if (!alert || !read_facts(scan->d->tree, alert, task, task_retry_node(task)))
 		return;
 	/* Otherwise each run of a broken schedule would be reported. */
-	if (alert->hooks && alert->hooks->schedule && reported_find_schedule(scan->reported, alert->hooks->schedule))
+	if (alert->hooks && alert->hooks->schedule &&
+	    reported_find_schedule(scan->reported, alert->hooks->schedule, alert->hooks->variant))
 		return;
 	problem.subject = alert->name;
 	problem.id = task_id_of(scan->queue->name, owner->segment->seg, owner->token);
@@ -371,6 +372,7 @@ describe_job(struct scan *scan, const struct alert *alert, const struct job *job
 	result->scheduled_time = alert->hooks ? arena_string(arena, alert->hooks->scheduled_time) : NULL;
 	result->date = alert->hooks ? arena_string(arena, alert->hooks->date) : NULL;
 	result->time_of_day = alert->hooks ? arena_string(arena, alert->hooks->time_of_day) : NULL;
+	result->variant = alert->hooks ? alert->hooks->variant : 0;
 	result->outcome.state = STATE_FAILED;
 	result->outcome.reason_code = END_MEMBERS;
 	result->outcome.reason =
@@ -455,12 +457,34 @@ follow_service(struct scan *scan, struct alert *alert)
 	return needed;
 }
 
-/* The markers of an existing schedule stay until one of its runs succeeds, which hook.c notices. */
+/* Returns whether a variant has neither a problem nor a try whose success may still have to be reported. */
+static bool
+is_variant_unused(const struct scan *scan, const struct node *marker)
+{
+	const struct rec_cursor *table = schedule_table(scan->queue, marker->subject);
+	const int64_t recent_ms = clock_for_deadlines(scan->d->tree) - GONE_MS;
+
+	if (!table)
+		return false;
+	for (int i = 0; i < table->live_count; i++)
+		if (table->live[i].variant == marker->variant)
+			return false;
+	for (const struct rec_run *run = table->runs; run < table->runs + table->run_count; run++)
+		if (run->variant == marker->variant && (run->open || run->ended_ms > recent_ms))
+			return false;
+	return true;
+}
+
+/*
+ * The markers of an existing schedule stay until one of its runs succeeds, which hook.c notices. A variant may never run
+ * again, however, and its markers would accumulate.
+ */
 static bool
 is_obsolete(struct scan *scan, const struct node *marker)
 {
 	if (problem_is_of_schedule(marker->problem))
-		return schedule_is_absent(scan->queue, marker->subject);
+		return schedule_is_absent(scan->queue, marker->subject) ||
+		    (marker->variant && is_variant_unused(scan, marker));
 	struct alert *alert = alert_of(scan, marker->problem, marker->subject);
 
 	if (marker->problem == PROBLEM_SERVICE_CRASHING && follow_service(scan, alert))

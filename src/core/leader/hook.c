@@ -458,6 +458,7 @@ track_problem(struct dispatcher *d, struct txn *txn, const struct entry *entry, 
 		return record->state != STATE_DONE && !reported_ms;
 	struct node marker = reported_marker(hooks->queue->name, record->problem_subject, record->problem, target);
 
+	marker.variant = is_about_schedule(record) ? record->variant : 0;
 	if (record->state == STATE_DONE)
 		return reported_end(&hooks->reported, txn, &marker);
 	if (reported_ms && (record->early || reported_time(&hooks->reported, &marker) >= reported_ms))
@@ -500,36 +501,37 @@ track_job(struct txn *txn, const struct entry *entry)
 
 /* Deletes the markers that are left after the recovery of a schedule. */
 static void
-forget_former_targets(struct txn *txn, struct reported *reported, const char *schedule)
+forget_former_targets(struct txn *txn, struct reported *reported, const struct rec_hook *record)
 {
-	for (const struct node *marker; (marker = reported_find_schedule(reported, schedule));)
+	for (const struct node *marker;
+	     (marker = reported_find_schedule(reported, record->problem_subject, record->variant));)
 		reported_end(reported, txn, marker);
 }
 
 static const char *
-append_gaps(struct arena *arena, const char *line, int gaps)
+append_count(struct arena *arena, const char *line, const char *key, int count)
 {
-	if (strcmp(line, "{}\n") == 0)
+	if (count == 0 || strcmp(line, "{}\n") == 0)
 		return line;
-	return arena_printf(arena, "%.*s,\"gaps\":%d}\n", (int)(strlen(line) - strlen("}\n")), line, gaps);
+	return arena_printf(arena, "%.*s,\"%s\":%d}\n", (int)(strlen(line) - strlen("}\n")), line, key, count);
 }
 
 /*
- * Returns the record of a schedule's recovery with the number of gaps in its event. That event can supersede the report
- * of a failure before it is delivered, and must not suggest that nothing is left to do.
+ * Returns the record of a schedule's recovery with the numbers of gaps and of the open failures of other variants in
+ * its event. That can supersede an undelivered report of a failure, and must not suggest that nothing is left to do.
  */
 static const struct rec_hook *
-add_gaps(struct arena *arena, const struct queue *queue, const struct rec_hook *record)
+add_remaining_work(struct arena *arena, const struct queue *queue, const struct rec_hook *record)
 {
 	const int gaps = schedule_count_gaps(queue, record->problem_subject);
-
-	if (gaps == 0)
-		return record;
+	const int failures = schedule_count_open_failures(queue, record->problem_subject);
 	struct rec_hook *copy = arena_alloc(arena, sizeof *copy);
 	struct hook_event *events = hook_events_copy(arena, record->messages, record->event_count);
 
-	events[0].line = append_gaps(arena, events[0].line, gaps);
-	events[0].brief = append_gaps(arena, events[0].brief, gaps);
+	events[0].line = append_count(arena, events[0].line, "gaps", gaps);
+	events[0].line = append_count(arena, events[0].line, "other_failures", failures);
+	events[0].brief = append_count(arena, events[0].brief, "gaps", gaps);
+	events[0].brief = append_count(arena, events[0].brief, "other_failures", failures);
 	*copy = *record;
 	copy->messages = events;
 	return copy;
@@ -561,10 +563,11 @@ add_record(struct dispatcher *d, struct txn *txn, struct entry *entry, const str
 			.hooks = inherited });
 	if (record->rejected)
 		add_rejection(d, txn, entry);
-	if (is_success_of_schedule(record) && !schedule_has_recovered(d, entry->hooks->queue, record->problem_subject))
+	if (is_success_of_schedule(record) &&
+	    !schedule_has_recovered(d, entry->hooks->queue, record->problem_subject, record->variant))
 		return;
 	if (is_success_of_schedule(record))
-		record = add_gaps(arena, entry->hooks->queue, record);
+		record = add_remaining_work(arena, entry->hooks->queue, record);
 	const int64_t reported_ms = track_job(txn, entry);
 
 	for (int i = 0; i < record->target_count; i++) {
@@ -576,7 +579,7 @@ add_record(struct dispatcher *d, struct txn *txn, struct entry *entry, const str
 		}
 	}
 	if (is_success_of_schedule(record))
-		forget_former_targets(txn, &entry->hooks->reported, record->problem_subject);
+		forget_former_targets(txn, &entry->hooks->reported, record);
 }
 
 /* Creates a notification that starts at at_ms, which is on the clock of now_ms. */

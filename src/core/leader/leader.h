@@ -239,8 +239,10 @@ bool schedule_request_row(struct dispatcher *d, const struct task *task);
  * or the start of a run that hangs. Returns 0 if it is not overdue. Both times are on the servers' clock.
  */
 int64_t schedule_overdue_cause_ms(const struct queue *queue, const char *name, int64_t now_ms);
-/* Returns whether the schedule has no problem left, such as an open failure. Only then is a success a recovery. */
-bool schedule_has_recovered(const struct dispatcher *d, const struct queue *queue, const char *name);
+/* Returns whether this variant of the schedule has no problem left. Only then is a success a recovery. */
+bool schedule_has_recovered(const struct dispatcher *d, const struct queue *queue, const char *name, int64_t variant);
+/* Returns the number of open failures, of any variant, in the last known table of the schedule. */
+int schedule_count_open_failures(const struct queue *queue, const char *name);
 /* Returns run_table_count_gaps() for the last known table of the schedule, or 0 if there is none. */
 int schedule_count_gaps(const struct queue *queue, const char *name);
 /* Returns whether a table may still need a result of this segment, which retention must then keep. */

@@ -49,9 +49,9 @@ reported_free(struct reported *reported)
 }
 
 static bool
-has_same_subject_and_target(const struct node *one, const struct node *other)
+has_same_topic_and_target(const struct node *one, const struct node *other)
 {
-	return one->hash == other->hash && strcmp(one->subject, other->subject) == 0;
+	return one->hash == other->hash && one->variant == other->variant && strcmp(one->subject, other->subject) == 0;
 }
 
 /* A report from the future, after the clock was set back, would hide later changes. */
@@ -75,7 +75,7 @@ reported_covers(const struct reported *reported, const struct node *marker, int6
 	for (int i = 0; i < reported->count; i++) {
 		const struct node *known = &reported->markers[i];
 
-		if (has_same_subject_and_target(known, marker) && known->problem == marker->problem &&
+		if (has_same_topic_and_target(known, marker) && known->problem == marker->problem &&
 		    !is_outdated(known, marker, changed_ms) &&
 		    !(marker->report.at_ms && may_report_cause(known, marker)))
 			return true;
@@ -87,7 +87,7 @@ int64_t
 reported_time(const struct reported *reported, const struct node *marker)
 {
 	for (int i = 0; i < reported->count; i++)
-		if (has_same_subject_and_target(&reported->markers[i], marker) &&
+		if (has_same_topic_and_target(&reported->markers[i], marker) &&
 		    reported->markers[i].problem == marker->problem)
 			return (int64_t)reported->markers[i].report.at_ms;
 	return 0;
@@ -104,7 +104,7 @@ reported_begin(struct reported *reported, struct txn *txn, struct node marker, i
 	for (int i = reported->count - 1; i >= 0; i--) {
 		struct node *known = &reported->markers[i];
 
-		if (!has_same_subject_and_target(known, &marker) || known->problem != marker.problem)
+		if (!has_same_topic_and_target(known, &marker) || known->problem != marker.problem)
 			continue;
 		marker.report.minute = is_outdated(known, &marker, changed_ms) ? known->report.minute : minute;
 		txn_delete(txn, *known, ANY_VERSION);
@@ -126,7 +126,7 @@ reported_end(struct reported *reported, struct txn *txn, const struct node *mark
 		const bool of_schedule =
 		    problem_is_of_schedule(known->problem) && problem_is_of_schedule(ended.problem);
 
-		if (!has_same_subject_and_target(known, &ended) || (known->problem != ended.problem && !of_schedule))
+		if (!has_same_topic_and_target(known, &ended) || (known->problem != ended.problem && !of_schedule))
 			continue;
 		txn_delete(txn, *known, ANY_VERSION);
 		*known = reported->markers[--reported->count];
@@ -135,10 +135,10 @@ reported_end(struct reported *reported, struct txn *txn, const struct node *mark
 }
 
 const struct node *
-reported_find_schedule(const struct reported *reported, const char *schedule)
+reported_find_schedule(const struct reported *reported, const char *schedule, int64_t variant)
 {
 	for (int i = 0; i < reported->count; i++)
-		if (strcmp(reported->markers[i].subject, schedule) == 0 &&
+		if (strcmp(reported->markers[i].subject, schedule) == 0 && reported->markers[i].variant == variant &&
 		    problem_is_of_schedule(reported->markers[i].problem))
 			return &reported->markers[i];
 	return NULL;

@@ -35,9 +35,9 @@ int64_t reported_time(const struct reported *reported, const struct node *marker
 bool reported_begin(struct reported *reported, struct txn *txn, struct node marker, int64_t changed_ms);
 /*
  * Adds the deletion of the marker to txn, and returns whether it existed. The problems of a schedule end together, so
- * for one of them, this applies to all markers of that schedule and target.
+ * for one of them, this applies to all markers of that schedule, variant and target.
  */
 bool reported_end(struct reported *reported, struct txn *txn, const struct node *marker);
 
-/* Returns a marker of the schedule, for any problem and target, or NULL. It is valid until the copy changes. */
-const struct node *reported_find_schedule(const struct reported *reported, const char *schedule);
+/* Returns any marker of this variant of the schedule, or NULL. It is valid until the copy changes. */
+const struct node *reported_find_schedule(const struct reported *reported, const char *schedule, int64_t variant);

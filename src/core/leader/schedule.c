@@ -1200,13 +1200,29 @@ schedule_request_row(struct dispatcher *d, const struct task *task)
 }
 
 bool
-schedule_has_recovered(const struct dispatcher *d, const struct queue *queue, const char *name)
+schedule_has_recovered(const struct dispatcher *d, const struct queue *queue, const char *name, int64_t variant)
 {
 	const struct schedule *schedule = find_schedule(queue, name);
 
-	return !schedule ||
-	    (!run_table_open_failure(&schedule->table) && !lacks_followed(schedule) && !is_suspended(schedule) &&
-		(schedule->paused || schedule->overdue_ms > clock_for_deadlines(d->tree)));
+	if (!schedule)
+		return true;
+	if (run_table_open_failure(&schedule->table, variant))
+		return false;
+	if (variant)
+		return true; /* the other problems are those of the regular runs */
+	return !lacks_followed(schedule) && !is_suspended(schedule) &&
+	    (schedule->paused || schedule->overdue_ms > clock_for_deadlines(d->tree));
+}
+
+int
+schedule_count_open_failures(const struct queue *queue, const char *name)
+{
+	const struct schedule *schedule = find_schedule(queue, name);
+	int count = 0;
+
+	for (int i = 0; schedule && i < schedule->table.run_count; i++)
+		count += schedule->table.runs[i].open;
+	return count;
 }
 
 int

@@ -301,10 +301,8 @@ tries_record_cancelled(struct arena *arena, const struct queue *queue, const cha
 
 	for (const struct condition_znode *znode = queue->turns; znode; znode = znode->waiting_next)
 		if (is_being_cancelled(znode->conditions->task) && turn_parse(znode->value.text, &turn) &&
-		    strcmp(turn.schedule, name) == 0 && tries_lacks_row(table, &turn)) {
+		    strcmp(turn.schedule, name) == 0 && tries_lacks_row(table, &turn))
 			run_table_ensure_row(arena, table, turn.at_ms, STATE_CANCELLED);
-			run_table_find(table, turn.at_ms)->variant = turn.variant;
-		}
 	return table->run_count > run_count;
 }
 
@@ -409,14 +407,16 @@ tries_admit(struct tree *tree, const struct queue *queue, const char *name, cons
 		/* The later ones must not overtake it, or a backfill would keep it waiting. */
 		if (record->overlap != OVERLAP_ALLOW && table->live_count > peers)
 			break;
-		if (run_table_find_live(table, turn->at_ms))
+		const int64_t at_ms = run_table_row_time(table, turn);
+
+		if (run_table_find_live(table, at_ms))
 			continue;
 		struct node *node = &(*conditions)[admitted++];
 
 		*node = condition_node(candidates[i].znode->conditions, candidates[i].znode);
 		node->condition.text = arena_string(arena, node->condition.text);
 		run_table_start_try(arena, table,
-		    &(struct rec_try){ task_id_of(node->queue, node->seg, node->task.token), turn->at_ms, turn->trigger,
+		    &(struct rec_try){ task_id_of(node->queue, node->seg, node->task.token), at_ms, turn->trigger,
 			.by_user = true, .backfill = turn->backfill, .variant = turn->variant,
 			.time_limit_ms = turn->trigger == RUN_MANUAL ? overdue_time_limit_ms(record) : 0 });
 	}

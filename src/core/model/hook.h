@@ -23,6 +23,7 @@ struct hooks {
 	const char *schedule;           /* the schedule that created it, or NULL */
 	const char *scheduled_time;     /* the time of its run, such as "2026-12-24T01:30:00Z", or NULL */
 	const char *date, *time_of_day; /* that time in the zone of the schedule; each may be NULL */
+	int64_t variant;                /* of its run, as in struct rec_try */
 	const char *description;        /* for its result and its alerts, or NULL */
 	/* if the task itself runs a hook: its hook_task.subject, else NULL; such a task runs no commands */
 	const char *hook_of;

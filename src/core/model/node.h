@@ -189,7 +189,8 @@ struct node {
 		uint32_t hour;    /* NODE_HOUR: since 1970 */
 	};
 	union {
-		uint32_t run;  /* NODE_CLAIM: attempt number, which is 1 + the runs in the retry record */
+		uint32_t run;     /* NODE_CLAIM: attempt number, which is 1 + the runs in the retry record */
+		uint32_t variant; /* NODE_REPORTED of a schedule: as in struct rec_hook */
 		uint32_t last; /* NODE_MARK: number of the last job member in the range; task.token names the first */
 	};
 	uint64_t n; /* NODE_CLAIM, NODE_ORDER: number of the claim, from 1 */

@@ -109,9 +109,10 @@ problem_check_schedule(struct problem_list *list, const struct schedule_facts *s
 		problem.effect = "set it again with zkq cron set";
 	} else if (schedule->state == SCHEDULE_HAS_FAILED) {
 		assert(schedule->runs > 0);
-		problem.code = schedule->runs > 1 && !schedule->dated ? PROBLEM_ALWAYS_FAILS : PROBLEM_SCHEDULE_FAILED;
+		problem.code =
+		    schedule->runs > 1 && !schedule->separate ? PROBLEM_ALWAYS_FAILS : PROBLEM_SCHEDULE_FAILED;
 		problem.id = schedule->failed_run;
-		problem.whole_schedule = schedule->runs > 1 && schedule->dated;
+		problem.whole_schedule = schedule->runs > 1 && schedule->separate;
 		if (problem.code == PROBLEM_ALWAYS_FAILS)
 			problem.effect = arena_printf(list->arena, "%lld runs in a row", (long long)schedule->runs);
 		problem.effect = join_clauses(list->arena, problem.effect, schedule->times);

@@ -129,7 +129,7 @@ struct schedule_facts {
 	const char *cause; /* of that state; NULL = unknown */
 	int64_t runs;      /* the open failures, or the runs that the pause has skipped */
 	const char *times; /* the scheduled times of the newest of those failures, as text; NULL = unknown */
-	bool dated;        /* a user has repeated one of them for its time, so that no other run ends its failure */
+	bool separate;     /* one of them has a date or a variant, so that no regular run ends its failure */
 	struct task_id failed_run;
 	bool has_live_run;
 	bool overdue; /* by overdue_deadline_ms() */

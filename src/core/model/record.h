@@ -290,6 +290,7 @@ struct rec_result {
 	const char *hook_of, *description;               /* as in struct hooks */
 	const char *schedule;                            /* the schedule that created the task or its job, or NULL */
 	const char *scheduled_time, *date, *time_of_day; /* as in struct hooks */
+	int64_t variant;                                 /* likewise */
 	const char *error_line; /* of a failure other than that of a job (core/model/error_line.h), else NULL */
 	const char *submitter, *command; /* as in struct rec_task */
 	const char *item;                /* as in struct rec_task; NULL if "task" is set, which contains it */
@@ -898,7 +899,7 @@ struct rec_try {
 	enum run_trigger trigger;
 	bool by_user;          /* a client has submitted it, so it does not count for the overlap policy */
 	int64_t backfill;      /* a number that the tries of one backfill share; 0 = none */
-	int64_t variant;       /* a hash of the variables and arguments that a user has given it; 0 = none */
+	int64_t variant;       /* a hash of the variables and arguments of a manual run, below 2^31; 0 = none */
 	int64_t started_ms;    /* since when the leader has seen it execute, on the server clock; 0 = it does not */
 	int64_t time_limit_ms; /* the longest that it can execute, from overdue_time_limit_ms(); 0 = unknown */
 };
@@ -955,7 +956,7 @@ struct class_ref {
 struct hook_event {
 	const char *line, *brief; /* JSON with a newline; brief is for a digest that is filling up */
 	const char *subject;      /* the id of its task, "schedule NAME", or the code of its problem */
-	const char *topic;        /* the schedule or service whose earlier events it supersedes; NULL = none */
+	const char *topic;        /* the service, or schedule and variant, whose events it supersedes; NULL = none */
 	uint32_t name_hash;       /* hash of the task's name */
 };
 
@@ -995,6 +996,7 @@ struct rec_hook {
 	int event_count;
 	const char *name;                       /* the task name in the first event, or NULL */
 	uint32_t cause;                         /* hash of the first event's error */
+	uint32_t variant;                       /* of the run that the first event is about, as in struct rec_try */
 	struct class_ref classes[HOOK_CLASSES]; /* the texts are static */
 };
 

@@ -10,9 +10,10 @@
 #include "core/model/plan.h"
 
 #define DAY_SECONDS 86400
-#define LIVE_MAX (2 * BACKFILL_WIDTH_MAX) /* bounds the cursor if overlapping runs never end */
-#define OLD_NEEDED_KEPT 2000              /* old times that followers wait for: five of the largest backfills */
-#define OLD_INCOMPLETE_KEPT 400           /* incomplete times that are remembered beyond RUN_TIMES_KEPT */
+#define DISPLACED_MAX_MS (2 * (RUN_TIMES_KEPT + RUNS_KEPT)) /* by all manual rows that a table can have */
+#define LIVE_MAX (2 * BACKFILL_WIDTH_MAX)                   /* bounds the cursor if overlapping runs never end */
+#define OLD_NEEDED_KEPT 2000    /* old times that followers wait for: five of the largest backfills */
+#define OLD_INCOMPLETE_KEPT 400 /* incomplete times that are remembered beyond RUN_TIMES_KEPT */
 
 /* Returns a copy of an array with space for room elements. */
 static void *
@@ -68,6 +69,23 @@ run_table_find(const struct rec_cursor *table, int64_t at_ms)
 	return index < table->run_count && table->runs[index].at_ms == at_ms ? &table->runs[index] : NULL;
 }
 
+int64_t
+run_table_row_time(const struct rec_cursor *table, const struct turn *turn)
+{
+	int64_t at_ms = turn->at_ms;
+
+	if (turn->trigger != RUN_MANUAL)
+		return at_ms;
+	/* The rows that have displaced it may have been dropped since. */
+	for (int i = count_before(table, at_ms); turn->variant && i < count_before(table, at_ms + DISPLACED_MAX_MS);
+	     i++)
+		if (table->runs[i].variant == turn->variant)
+			return table->runs[i].at_ms;
+	for (const struct rec_run *run; (run = run_table_find(table, at_ms)) && run->variant != turn->variant;)
+		at_ms += 2; /* an odd number is never a scheduled time */
+	return at_ms;
+}
+
 const struct rec_try *
 run_table_find_live(const struct rec_cursor *table, int64_t at_ms)
 {
@@ -87,10 +105,10 @@ run_table_find_token(const struct rec_cursor *table, const char *token)
 }
 
 const struct rec_run *
-run_table_open_failure(const struct rec_cursor *table)
+run_table_open_failure(const struct rec_cursor *table, int64_t variant)
 {
 	for (int i = table->run_count - 1; i >= 0; i--)
-		if (table->runs[i].open)
+		if (table->runs[i].open && table->runs[i].variant == variant)
 			return &table->runs[i];
 	return NULL;
 }
@@ -265,12 +283,19 @@ run_table_start_try(struct arena *arena, struct rec_cursor *table, const struct 
 	table->live[table->live_count++] = *try;
 }
 
+/* Returns whether a row is for the schedule's usual work, which any later run of that kind does too. */
+static bool
+is_routine(const struct rec_run *run)
+{
+	return run->trigger != RUN_DATED && !run->variant;
+}
+
 /* With overlapping runs, a regular run can fail after a later one has succeeded. */
 static bool
 has_later_success(const struct rec_cursor *table, int64_t at_ms)
 {
 	for (int i = count_before(table, at_ms + 1); i < table->run_count; i++)
-		if (table->runs[i].state == STATE_DONE && table->runs[i].id && table->runs[i].trigger != RUN_DATED)
+		if (table->runs[i].state == STATE_DONE && table->runs[i].id && is_routine(&table->runs[i]))
 			return true;
 	return false;
 }
@@ -278,8 +303,13 @@ has_later_success(const struct rec_cursor *table, int64_t at_ms)
 static void
 record_success(struct rec_cursor *table, const struct rec_try *try, int64_t ended_ms)
 {
+	if (try->variant) {
+		for (int i = 0; i < table->run_count; i++)
+			table->runs[i].open &= table->runs[i].variant != try->variant;
+		return;
+	}
 	for (struct rec_run *run = table->runs; try->trigger != RUN_DATED && run->at_ms < try->at_ms; run++)
-		run->open &= run->trigger == RUN_DATED;
+		run->open &= !is_routine(run);
 	if (!try->by_user || try->trigger == RUN_MANUAL || try->at_ms >= table->at_ms)
 		table->done_ms = MAX(table->done_ms, ended_ms);
 }
@@ -312,7 +342,7 @@ void
 run_table_dismiss(struct rec_cursor *table, struct rec_run *run)
 {
 	/* The earlier failures without an id cannot be dismissed by themselves. */
-	for (struct rec_run *earlier = table->runs; run->trigger != RUN_DATED && earlier < run; earlier++)
+	for (struct rec_run *earlier = table->runs; is_routine(run) && earlier < run; earlier++)
 		earlier->open &= earlier->id != NULL;
 	run->open = false;
 }
@@ -335,12 +365,12 @@ find_excess_details(struct rec_cursor *table)
 
 	for (int i = table->run_count - 1; i >= 0; i--) {
 		struct rec_run *run = &table->runs[i];
-		const bool needed = run->open && run->id && (run->trigger == RUN_DATED || !has_regular_failure);
+		const bool needed = run->open && run->id && (!is_routine(run) || !has_regular_failure);
 		struct rec_run **choice = needed ? &oldest_failure : &oldest;
 
 		if (!has_details(run))
 			continue;
-		has_regular_failure |= needed && run->trigger != RUN_DATED;
+		has_regular_failure |= needed && is_routine(run);
 		failures += needed;
 		count += !needed;
 		if (!*choice || written_ms(run) <= written_ms(*choice))

@@ -8,7 +8,7 @@
  */
 #pragma once
 
-#include "core/model/record.h"
+#include "core/model/turn.h"
 #include "core/time/schedule.h"
 #include "core/util/arena.h"
 
@@ -16,12 +16,17 @@
 struct rec_cursor run_table_copy(struct arena *arena, const struct rec_cursor *table);
 /* Returns the row of a time, or NULL. */
 struct rec_run *run_table_find(const struct rec_cursor *table, int64_t at_ms);
+/*
+ * Returns the time of the row that the try with this turn has or gets. Manual runs of different variants can be submitted
+ * in the same millisecond, and then take the next free times.
+ */
+int64_t run_table_row_time(const struct rec_cursor *table, const struct turn *turn);
 /* Returns the newest live try of a time, or NULL. */
 const struct rec_try *run_table_find_live(const struct rec_cursor *table, int64_t at_ms);
 /* Returns the live try with this token, or NULL. */
 const struct rec_try *run_table_find_token(const struct rec_cursor *table, const char *token);
-/* Returns the row of the latest time whose failure is open, or NULL. */
-const struct rec_run *run_table_open_failure(const struct rec_cursor *table);
+/* Returns the row of the latest time that has an open failure of this variant, or NULL. */
+const struct rec_run *run_table_open_failure(const struct rec_cursor *table, int64_t variant);
 /* Returns the row of the earliest time that waits for the followed schedule, or NULL. */
 const struct rec_run *run_table_oldest_waiting(const struct rec_cursor *table);
 /* Returns whether the table may have had a row for this time, but has none now. */

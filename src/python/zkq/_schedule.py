@@ -74,13 +74,13 @@ class Schedule:
     ) -> Task:
         """Submit the task or job of the schedule now, and return it.
 
-        Without arguments, it counts as a retry of the latest time if that has failed today; see zkq-cron(1).
+        Without arguments, it counts as a retry of the latest time if that has failed today; see zkq-schedules(7).
 
         Args:
             date: the run to repeat, which the task gets in ZKQ_DATE: a datetime, or a date with exactly one run.
                 Without a time zone, it is in that of the schedule.
-            env: variables for this run.
-            args: arguments to append to the command.
+            env: variables for this run; not with date.
+            args: arguments to append to the command; not with date.
             ignore_follows: do not wait for the followed schedule, and cancel the runs for this date that do.
         """
         if isinstance(args, (str, bytes)):
@@ -103,7 +103,6 @@ class Schedule:
         *,
         max_running: int = 1,
         again: bool = False,
-        env: Mapping[str, str] | None = None,
     ) -> list[Task]:
         """Submit the runs from first to last that have not succeeded, and return them, the oldest first.
 
@@ -115,14 +114,13 @@ class Schedule:
                 schedule.
             max_running: how many of these runs may overlap each other.
             again: also run the times that have succeeded or are no longer remembered.
-            env: variables for these runs.
         """
         zone = await self._read_zone()
         if isinstance(last, datetime.datetime):  # adding to a local time would lose its fold
             until = _to_time(last, zone).astimezone(datetime.timezone.utc) + datetime.timedelta(seconds=1)
         else:
             until = _to_time(last + datetime.timedelta(days=1), zone)
-        request = {"since": _to_time(first, zone), "until": until, "env": env}
+        request = {"since": _to_time(first, zone), "until": until}
         reply = await self._call("schedule.run", max_running=max_running, again=again, **to_request(request))
         unfinished = reply.get("unfinished_runs", [])
         unknown = reply.get("forgotten", 0) + reply.get("unfinished", 0) - len(unfinished)

@@ -2,7 +2,7 @@
 // The grid of a schedule's stages by its times, and the list of those times that have not succeeded. A run is a row of
 // the schedule's table. Its time is shown in the zone of the schedule, because that decides the date which it is for.
 
-import { control, iconControl, scheduleStep, taskSteps } from './actions.js';
+import { control, iconControl, scheduleStep } from './actions.js';
 import { h } from './dom.js';
 import { ms, sum } from './format.js';
 import { address, amend, page, param, taskAddress } from './page.js';
@@ -29,7 +29,6 @@ function runMark({ state, reason_code }) {
 }
 
 const needsRun = run => !isManual(run) && ['missed', 'failed', 'cancelled'].includes(runMark(run));
-const needsPlainRun = run => needsRun(run) && !run.variant;
 
 function describeRun(run) {
 	const { stages = [], error_line } = results[run.id] ?? {};
@@ -134,7 +133,7 @@ function gridTable(schedule, newestFirst) {
 		);
 	};
 	const button = run =>
-		isManual(run) ? h('small', S.manualSign) : needsPlainRun(run) && iconControl(runStep(schedule, run));
+		isManual(run) ? h('small', S.manualSign) : needsRun(run) && iconControl(runStep(schedule, run));
 	const stageRows = stageNames(newestFirst).map(stageRow);
 	const hidden = stageRows.filter(shown => !shown).length;
 	return [
@@ -156,12 +155,7 @@ function runStep(schedule, { at }) {
 	return { command: [...command, '--date', at.replace(/\.\d+/, '')], action };
 }
 
-/** A new run would lack the variables and arguments that a user has given the try, so such a try is retried. */
-function repeatControl(schedule, run) {
-	if (needsPlainRun(run)) return control(runStep(schedule, run));
-	const retry = needsRun(run) && results[run.id] && taskSteps([run]).find(Boolean);
-	return retry && control(retry);
-}
+const repeatControl = (schedule, run) => needsRun(run) && control(runStep(schedule, run));
 
 const runLink = run => (results[run.id] ? link(taskAddress(run.id), timeOf(run)) : timeOf(run));
 

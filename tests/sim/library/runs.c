@@ -355,11 +355,9 @@ act_run(struct library *library, struct program *program, struct rng *rng)
 	const int64_t interval_ms =
 	    1000 * json_integer_value(json_array_get(schedule->intervals, json_array_size(schedule->intervals) - 1));
 	const int64_t at_ms = ensemble_time_ms(library->cluster->ensemble) - 1000 * pick(rng, 1, PAST_MAX_S);
-	/* The label is an unset variable, which is no part of the variant. Tries of different variants never meet. */
+	/* The label is an unset variable, which is no part of the variant. */
 	json_t *request = make_json("{'name':'own%d','env':{'L%d':null}}", number, library->operation_count);
 
-	if (odds(rng, 15))
-		put_string(json_object_get(request, "env"), "REGION", "eu");
 	if (odds(rng, 50)) {
 		put_time(request, "scheduled_time", at_ms - at_ms % interval_ms);
 	} else {

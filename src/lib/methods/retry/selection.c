@@ -178,8 +178,7 @@ follow_chain(struct retry_set *set, struct retry_task **job)
 /* A schedule that has been loaded for this call, in its arena. */
 struct cached_schedule {
 	struct loaded_schedule schedule;
-	struct waiting_tries waiting; /* includes the tries that this call is to repeat */
-	UT_hash_handle hh;            /* by "QUEUE/NAME" */
+	UT_hash_handle hh; /* by "QUEUE/NAME" */
 };
 
 /* For a run that has no stored turn. Scheduled times are whole seconds, and the times of manual runs never are. */
@@ -191,7 +190,7 @@ derive_turn(const struct retry_task *task)
 
 	if (time && date_parse_time(time, &at_ms) && at_ms % 1000 == 0)
 		return (struct turn){ .at_ms = at_ms, .trigger = task->dated ? RUN_DATED : RUN_REGULAR };
-	return (struct turn){ .at_ms = link_wall_ms() | 1, .trigger = RUN_MANUAL };
+	return (struct turn){ .at_ms = link_wall_ms() | 1, .trigger = RUN_MANUAL, .variant = task->result.variant };
 }
 
 bool
@@ -237,43 +236,21 @@ load_schedule_once(struct zkq_call *call, struct cached_schedule **cache, const 
 	if (!entry) {
 		entry = arena_alloc(&call->arena, sizeof *entry);
 		HASH_ADD_KEYPTR(hh, *cache, key, strlen(key), entry);
-		entry->waiting = (struct waiting_tries){ 0 };
-		error = waiting_tries_read(call, queue, &entry->waiting);
-		if (error == ZKQ_OK)
-			error = schedule_load(call, queue, name, &entry->schedule);
+		error = schedule_load(call, queue, name, &entry->schedule);
 	}
 	*found = entry;
 	return error;
 }
 
-/* Deselects and answers a try that is superseded, or whose retry would hide the failure of another variant. */
-static int
-check_run(struct retry_set *set, struct retry_task *task, const struct turn *turn, struct cached_schedule *entry)
+/* Deselects and answers a try that is superseded. */
+static void
+check_run(struct retry_set *set, struct retry_task *task, const struct turn *turn, const struct rec_cursor *table)
 {
-	struct waiting_tries *waiting = &entry->waiting;
-	struct variant_conflict conflict;
-
-	/* A user who gives the id of a superseded run means it. */
-	if (!json_object_get(set->call->request, "ids") && is_superseded(&entry->schedule.table, task, turn->at_ms)) {
+	if (is_superseded(table, task, run_table_row_time(table, turn))) {
 		task->selected = false;
 		task->details = json_pack("{sb}", "superseded", true);
 		retry_set_answer(set, task, ZKQ_OK, NULL);
-		return ZKQ_OK;
 	}
-
-	const int error = find_variant_conflict(set->call, task->id.queue, &entry->schedule, waiting, turn, &conflict);
-	if (error != ZKQ_OK)
-		return error;
-	if (conflict.message) {
-		task->selected = false;
-		retry_set_answer(set, task, ZKQ_EINVAL, conflict.message);
-		return ZKQ_OK;
-	}
-
-	struct waiting_try *retry = array_add(&waiting->list, &waiting->count, &waiting->room, sizeof *retry);
-
-	*retry = (struct waiting_try){ .id = task->id, .turn = *turn };
-	return ZKQ_OK;
 }
 
 static int
@@ -281,6 +258,10 @@ check_runs(struct retry_set *set)
 {
 	struct cached_schedule *cache = NULL;
 	int error = ZKQ_OK;
+
+	/* A user who gives the id of a superseded run means it. */
+	if (json_object_get(set->call->request, "ids"))
+		return ZKQ_OK;
 
 	EACH_RETRY_TASK (set, task) {
 		struct cached_schedule *entry;
@@ -290,13 +271,11 @@ check_runs(struct retry_set *set)
 			continue;
 		error = load_schedule_once(set->call, &cache, task->id.queue, turn.schedule, &entry);
 		if (error == ZKQ_OK && entry->schedule.is_valid)
-			error = check_run(set, task, &turn, entry);
+			check_run(set, task, &turn, &entry->schedule.table);
 		if (error != ZKQ_OK)
 			break;
 	}
 
-	for (struct cached_schedule *entry = cache; entry; entry = entry->hh.next)
-		free(entry->waiting.list);
 	HASH_CLEAR(hh, cache);
 	return error;
 }

@@ -52,27 +52,30 @@ struct runs {
 	int count;
 };
 
-/* Returns a new object with the variables that env sets. env may be NULL. */
-static json_t *
-copy_set_variables(json_t *env)
+/* Returns whether a task, or a stage of a job, sets a variable. */
+static bool
+sets_variable(const json_t *definition, const char *name)
 {
-	json_t *copy = json_object();
+	EACH_ITEM (stage, json_object_get(definition, "stages"))
+		if (sets_variable(json_object_get(stage, "task"), name))
+			return true;
+	return json_object_get(json_object_get(definition, "env"), name) != NULL;
+}
+
+/* Returns the variant of the try that a request submits; see struct rec_try. */
+static int64_t
+compute_variant(const json_t *request, const struct rec_schedule *record)
+{
+	json_auto_t *definition = parse_json(record->job ? record->job_text : record->task.text, JSON_ALLOW_NUL, NULL);
+	json_auto_t *words = json_array();
+	json_t *env = add_value(words, json_object());
 	json_t *value;
 	const char *name;
 
-	json_object_foreach (env, name, value)
-		if (json_is_string(value))
-			json_object_set(copy, name, value);
-	return copy;
-}
-
-/* Returns the variant of the tries that a request submits; see struct rec_try. */
-static int64_t
-compute_variant(const json_t *request)
-{
-	json_auto_t *words = json_array();
-	const json_t *env = add_value(words, copy_set_variables(json_object_get(request, "env")));
-
+	/* Null removes a variable, which changes nothing unless the schedule sets it. */
+	json_object_foreach (json_object_get(request, "env"), name, value)
+		if (!json_is_null(value) || sets_variable(definition, name))
+			json_object_set(env, name, value);
 	if (json_object_size(env) == 0 && !get_element(request, "args", 0))
 		return 0;
 	json_array_extend(words, json_object_get(request, "args"));
@@ -84,44 +87,17 @@ compute_variant(const json_t *request)
 	return (int64_t)(hash % INT32_MAX) + 1;
 }
 
-/* Returns whether a try has the variables and arguments of the request. */
-static bool
-has_same_options(const json_t *request, const json_t *task)
-{
-	const json_t *lineage = json_object_get(json_object_get(task, "task"), "lineage");
-	const json_t *old_args = json_object_get(lineage, "args");
-	const json_t *new_args = json_object_get(request, "args");
-	json_auto_t *old_env = copy_set_variables(json_object_get(json_object_get(lineage, "corrections"), "env"));
-	json_auto_t *new_env = copy_set_variables(json_object_get(request, "env"));
-
-	if ((json_array_size(old_args) || json_array_size(new_args)) && !json_equal(old_args, new_args))
-		return false;
-	return json_equal(old_env, new_env);
-}
-
-struct comparison {
-	const json_t *request;
-	bool is_same;
-};
-
-static void
-on_compared_try(void *context, int index, json_t *task)
-{
-	struct comparison *comparison = context;
-
-	comparison->is_same = json_object_get(task, "task") && has_same_options(comparison->request, task);
-}
-
-/* Fails with the message unless the try with this id has the variables and arguments of the request. */
+/* A scheduled time has one outcome, on which backfills and followers rely. Other work must not take its place. */
 static int
-require_same_options(struct zkq_call *call, const char *id, const char *message)
+choose_variant(struct runs *runs)
 {
-	struct comparison comparison = { .request = call->request };
-	const int error = get_tasks(call, &id, 1, on_compared_try, &comparison);
-
-	if (error != ZKQ_OK || comparison.is_same)
-		return error;
-	return call_fail(call, ZKQ_EINVAL, "%s", message);
+	runs->turn.variant = compute_variant(runs->call->request, &runs->schedule.record);
+	if (!runs->turn.variant || !runs->is_dated)
+		return ZKQ_OK;
+	return call_fail(runs->call, ZKQ_EINVAL,
+	    "%s: a run for a date takes no variables or arguments, because it counts as the work of that date; "
+	    "give them to a second schedule or to 'zkq run --date', or correct a failed run with 'zkq retry -e'",
+	    runs->name);
 }
 
 /* ---- choosing the times ---- */
@@ -245,9 +221,7 @@ find_retried_failure(const struct runs *runs)
 	const struct rec_run *latest =
 	    run_table_find(table, run_table_latest_time(table, &runs->schedule.calendar, runs->now_ms));
 
-	if (!latest || latest->reason || !latest->open)
-		return NULL;
-	if (runs->turn.variant || latest->variant)
+	if (!latest || latest->reason || !latest->open || runs->turn.variant)
 		return NULL;
 	return local_day(runs, latest->at_ms) == local_day(runs, runs->now_ms) ? latest : NULL;
 }
@@ -280,8 +254,6 @@ choose_present_time(struct runs *runs)
 		json_t *failure = add_value(ensure_array(reply, "other_failures"), json_object());
 
 		put_zoned_time(failure, "scheduled_time", run->at_ms, &runs->schedule.calendar.zone);
-		if (run->variant)
-			put_int(failure, "variant", run->variant);
 	}
 }
 
@@ -368,23 +340,16 @@ is_unknown(const struct runs *runs, const struct rec_run *run, int64_t at_ms)
 	return at_ms <= table->forgotten_ms || run_table_excludes(table, at_ms) || day_has_former_time(runs, at_ms);
 }
 
-/* Returns the id of an unfinished try of this time with the variables and arguments of the request, or NULL. */
+/* Returns the id of an unfinished try of this time, or NULL. */
 static const struct task_id *
-find_same_try(const struct runs *runs, int64_t at_ms)
+find_unfinished_try(const struct runs *runs, int64_t at_ms)
 {
-	const struct rec_cursor *table = &runs->schedule.table;
+	const struct waiting_try *waiting = waiting_tries_find(&runs->waiting, runs->name, at_ms);
+	const struct rec_try *live = run_table_find_live(&runs->schedule.table, at_ms);
 
-	for (int i = 0; i < runs->waiting.count; i++) {
-		const struct turn *turn = &runs->waiting.list[i].turn;
-
-		if (turn->at_ms == at_ms && turn->variant == runs->turn.variant &&
-		    strcmp(turn->schedule, runs->name) == 0)
-			return &runs->waiting.list[i].id;
-	}
-	for (int i = 0; i < table->live_count; i++)
-		if (table->live[i].at_ms == at_ms && table->live[i].variant == runs->turn.variant)
-			return &table->live[i].id;
-	return NULL;
+	if (waiting)
+		return &waiting->id;
+	return live ? &live->id : NULL;
 }
 
 /* The reason why a backfill does not run a time. */
@@ -393,7 +358,6 @@ enum exclusion {
 	EXCLUDED_SUCCEEDED,
 	EXCLUDED_FORGOTTEN,
 	EXCLUDED_UNFINISHED,
-	EXCLUDED_OTHER_VARIANT, /* it has succeeded, but with other variables or arguments */
 };
 
 static enum exclusion
@@ -404,14 +368,14 @@ find_exclusion(const struct runs *runs, int64_t at_ms)
 
 	if (replaces_tries(runs, at_ms))
 		return EXCLUDED_NOT;
-	if (find_same_try(runs, at_ms) || run_table_expects_regular_run(table, at_ms))
+	if (find_unfinished_try(runs, at_ms) || run_table_expects_regular_run(table, at_ms))
 		return EXCLUDED_UNFINISHED;
 	if (get_bool(runs->call->request, "again"))
 		return EXCLUDED_NOT;
 	if (is_unknown(runs, run, at_ms))
 		return EXCLUDED_FORGOTTEN;
 	if (run && run->state == STATE_DONE)
-		return run->variant == runs->turn.variant ? EXCLUDED_SUCCEEDED : EXCLUDED_OTHER_VARIANT;
+		return EXCLUDED_SUCCEEDED;
 	return EXCLUDED_NOT;
 }
 
@@ -419,7 +383,7 @@ find_exclusion(const struct runs *runs, int64_t at_ms)
 static void
 report_unfinished(struct runs *runs, int64_t at_ms)
 {
-	const struct task_id *id = find_same_try(runs, at_ms);
+	const struct task_id *id = find_unfinished_try(runs, at_ms);
 
 	add_int(runs->call->reply, "unfinished", 1);
 	/* A try from before a change of the zone may be for another date. */
@@ -432,18 +396,8 @@ report_unfinished(struct runs *runs, int64_t at_ms)
 	put_zoned_time(item, "scheduled_time", at_ms, &runs->schedule.calendar.zone);
 }
 
-/* Only the user knows whether other variables mean other work, so the time is neither left out nor repeated. */
-static int
-reject_other_variant(struct runs *runs, int64_t at_ms)
-{
-	return call_fail(runs->call, ZKQ_EINVAL,
-	    "%s: %s already has a run with other variables or arguments; "
-	    "add --again to run the whole range, or give a range without such times",
-	    runs->name, format_run_time(&runs->call->arena, &runs->schedule.calendar.zone, at_ms));
-}
-
 /* Removes the times that a backfill leaves out, and counts them in the reply. */
-static int
+static void
 exclude_times(struct runs *runs)
 {
 	int count = 0;
@@ -463,12 +417,9 @@ exclude_times(struct runs *runs)
 		case EXCLUDED_UNFINISHED:
 			report_unfinished(runs, runs->times[i]);
 			break;
-		case EXCLUDED_OTHER_VARIANT:
-			return reject_other_variant(runs, runs->times[i]);
 		}
 	}
 	runs->count = count;
-	return ZKQ_OK;
 }
 
 static int
@@ -544,27 +495,9 @@ load_schedules(struct runs *runs)
 	return error;
 }
 
-static int
-check_variant(struct runs *runs, int64_t at_ms)
-{
-	struct zkq_call *call = runs->call;
-	struct variant_conflict conflict;
-	struct turn turn = runs->turn;
-
-	turn.at_ms = at_ms;
-	const int error = find_variant_conflict(call, runs->queue, &runs->schedule, &runs->waiting, &turn, &conflict);
-	if (error != ZKQ_OK || !conflict.message)
-		return error;
-
-	/* A retry with corrected variables keeps its variant, but a request with these variables does its work. */
-	if (conflict.id && (!conflict.is_unfinished || replaces_tries(runs, at_ms)))
-		return require_same_options(call, conflict.id, conflict.message);
-	return call_fail(call, ZKQ_EINVAL, "%s", conflict.message);
-}
-
 /*
- * Finds the keys of the chosen times, and fails if another variant stands in the way. It reads the tries and the table
- * after the keys, so that the try of a concurrent request is either seen or has the same key.
+ * Finds the keys of the chosen times. It reads the tries and the table after the keys, so that the try of a
+ * concurrent request is either seen or has the same key.
  */
 static int
 prepare_times(struct runs *runs)
@@ -579,11 +512,7 @@ prepare_times(struct runs *runs)
 		}
 	}
 
-	int error = load_schedules(runs);
-
-	for (int i = 0; i < runs->count && error == ZKQ_OK; i++)
-		error = check_variant(runs, runs->times[i]);
-	return error;
+	return load_schedules(runs);
 }
 
 static int
@@ -661,12 +590,11 @@ choose_range(struct runs *runs)
 		return call_fail(call, ZKQ_EINVAL, "%s: the range has no past scheduled time; see 'zkq cron show %s'",
 		    runs->name, runs->name);
 
-	int error = prepare_times(runs);
-	if (error == ZKQ_OK)
-		error = exclude_times(runs);
+	const int error = prepare_times(runs);
 	if (error != ZKQ_OK)
 		return error;
 
+	exclude_times(runs);
 	runs->turn.backfill = choose_backfill_number(runs);
 	runs->turn.width = (int)get_int(call->request, "max_running", 1);
 	return check_room(runs);
@@ -727,12 +655,11 @@ choose_times(struct runs *runs)
 
 /* The unfinished tries of the times that are to be replaced. */
 struct old_tries {
-	const json_t *request;
 	struct old_try {
 		const char *id;
 		int64_t at_ms;
 		char date[sizeof "2026-12-24"]; /* "" = the task no longer exists */
-		bool has_same_options;
+		bool has_variables;             /* it is a retry with corrected variables */
 	} * list;
 	int count;
 };
@@ -742,9 +669,10 @@ on_old_try(void *context, int index, json_t *task)
 {
 	const struct old_tries *tries = context;
 	struct old_try *try = &tries->list[index];
+	const json_t *lineage = json_object_get(json_object_get(task, "task"), "lineage");
 
 	snprintf(try->date, sizeof try->date, "%s", get_string_or(task, "date", ""));
-	try->has_same_options = has_same_options(tries->request, task);
+	try->has_variables = json_object_size(json_object_get(json_object_get(lineage, "corrections"), "env")) > 0;
 }
 
 static int
@@ -754,7 +682,7 @@ read_old_tries(struct runs *runs, struct old_tries *tries)
 	const size_t room = (size_t)(runs->schedule.table.live_count + runs->waiting.count + 1);
 	const char **ids = arena_alloc(arena, room * sizeof *ids);
 
-	*tries = (struct old_tries){ .request = runs->call->request };
+	*tries = (struct old_tries){ 0 };
 	tries->list = arena_alloc(arena, room * sizeof *tries->list);
 	for (int i = 0; i < runs->count; i++) {
 		json_auto_t *unfinished = json_array();
@@ -786,7 +714,7 @@ choose_replaced_at(struct runs *runs, const struct old_tries *tries, int64_t at_
 	for (const struct old_try *try = tries->list; try < tries->list + tries->count; try++) {
 		if (try->at_ms != at_ms || !try->date[0])
 			continue;
-		if (try->has_same_options && strcmp(try->date, date) == 0) {
+		if (!try->has_variables && strcmp(try->date, date) == 0) {
 			add_string(ensure_array(call->reply, "replaced"), try->id);
 			found = true;
 		} else {
@@ -802,8 +730,8 @@ choose_replaced_at(struct runs *runs, const struct old_tries *tries, int64_t at_
 		    "let it end, or cancel it first: zkq cancel %s",
 		    runs->name, other->date, date, other->id);
 	return call_fail(call, ZKQ_EINVAL,
-	    "%s: the unfinished run for %s has other variables or arguments; "
-	    "give the same ones, or cancel it first: zkq cancel %s",
+	    "%s: the unfinished run for %s is a retry with its own variables; "
+	    "let it end, or cancel it first: zkq cancel %s",
 	    runs->name, date, other->id);
 }
 
@@ -917,18 +845,17 @@ describe_new_wait(struct runs *runs, int64_t at_ms)
 	return wait;
 }
 
-/* A concurrent request has submitted the try with this id. It can stand for ours only if it does the same work. */
+/* A concurrent request has submitted the try with this id. It stands for ours, unless the caller is to cancel it. */
 static int
 check_concurrent_try(struct runs *runs, const char *id)
 {
 	struct zkq_call *call = runs->call;
-	const char *message = arena_printf(&call->arena,
+
+	if (!contains_string(json_object_get(call->reply, "replaced"), id))
+		return ZKQ_OK;
+	return call_fail(call, ZKQ_EINVAL,
 	    "%s: another command has just submitted a run for %s; let it end first: zkq wait %s", runs->name,
 	    format_run_time(&call->arena, &runs->schedule.calendar.zone, runs->turn.at_ms), id);
-
-	if (contains_string(json_object_get(call->reply, "replaced"), id))
-		return call_fail(call, ZKQ_EINVAL, "%s", message);
-	return require_same_options(call, id, message);
 }
 
 static int
@@ -1002,11 +929,12 @@ submit_runs(struct zkq_call *call, const char *queue, const char *name)
 		.call = call, .queue = queue, .name = name, .is_dated = dates > 0, .turn.trigger = RUN_DATED
 	};
 	strcpy(runs->turn.schedule, name);
-	runs->turn.variant = compute_variant(request);
 
 	int error = load_schedules(runs);
 
 	runs->now_ms = ensemble_clock_now(call->handle);
+	if (error == ZKQ_OK)
+		error = choose_variant(runs);
 	if (error == ZKQ_OK)
 		error = check_requested_times(runs);
 	if (error == ZKQ_OK)

@@ -49,17 +49,6 @@ void table_add_unfinished(struct arena *arena, struct rec_cursor *table, const s
 void list_unfinished(const struct rec_cursor *table, const struct waiting_tries *tries, const char *name, int64_t at_ms,
     json_t *ids);
 
-/* Work of another variant that a time still needs. The time has only one row, so a new try would hide its failure. */
-struct variant_conflict {
-	const char *message; /* the refusal, with the next step; NULL = there is no conflict */
-	const char *id;      /* the try that has failed or is unfinished; NULL = there is none, or it has expired */
-	bool is_unfinished;
-};
-
-/* Finds what forbids a new try with this turn. schedule must be valid. The strings are in the arena of the call. */
-int find_variant_conflict(struct zkq_call *call, const char *queue, const struct loaded_schedule *schedule,
-    const struct waiting_tries *tries, const struct turn *turn, struct variant_conflict *conflict);
-
 /* Returns what the followers of the named schedule depend on. It points into *schedule and arena. */
 struct followed schedule_as_followed(struct arena *arena, const char *name, const struct loaded_schedule *schedule,
     const struct waiting_tries *tries);

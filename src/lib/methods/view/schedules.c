@@ -186,7 +186,7 @@ count_failures(struct arena *arena, struct schedule_facts *facts, const json_t *
 
 		if (is_failed(run) != failed)
 			continue;
-		facts->dated |= dated;
+		facts->separate |= dated || get_count(run, "variant");
 		facts->since_ms = get_time(run, dated ? "ended" : "at");
 		facts->runs++;
 		if (at && facts->runs <= TIMES_SHOWN)
