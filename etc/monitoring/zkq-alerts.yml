@@ -65,6 +65,14 @@ groups:
         annotations:
           summary: "{{ $value }} schedules of queue {{ $labels.queue }} are overdue. List them with: zkq cron list"
 
+      # The threshold for tasks is higher, because a single job may take 86% of their room.
+      - alert: ZkqQueueNearlyFull
+        expr: zkq_queue_budget_used_ratio{account!="tasks"} >= 0.8 or zkq_queue_budget_used_ratio >= 0.9
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Queue {{ $labels.queue }} is running out of memory for {{ $labels.account }}. Run: zkq doctor"
+
       - alert: ZkqQuarantined
         expr: zkq_quarantined_znodes > 0
         for: 10m

@@ -195,7 +195,7 @@ static const struct field request_fields[] = { OWN(write_changes, read_changes),
 
 static const struct field key_fields[] = { FIELD(rec_key, "seg", seg, .most = UINT32_MAX - 1, .always = true),
 	OWN(write_token, read_token), FIELD(rec_key, "key", key, .required = true),
-	FIELD(rec_key, "fingerprint", fingerprint), END };
+	FIELD(rec_key, "fingerprint", fingerprint), FIELD(rec_key, "derived", derived), END };
 
 static const struct field checkpoint_fields[] = { FIELD(rec_checkpoint, "zxid", zxid),
 	SECONDS(rec_checkpoint, "age", age_ms), END };

@@ -93,8 +93,9 @@ struct queue_view {
 	uint64_t waiting, claimed, held, blocked, delayed;
 	uint64_t overdue; /* active schedules without a successful task in the expected time (core/time/schedule.h) */
 	int64_t waiting_max;
-	int64_t slots_wanted; /* additional slots that the queue could use (core/tree/demand.h) */
-	int64_t oldest_ms;    /* waiting time of the oldest waiting task; -1 = no task is waiting */
+	int64_t slots_wanted;       /* additional slots that the queue could use (core/tree/demand.h) */
+	int64_t oldest_ms;          /* waiting time of the oldest waiting task; -1 = no task is waiting */
+	int used_percent[ACCOUNTS]; /* of the memory budget; see budget_used_percent() */
 	struct queue_counts counts;
 };
 

@@ -64,6 +64,7 @@ struct submit_task {
 	const char *key;           /* idempotency key or NULL; such tasks are submitted one by one */
 	uint64_t idempotency_hash; /* hash of key */
 	uint64_t fingerprint;      /* hash of the task, to detect reuse of the key for another task (struct rec_key) */
+	bool key_is_derived;       /* the key is that of a retry or a backfill (struct rec_key) */
 	/* Start conditions of the task. A hold condition is stored with call.submit.by and call.submit.reason. */
 	const struct condition *conditions;
 	int condition_count;

@@ -10,6 +10,7 @@
 #include <stdint.h>
 
 #include "core/dispatcher.h"
+#include "core/model/budget.h"
 #include "daemon/snapshot.h"
 #include "io/clock.h"
 
@@ -75,6 +76,9 @@ add_queue(void *context, const struct queue_view *view)
 	other->paused = other->paused && view->paused;
 	if (view->oldest_ms > other->oldest_ms)
 		other->oldest_ms = view->oldest_ms;
+	for (int account = 0; account < ACCOUNTS; account++)
+		if (view->used_percent[account] > other->used_percent[account])
+			other->used_percent[account] = view->used_percent[account];
 	for (size_t i = 0; i < COUNTS; i++)
 		*count_of(other, i) += *count_of(view, i);
 }
@@ -93,6 +97,10 @@ collect_queues(const struct queues *queues, struct metrics *metrics)
 		metrics_add(metrics, METRIC_OLDEST, q->oldest_ms > 0 ? (double)q->oldest_ms / 1000 : 0, q->name, NULL);
 	for (q = first; q < end; q++)
 		metrics_add(metrics, METRIC_PAUSED, q->paused, q->name, NULL);
+	for (q = first; q < end; q++)
+		for (int account = 0; account < ACCOUNTS; account++)
+			metrics_add(metrics, METRIC_BUDGET_USED, q->used_percent[account] / 100.0, q->name,
+			    budget_account_word(account));
 }
 
 struct schedules {

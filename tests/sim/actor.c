@@ -366,7 +366,7 @@ static void
 begin(struct actor *actor)
 {
 	struct cluster *cluster = actor->cluster;
-	static const char *const queues[] = { "default" };
+	static const char *const queues[] = { "default", "second", "third" };
 	uint64_t seed = rng_next(&cluster->agenda.rng);
 	struct core_event tick = { .kind = EV_TICK };
 
@@ -395,7 +395,7 @@ begin(struct actor *actor)
 			.process = actor->process,
 			.slots = cluster->conf.slots,
 			.queues = queues,
-			.queue_count = 1,
+			.queue_count = cluster->conf.several_queues ? 3 : 1,
 			.lost_after_ms = cluster->conf.lost_after_ms,
 			.drain_deadline_ms = 20000,
 			.idle_exit_ms = cluster->conf.idle_exit_ms,

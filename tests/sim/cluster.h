@@ -52,6 +52,7 @@ struct cluster_conf {
 	bool load_changes;           /* of the workers' machines, whenever they look */
 	int max_rate;                /* of the dispatchers: tasks assigned in a second; 0 = any number */
 	int64_t tree_bytes;          /* ... and what the tree may take of the servers' memory; 0 = the default */
+	bool several_queues;         /* workers also serve the queues "second" and "third" */
 	bool verbose;                /* trace to standard output */
 };
 
@@ -202,6 +203,7 @@ struct wanted {
 	bool batch, hold;
 	int priority;
 	enum task_class class;
+	const char *queue;       /* NULL = "default" */
 	const char *key;         /* of idempotency, or NULL */
 	struct task_id replaces; /* the task that it retries; token "" = none */
 	const char *asks;        /* further fields of the task: ",\"retries\":2", or NULL */

@@ -119,8 +119,10 @@ add_alias(struct ledger *ledger, const struct change *change, bool is_key, int64
 		abort();
 	alias->task = get_entry(ledger, is_key ? record.key.token : record.moved.token);
 	alias->created_ms = now_ms;
-	if (is_key)
-		alias->lifetime_ms = strstr(record.key.key, "zkq-request-") ? sim_day_ms / 24 : 7 * sim_day_ms;
+	if (is_key && (strstr(record.key.key, "zkq-request-") || strstr(record.key.key, "retry of ")))
+		alias->lifetime_ms = sim_day_ms / 144;
+	else if (is_key)
+		alias->lifetime_ms = 7 * sim_day_ms;
 	strcpy(alias->path, change->path);
 	HASH_ADD_STR(ledger->aliases, path, alias);
 	arena_free(&arena);

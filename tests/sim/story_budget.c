@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "codec/path.h"
+#include "core/model/problem.h"
 #include "instants.h"
 #include "ledger.h"
 #include "tests/unit/support.h"
@@ -171,14 +172,22 @@ retry_job(void)
 		ledger_add_retry(ledger, job.token, retry.token);
 }
 
+/* prefix is that of a new idempotency key, or NULL for none. */
 static uint64_t
-submit_with_key(const char *prefix, const char *fields)
+submit_to(const char *queue, const char *prefix, const char *fields)
 {
 	char key[64];
 
-	snprintf(key, sizeof key, "%s%032d", prefix, ++key_count);
+	snprintf(key, sizeof key, "%s%032d", prefix ? prefix : "", ++key_count);
 	return user_submit_as(user,
-	    &(struct wanted){ .count = 1, .priority = PRIORITY_DEFAULT, .key = key, .asks = fields });
+	    &(struct wanted){
+		.count = 1, .priority = PRIORITY_DEFAULT, .queue = queue, .key = prefix ? key : NULL, .asks = fields });
+}
+
+static uint64_t
+submit_with_key(const char *prefix, const char *fields)
+{
+	return submit_to("default", prefix, fields);
 }
 
 /* Performs one random action, which submits at most count_max tasks. */
@@ -389,13 +398,163 @@ START_TEST(too_many_keys_refuse_only_new_keys)
 }
 END_TEST
 
-/* The keys that clients generate go with their results, so they never fill their share at a steady rate. */
+static void
+begin_with_several_queues(void)
+{
+	conf.several_queues = true;
+	begin();
+	person_create_queue(cluster, "second");
+	person_create_queue(cluster, "third");
+	story_run_ms(story, 1000);
+}
+
+/* Returns whether the leader sees this problem in the queue, with the text in its description. */
+static bool
+has_problem(enum problem_code code, const char *queue, const char *text)
+{
+	const struct actor *leader = cluster_leader(cluster);
+	struct arena arena = { 0 };
+	const struct problem *problem = dispatcher_problems(actor_dispatcher(leader), actor_now_ms(leader), &arena);
+	bool found = false;
+
+	for (; problem; problem = problem->next)
+		found |= problem->code == code && strcmp(problem->queue, queue) == 0 && strstr(problem->effect, text);
+	arena_free(&arena);
+	return found;
+}
+
+static struct rec_cursor
+read_cursor(const char *schedule)
+{
+	return instants_cursor(ensemble_tree(cluster->ensemble), SIM_ROOT, schedule);
+}
+
+/*
+ * Two queues get 20 submissions a second with random keys, and the third has keys of its own. The budget and the rates
+ * are divided by the same number, but time is not. Results fill the budget after about 20 minutes.
+ */
 START_TEST(steady_random_keys_are_never_refused)
 {
+	const int scale = test_all() ? 20 : 100, minutes = test_all() ? 180 : 60;
+	const int64_t interval_ms = 1000 * scale / 20;
+
+	configure(0, TREE_BYTES / scale);
+	conf.day_ms = 24 * HOUR_MS;
+	begin_with_several_queues();
+	person_schedule(cluster, "s", "{\"v\":1,\"times\":\"@every 60s\",\"task\":{\"argv\":[\"true\"]}}");
+	for (int minute = 0; minute < minutes; minute++) {
+		if (minute % 25 == 24)
+			replace_leader();
+		const uint64_t first = submit_to("third", "", NULL);
+
+		for (int i = 0; i < 60000 / interval_ms; i++) {
+			submit_to("default", RANDOM_KEY_PREFIX, NULL);
+			submit_to("second", RANDOM_KEY_PREFIX, NULL);
+			story_run_ms(story, interval_ms);
+			story_forget(story);
+		}
+		for (int i = 0; i <= 2 * 60000 / interval_ms; i++)
+			ck_assert_str_eq(user_knows(user, first + (uint64_t)i), "done");
+		ck_assert(!has_problem(PROBLEM_QUEUE_NEARLY_FULL, "default", ""));
+		ledger_check(ledger);
+	}
+	ck_assert_int_eq(read_cursor("s").missed, 0);
+	end();
+}
+END_TEST
+
+static void
+take_random_key_use(void *percent, const struct queue_view *view)
+{
+	if (strcmp(view->name, "default") == 0)
+		*(int *)percent = view->used_percent[ACCOUNT_RANDOM_KEYS];
+}
+
+/* The queue "second" takes most of the room that all queues share. */
+START_TEST(burst_of_random_keys_warns_and_passes)
+{
+	const char *cause = "random idempotency keys of queue second";
+	char failed[64];
+	bool warned = false;
+	int percent = 0;
+
 	configure(0, SMALL_BUDGET);
-	begin();
-	for (int i = 0; i < 2000; i++)
-		ck_assert_str_eq(await_outcome(submit_with_key(RANDOM_KEY_PREFIX, NULL)), "done");
+	conf.day_ms = 24 * HOUR_MS;
+	begin_with_several_queues();
+	ck_assert_str_eq(await_outcome(user_submit_fields(user, 1, false, FAILS)), "failed");
+	ck_assert(person_sees_failure(cluster, "default", &rng, failed));
+	const int64_t start_ms = actor_now_ms(user);
+
+	for (int i = 0; i < 240; i++)
+		submit_to("second", RANDOM_KEY_PREFIX, NULL);
+	pass_time(SETTLE_MS);
+	while (strcmp(await_outcome(submit_with_key(RANDOM_KEY_PREFIX, NULL)), "refused") != 0) {
+		ck_assert_int_lt(actor_now_ms(user), start_ms + 5 * 60000);
+		warned |= has_problem(PROBLEM_QUEUE_NEARLY_FULL, "default", cause);
+	}
+	ck_assert(warned && has_problem(PROBLEM_QUEUE_FULL, "default", cause));
+	ck_assert(!has_problem(PROBLEM_QUEUE_NEARLY_FULL, "third", ""));
+	dispatcher_each_queue(actor_dispatcher(cluster_leader(cluster)), 0, take_random_key_use, &percent);
+	ck_assert_int_eq(percent, 100);
+	ck_assert_str_eq(await_outcome(user_retry(user, failed)), "done");
+	pass_time(start_ms + 11 * 60000 - actor_now_ms(user));
+	ck_assert_str_eq(await_outcome(submit_with_key(RANDOM_KEY_PREFIX, NULL)), "done");
+	end();
+}
+END_TEST
+
+/* Submits tasks that do not start, until the queue refuses them. */
+static void
+fill_queue(const char *queue)
+{
+	char fields[1000];
+
+	snprintf(fields, sizeof fields, ",\"start_in\":100000,\"env\":{\"A\":\"%0900d\"}", 0);
+	for (int count = 0; !has_problem(PROBLEM_QUEUE_FULL, queue, ""); count++) {
+		ck_assert_int_lt(count, SMALL_BUDGET / 900);
+		submit_to(queue, NULL, fields);
+		story_run_ms(story, 200);
+	}
+}
+
+START_TEST(backlog_stops_only_the_schedules_of_its_queue)
+{
+	const bool is_own = _i == 1;
+
+	configure(0, SMALL_BUDGET);
+	begin_with_several_queues();
+	await_outcome(submit_share(15, "m", 100000));
+	fill_queue(is_own ? "default" : "second");
+	person_schedule(cluster, "s", "{\"v\":1,\"times\":\"@every 20s\",\"task\":{\"argv\":[\"true\"]}}");
+	pass_time(60000);
+	ck_assert(has_problem(PROBLEM_QUEUE_FULL, "default", is_own ? "of queue default" : "of queue second"));
+	ck_assert_int_eq(read_cursor("s").missed > 0, is_own);
+	ck_assert_int_eq(read_cursor("s").id.token[0] == '\0', is_own);
+	end();
+}
+END_TEST
+
+/* The runs are due at the same moments and never end. Each takes about 2% of the budget, so two of them fit. */
+START_TEST(scheduled_runs_share_their_excess)
+{
+	static const char *const names[] = { "a", "b", "c" };
+
+	configure(0, SMALL_BUDGET);
+	begin_with_several_queues();
+	await_outcome(submit_share(15, "m", 100000));
+	fill_queue("second");
+	person_pause(cluster, "{}");
+	for (int i = 0; i < 3; i++)
+		person_schedule(cluster, names[i],
+		    "{\"v\":1,\"times\":\"* * * * *\",\"overlap\":\"allow\","
+		    "\"job\":{\"stages\":[{\"numbers\":\"1-8\",\"task\":{\"argv\":[\"true\"]}}]}}");
+	pass_time(3 * 60000);
+	const struct znode *jobs = tree_find(ensemble_tree(cluster->ensemble), SIM_ROOT "/queues/default/jobs");
+	int runs = -1; /* one job is the user's */
+
+	for (const struct znode *child = jobs->children; child; child = child->next)
+		runs += strchr(strrchr(child->path, '/'), '.') == NULL;
+	ck_assert_int_eq(runs, 2);
 	end();
 }
 END_TEST
@@ -485,6 +644,9 @@ story_budget(void)
 	tcase_add_test(tcase, age_from_the_end_of_a_job_survives_the_leader);
 	tcase_add_test(tcase, too_many_keys_refuse_only_new_keys);
 	tcase_add_test(tcase, steady_random_keys_are_never_refused);
+	tcase_add_test(tcase, burst_of_random_keys_warns_and_passes);
+	tcase_add_loop_test(tcase, backlog_stops_only_the_schedules_of_its_queue, 0, 2);
+	tcase_add_test(tcase, scheduled_runs_share_their_excess);
 	tcase_add_loop_test(tcase, largest_jobs_are_complete_one_after_another, 0, 2);
 	tcase_add_test(tcase, failures_of_an_unfinished_job_are_bounded);
 	suite_add_tcase(suite, tcase);

@@ -239,6 +239,7 @@ user_submit_as(struct actor *actor, const struct wanted *wanted)
 			.class_text = class,
 			.class_hash = text_hash(class, strlen(class)),
 			.key = wanted->key,
+			.key_is_derived = wanted->replaces.token[0] != '\0',
 			.replaces = wanted->replaces };
 		tasks[i].condition_count = start_rule_conditions(&arena, &task.when,
 		    ensemble_time_ms(user->cluster->ensemble), &tasks[i].conditions);
@@ -249,7 +250,7 @@ user_submit_as(struct actor *actor, const struct wanted *wanted)
 	struct open_call *open = open_call(user, CALL_SUBMIT, first_item, count);
 	struct call call = { .kind = CALL_SUBMIT,
 		.id = open->id,
-		.submit = { .queue = "default",
+		.submit = { .queue = wanted->queue ? wanted->queue : "default",
 		    .tasks = tasks,
 		    .count = count,
 		    .batch = wanted->batch,

@@ -33,6 +33,8 @@
 #define UNLISTED_SHARE 64                /* aliases are listed once new ones may take this fraction of the budget */
 #define SCAN_PAUSE_MS 50                 /* the pause between two scans of the index, */
 #define SCAN_PAUSE_ALIASES 100           /* plus one millisecond for this many aliases */
+/* The longest time for which a random key takes room in its account after its minimum lifetime. */
+#define RANDOM_KEY_SCAN_MS (RANDOM_KEY_TTL_MS / 20)
 
 enum alias_state {
 	ALIAS_IDLE,
@@ -205,11 +207,13 @@ take_record(struct alias *alias, const struct zk_reply *reply)
 	if (reply->bad)
 		return NULL;
 	if (reply->node.kind == NODE_KEY) {
-		alias->account = budget_key_account(reply->record.key.key);
+		const struct rec_key *key = &reply->record.key;
+
+		alias->account = key->derived ? ACCOUNT_RANDOM_KEYS : budget_key_account(key->key);
 		if (alias->account == ACCOUNT_RANDOM_KEYS)
 			alias->lifetime_ms = RANDOM_KEY_TTL_MS;
-		alias->seg = reply->record.key.seg;
-		return reply->record.key.token;
+		alias->seg = key->seg;
+		return key->token;
 	}
 	alias->account = ACCOUNT_TASKS;
 	/* One service could otherwise collect any number of duplicates. */
@@ -478,6 +482,8 @@ find_next_scan_ms(const struct aliases *aliases)
 
 	if (aliases->changed || ended || queue->rules->retention.swept_ms >= aliases->scanned_ms)
 		return aliases->scanned_ms + aliases->scan_pause_ms;
+	if (queue->rules->alias.usage.bytes[ACCOUNT_RANDOM_KEYS] > 0)
+		return aliases->scanned_ms + RANDOM_KEY_SCAN_MS;
 	return aliases->scanned_ms + IDLE_MS;
 }
 

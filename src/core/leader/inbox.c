@@ -256,13 +256,20 @@ on_read_done(struct tree *tree, struct read *read, const struct zk_reply *reply)
 
 /* ---- idempotency keys ---- */
 
-/* Returns why the queue has no room for the task's key, or NULL. */
-static const char *
-check_key_room(const struct inbox_task *task)
+static bool
+lacks_key_room(const struct inbox_task *task)
 {
-	const struct budget budget = task->queue->rules->memory_budget.budget;
+	const struct budget *budget = &task->queue->rules->memory_budget.budget;
 
-	return budget.limit ? budget_check_key_room(&budget, budget_key_account(task->key)) : NULL;
+	return budget->limit > 0 && budget_room(budget, budget_key_account(task->key)) <= 0;
+}
+
+/* Marks the task for rejection, because this account of the memory budget has no room for it. */
+static void
+refuse_for_budget(struct arena *arena, struct inbox_task *task, enum account account)
+{
+	task->invalid = xstrdup(budget_explain_refusal(arena, &task->queue->rules->memory_budget.budget, account));
+	task->refused = true;
 }
 
 static void
@@ -277,8 +284,8 @@ on_key_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	task->fetch = NULL;
 	task->phase = INBOX_READ;
 	if (reply->rc == RC_NONODE) {
-		task->invalid = xstrdup(check_key_room(task));
-		task->refused = task->invalid != NULL;
+		if (lacks_key_room(task))
+			refuse_for_budget(&tree->plan->arena, task, budget_key_account(task->key));
 		return;
 	}
 	if (reply->rc != RC_OK) {
@@ -370,7 +377,7 @@ ensure_prepared(struct dispatcher *d, struct inbox_task *task)
 	}
 	if (task->invalid)
 		return true;
-	if (task->key && !task->original.token[0] && check_key_room(task)) {
+	if (task->key && !task->original.token[0] && lacks_key_room(task)) {
 		read_key(d, task); /* a duplicate needs no room */
 		return false;
 	}
@@ -659,8 +666,11 @@ reject_overflow(struct dispatcher *d, struct queue *queue)
 		count -= task->refused;
 	for (int i = 0; i < count && i < inbox->most && inbox->fresh; i++) {
 		task = inbox->fresh->prev;
-		task->invalid = xstrdup(end_reason_text(END_QUEUE_FULL, NULL));
 		remove_from_list(task);
+		if (queue->rules->memory_budget.full)
+			refuse_for_budget(&d->plan->arena, task, ACCOUNT_TASKS);
+		else
+			task->invalid = xstrdup(end_reason_text(END_QUEUE_FULL, NULL));
 		task->refused = true;
 		task->phase = INBOX_READ;
 		DL_APPEND(inbox->window, task);

@@ -370,6 +370,7 @@ add_run(struct dispatcher *d, struct txn *txn, const struct schedule *schedule, 
 		wait_for_users(d, &decided->cursor, &task.when);
 	if (decided->after)
 		add_overlap_condition(d, txn, schedule, record, decided->after, &task);
+	memory_budget_add_run(d, record);
 	if (record->job)
 		create_job(txn, queue, id->token, record->job, &task, decided->created_run_ms);
 	else
@@ -520,15 +521,23 @@ find_live_task(const struct schedule *schedule, struct schedule_run_input *input
 	return true;
 }
 
-/* job is NULL for a single task. */
+/* Sets queue_full and error if the queue has no room for a run. Returns false if that is not known yet. */
 static bool
-has_room(const struct queue *queue, const struct job_plan *job)
+check_room(struct dispatcher *d, const struct queue *queue, struct schedule_run_input *input)
 {
-	const struct budget budget = queue->rules->memory_budget.budget;
+	const struct job_plan *job = input->schedule->job;
+	const enum run_room room = memory_budget_check_run(d, queue, input->schedule);
+	struct arena *arena = &d->plan->arena;
 
-	if (queue->rules->memory_budget.full || (int64_t)queue->waiting + (job ? job->size : 1) > queue->waiting_max)
-		return false;
-	return !job || !budget.limit || budget_job_bytes(job) <= budget_room(&budget, ACCOUNT_TASKS);
+	if ((int64_t)queue->waiting + (job ? job->size : 1) > queue->waiting_max)
+		input->error = "the queue was full";
+	else if (room == RUN_DOES_NOT_FIT)
+		input->error = arena_printf(arena, "the queue was full: %s",
+		    budget_describe_use(arena, &queue->rules->memory_budget.budget, ACCOUNT_TASKS));
+	else
+		return room == RUN_FITS;
+	input->queue_full = true;
+	return true;
 }
 
 /* Like find_live_task(), but also adds the state of the queue and the classes. */
@@ -538,10 +547,9 @@ complete_input(struct dispatcher *d, struct schedule *schedule, struct schedule_
 	struct queue *queue = schedule->queue;
 	const bool sure = find_live_task(schedule, input);
 
-	input->queue_full = !has_room(queue, input->schedule->job);
-	if (input->queue_full)
-		input->error = "the queue was full";
-	else if (!prepare_classes(d, queue, input->schedule, &input->error))
+	if (!check_room(d, queue, input))
+		return false;
+	if (!input->queue_full && !prepare_classes(d, queue, input->schedule, &input->error))
 		return false;
 	return sure;
 }

@@ -14,6 +14,7 @@
 #define TOTAL_PERCENT 85       /* all accounts of all queues; a job and the reserve fit beside the keys of a queue */
 #define JOB_PERCENT 60         /* one job; it then fits beside a few other tasks and the reserve */
 #define RESERVE_PERCENT 5      /* jobs of users leave this much for schedules and single tasks */
+#define RUN_EXCESS_PERCENT 5   /* scheduled runs may exceed the shared limits, which any queue can reach, by this */
 #define HISTORY_MAX_PERCENT 95 /* results fill the tree up to here; the rest is for znodes that have fixed bounds */
 #define HISTORY_MIN_PERCENT 10 /* results may always use this much, so that waiting clients can read them */
 
@@ -22,17 +23,38 @@ static const struct share {
 	int queue;      /* for this account of one queue */
 	int account;    /* for this account of all queues */
 	int guaranteed; /* divided equally among the queues, and available whatever the others use */
+	int warning;    /* in percent of a limit; for tasks, it is above the largest job */
 } shares[ACCOUNTS] = {
-	[ACCOUNT_TASKS] = { 70, 80, 10 },
-	[ACCOUNT_KEYS] = { 18, 25, 2 },
-	[ACCOUNT_RANDOM_KEYS] = { 18, 25, 2 },
-	[ACCOUNT_SCHEDULES] = { 20, 25, 2 },
+	[ACCOUNT_TASKS] = { 70, 80, 10, 90 },
+	[ACCOUNT_KEYS] = { 18, 25, 2, 80 },
+	[ACCOUNT_RANDOM_KEYS] = { 18, 25, 2, 80 },
+	[ACCOUNT_SCHEDULES] = { 20, 25, 2, 80 },
+};
+
+static const struct {
+	const char *word, *contents;
+	const char *remedy; /* for the queue that has filled the account */
+} account_texts[ACCOUNTS] = {
+	[ACCOUNT_TASKS] = { "tasks", "unfinished tasks", "wait for them, add workers" },
+	[ACCOUNT_KEYS] = { "keys", "idempotency keys", "they stay for seven days, so submit fewer tasks with a key" },
+	[ACCOUNT_RANDOM_KEYS] = { "random_keys", "random idempotency keys",
+	    "--url and Python add one to each submission for ten minutes, so submit many tasks as one job" },
+	[ACCOUNT_SCHEDULES] = { "schedules", "schedules", "remove some" },
 };
 
 static int64_t
 percent_of(int64_t bytes, int percent)
 {
 	return bytes * percent / 100;
+}
+
+static struct budget_use
+make_use(const char *queue, enum account account, int64_t bytes)
+{
+	struct budget_use use = { .account = account, .bytes = bytes };
+
+	memcpy(use.queue, queue, MIN(strlen(queue), QUEUE_NAME_MAX));
+	return use;
 }
 
 struct budget
@@ -42,12 +64,18 @@ budget_of_queue(const struct rec_budget *record, const char *queue)
 
 	if (budget.limit == 0)
 		budget.limit = TREE_BYTES;
+	memcpy(budget.queue, queue, MIN(strlen(queue), QUEUE_NAME_MAX));
 	memcpy(budget.all, record->bytes, sizeof budget.all);
 	for (int i = 0; i < record->usage_count; i++) {
-		if (strcmp(record->usage[i].queue, queue) != 0)
+		const struct rec_usage *usage = &record->usage[i];
+
+		for (int account = 0; account < ACCOUNTS; account++)
+			if (usage->bytes[account] > budget.largest[account].bytes)
+				budget.largest[account] = make_use(usage->queue, account, usage->bytes[account]);
+		if (strcmp(usage->queue, queue) != 0)
 			continue;
-		memcpy(budget.own, record->usage[i].bytes, sizeof budget.own);
-		budget.lost_ms = record->usage[i].lost_ms;
+		memcpy(budget.own, usage->bytes, sizeof budget.own);
+		budget.lost_ms = usage->lost_ms;
 	}
 	return budget;
 }
@@ -89,6 +117,15 @@ budget_job_room(const struct budget *budget)
 }
 
 int64_t
+budget_run_room(const struct budget *budget)
+{
+	struct budget relieved = *budget;
+
+	relieved.all[ACCOUNT_TASKS] -= percent_of(budget->limit, RUN_EXCESS_PERCENT);
+	return budget_room(&relieved, ACCOUNT_TASKS);
+}
+
+int64_t
 budget_job_limit(const struct budget *budget)
 {
 	return percent_of(budget->limit, JOB_PERCENT);
@@ -109,6 +146,95 @@ budget_round_count(int64_t count)
 	while (count / unit >= 100)
 		unit *= 10;
 	return count - count % unit;
+}
+
+/* ---- warnings and explanations ---- */
+
+/* One of the limits that find_room() applies. */
+struct limit_use {
+	int percent; /* the used part, at most 100 */
+	struct budget_use largest;
+};
+
+static int
+to_percent(int64_t bytes, int64_t limit)
+{
+	return bytes >= limit ? 100 : (int)(bytes * 100 / limit);
+}
+
+/* If several limits have been reached, the narrowest one counts, because relief elsewhere would not help. */
+static struct limit_use
+find_nearest_limit(const struct budget *budget, enum account account)
+{
+	const int own = to_percent(budget->own[account], percent_of(budget->limit, shares[account].queue));
+	const int shared = to_percent(budget->all[account], percent_of(budget->limit, shares[account].account));
+	const int total = to_percent(budget_committed(budget), percent_of(budget->limit, TOTAL_PERCENT));
+	struct budget_use largest = budget->largest[account];
+
+	if (own >= MAX(shared, total))
+		return (struct limit_use){ own, make_use(budget->queue, account, budget->own[account]) };
+	if (shared >= total)
+		return (struct limit_use){ shared, largest };
+	for (int other = 0; other < ACCOUNTS; other++)
+		if (budget->largest[other].bytes > largest.bytes)
+			largest = budget->largest[other];
+	return (struct limit_use){ total, largest };
+}
+
+const char *
+budget_account_word(enum account account)
+{
+	assert(account < ACCOUNTS);
+	return account_texts[account].word;
+}
+
+int
+budget_used_percent(const struct budget *budget, enum account account)
+{
+	assert(account < ACCOUNTS && budget->limit > 0 && budget->queue_count > 0);
+
+	const int64_t guaranteed = percent_of(budget->limit, shares[account].guaranteed) / budget->queue_count;
+	const int percent = find_nearest_limit(budget, account).percent;
+
+	return MIN(percent, to_percent(budget->own[account], guaranteed));
+}
+
+const char *
+budget_describe_use(struct arena *arena, const struct budget *budget, enum account account)
+{
+	const struct budget_use use = find_nearest_limit(budget, account).largest;
+
+	/* The leader does not publish the use of small queues. */
+	if (use.bytes == 0)
+		return "all queues together take too much of the memory budget";
+	return arena_printf(arena, "the %s of queue %s take %lld%% of the memory budget",
+	    account_texts[use.account].contents, use.queue, (long long)(use.bytes * 100 / budget->limit));
+}
+
+static const char *
+describe_use_and_remedy(struct arena *arena, const struct budget *budget, enum account account)
+{
+	return arena_printf(arena, "%s; %s, or raise the dispatchers' --tree-memory",
+	    budget_describe_use(arena, budget, account),
+	    account_texts[find_nearest_limit(budget, account).largest.account].remedy);
+}
+
+const char *
+budget_explain_refusal(struct arena *arena, const struct budget *budget, enum account account)
+{
+	return arena_printf(arena, "no room for more %s, because %s", account_texts[account].contents,
+	    describe_use_and_remedy(arena, budget, account));
+}
+
+const char *
+budget_check_nearly_full(struct arena *arena, const struct budget *budget, enum account account)
+{
+	const int percent = budget_used_percent(budget, account);
+
+	if (percent < shares[account].warning)
+		return NULL;
+	return arena_printf(arena, "%d%% of the room for %s is used, because %s", percent,
+	    account_texts[account].contents, describe_use_and_remedy(arena, budget, account));
 }
 
 /* ---- jobs ---- */
@@ -179,16 +305,14 @@ const char *
 budget_check_job_room(struct arena *arena, const struct budget *budget, const struct job_plan *job)
 {
 	const int64_t earlier_bytes = job->kept_members * RESULT_TYPICAL_BYTES;
-	const int64_t room = budget_job_room(budget), task_bytes = budget->all[ACCOUNT_TASKS];
+	const int64_t room = budget_job_room(budget);
 
 	/* The results of earlier tries exist already, so they must not prevent a retry in an empty queue. */
 	if (MIN(budget_job_bytes(job) + earlier_bytes, budget_job_limit(budget)) <= room)
 		return NULL;
-	return arena_printf(arena,
-	    "no room for a job of %d tasks and its results, only for %lld: unfinished tasks take %d%% of the memory, "
-	    "and idempotency keys and schedules %d%%; try again later, or raise the dispatchers' --tree-memory",
-	    job->size, count_fitting_members(job, room - earlier_bytes), (int)(task_bytes * 100 / budget->limit),
-	    (int)((budget_committed(budget) - task_bytes) * 100 / budget->limit));
+	return arena_printf(arena, "no room for a job of %d tasks and its results, only for %lld, because %s",
+	    job->size, count_fitting_members(job, room - earlier_bytes),
+	    describe_use_and_remedy(arena, budget, ACCOUNT_TASKS));
 }
 
 /* ---- idempotency keys ---- */
@@ -199,17 +323,4 @@ budget_key_account(const char *key)
 	if (strncmp(key, RANDOM_KEY_PREFIX, strlen(RANDOM_KEY_PREFIX)) == 0)
 		return ACCOUNT_RANDOM_KEYS;
 	return ACCOUNT_KEYS;
-}
-
-const char *
-budget_check_key_room(const struct budget *budget, enum account account)
-{
-	assert(account == ACCOUNT_KEYS || account == ACCOUNT_RANDOM_KEYS);
-	if (budget_room(budget, account) > 0)
-		return NULL;
-	if (account == ACCOUNT_RANDOM_KEYS)
-		return "no room for more of the idempotency keys that --url and Python add to each submission, and "
-		       "that stay for an hour; submit many tasks as one job, or raise the dispatchers' --tree-memory";
-	return "no room for more idempotency keys, which stay for seven days, and which retries and backfills need "
-	       "too; submit without a key, or raise the dispatchers' --tree-memory";
 }

@@ -9,13 +9,22 @@
 
 #include "core/model/job.h"
 
+/* The use of one account by one queue. */
+struct budget_use {
+	char queue[QUEUE_NAME_MAX + 1];
+	enum account account;
+	int64_t bytes;
+};
+
 /* The budget from the point of view of one queue. */
 struct budget {
+	char queue[QUEUE_NAME_MAX + 1];
 	int64_t limit;         /* for the whole tree; greater than 0 */
 	int queue_count;       /* at least 1 */
 	int64_t all[ACCOUNTS]; /* the use of all queues, including this one */
 	int64_t own[ACCOUNTS];
-	int64_t lost_ms; /* as in struct rec_usage */
+	struct budget_use largest[ACCOUNTS]; /* the queue that uses most of each account; bytes 0 = unknown */
+	int64_t lost_ms;                     /* as in struct rec_usage */
 };
 
 /* Returns the view of the named queue. If no leader has published a record, pass one of zeros. */
@@ -24,14 +33,27 @@ struct budget budget_of_queue(const struct rec_budget *record, const char *queue
 int64_t budget_committed(const struct budget *budget);
 /* Returns how much the queue may add to an account. The result is negative if the account is overdrawn. */
 int64_t budget_room(const struct budget *budget, enum account account);
-/* Returns the room for jobs that users submit, which is smaller than that for schedules and single tasks. */
+/* Returns the room for jobs that users submit, which is smaller than that for single tasks. */
 int64_t budget_job_room(const struct budget *budget);
+/* Returns the room for the regular runs of schedules, which may exceed the limits that all queues share. */
+int64_t budget_run_room(const struct budget *budget);
 /* Returns the size of the largest job that the budget ever admits. */
 int64_t budget_job_limit(const struct budget *budget);
 /* Returns the memory that the results of all queues may use while the rest of the tree takes other_bytes. */
 int64_t budget_history_room(int64_t limit, int64_t other_bytes);
 /* Rounds an estimate down to two significant digits, for a message. */
 int64_t budget_round_count(int64_t count);
+
+/* Returns the name of an account in metrics, such as "random_keys". */
+const char *budget_account_word(enum account account);
+/* Returns how close the queue is to the nearest limit on an account, in percent. At 100, it has no room. */
+int budget_used_percent(const struct budget *budget, enum account account);
+/* Returns a clause in arena that names the queue that has contributed most to that limit. */
+const char *budget_describe_use(struct arena *arena, const struct budget *budget, enum account account);
+/* Returns a message in arena for an account without room: what is refused, the cause and the remedy. */
+const char *budget_explain_refusal(struct arena *arena, const struct budget *budget, enum account account);
+/* Returns NULL, or a similar message in arena if the account is nearly full. */
+const char *budget_check_nearly_full(struct arena *arena, const struct budget *budget, enum account account);
 
 /* Returns the memory that is reserved for a job, including a typical result for each member. */
 int64_t budget_job_bytes(const struct job_plan *job);
@@ -42,5 +64,3 @@ const char *budget_check_job_room(struct arena *arena, const struct budget *budg
 
 /* Returns ACCOUNT_RANDOM_KEYS for an idempotency key that a client has generated, and otherwise ACCOUNT_KEYS. */
 enum account budget_key_account(const char *key);
-/* Returns NULL, or a static message if the queue accepts no new keys of this account. */
-const char *budget_check_key_room(const struct budget *budget, enum account account);

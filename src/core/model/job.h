@@ -56,6 +56,7 @@ struct job_plan {
 	int64_t kept_members;                  /* of earlier tries and ended sources, which need room again */
 	struct task_id replaces;               /* as in struct submit_task */
 	uint64_t fingerprint;                  /* as in struct rec_key */
+	bool key_is_derived;                   /* likewise */
 };
 
 /*

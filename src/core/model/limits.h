@@ -167,9 +167,12 @@
 #ifndef RETENTION_DAY_MS /* tests/sim can use shorter days */
 #define RETENTION_DAY_MS (24LL * 3600 * 1000)
 #endif
-/* The minimum lifetimes of idempotency keys. One that a client generates only has to outlast a lost reply. */
+/*
+ * The minimum lifetimes of idempotency keys. One that a client generates only has to outlast a lost reply, and that of
+ * a retry or backfill a concurrent request. With the default budget, ten minutes allow a queue 45 such keys a second.
+ */
 #define KEY_TTL_MS (7 * RETENTION_DAY_MS)
-#define RANDOM_KEY_TTL_MS (RETENTION_DAY_MS / 24)
+#define RANDOM_KEY_TTL_MS (RETENTION_DAY_MS / 144)
 #define RANDOM_KEY_PREFIX "zkq-request-"
 #define DUPLICATE_TTL_MS (RETENTION_DAY_MS / 24) /* the entry in moved/ of an inbox task that repeats a key */
 /* a worker that is down stays in the list of known workers during a week of repairs */

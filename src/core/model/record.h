@@ -641,7 +641,7 @@ struct rec_stamp {
 enum account {
 	ACCOUNT_TASKS,       /* unfinished tasks and jobs, with the results that they keep or will keep */
 	ACCOUNT_KEYS,        /* idempotency keys within their minimum lifetime, */
-	ACCOUNT_RANDOM_KEYS, /* and the same for those that clients have generated */
+	ACCOUNT_RANDOM_KEYS, /* and the same for random keys and those of retries and backfills */
 	ACCOUNT_SCHEDULES,
 	ACCOUNTS
 };
@@ -752,6 +752,7 @@ struct rec_key {
 	char token[TOKEN_MAX + 1];
 	const char *key;      /* the full idempotency key, to detect hash collisions */
 	uint64_t fingerprint; /* task_fingerprint() of the task submitted with the key; 0 = do not compare */
+	bool derived; /* zkq has derived the key, for a retry or a backfill; it is short-lived and never refused */
 };
 
 /* Returns whether stored, which may be NULL, is the record of this idempotency key, and not a hash collision. */

@@ -231,7 +231,10 @@ static void
 add_key(struct plan *plan, struct zk_request *multi, const struct group *group, const struct item *item)
 {
 	struct record record = { .kind = REC_KEY,
-		.key = { .seg = group->seg, .key = item->key, .fingerprint = item->fingerprint } };
+		.key = { .seg = group->seg,
+		    .key = item->key,
+		    .fingerprint = item->fingerprint,
+		    .derived = item->key_is_derived } };
 
 	assert(group->item_count == 1 && item->key);
 	memcpy(record.key.token, item->token, sizeof record.key.token);
@@ -400,10 +403,17 @@ create_parent(struct submitter *s, struct group *group, struct node parent, stru
 
 /* ---- the memory budget ---- */
 
-static const char *
-check_key_room(const struct submit_queue *queue, const char *key)
+/* key may be NULL. */
+static bool
+lacks_key_room(const struct submit_queue *queue, const char *key, bool is_derived)
 {
-	return key ? budget_check_key_room(&queue->budget, budget_key_account(key)) : NULL;
+	return key && !is_derived && budget_room(&queue->budget, budget_key_account(key)) <= 0;
+}
+
+static const char *
+explain_key_refusal(const struct submit_queue *queue, const char *key, struct plan *plan)
+{
+	return budget_explain_refusal(&plan->arena, &queue->budget, budget_key_account(key));
 }
 
 static bool
@@ -417,8 +427,8 @@ admit_job(struct submitter *s, struct group *group, const struct job_plan *job, 
 		return false;
 	}
 	why = budget_check_job_room(&plan->arena, &queue->budget, job);
-	if (!why)
-		why = check_key_room(queue, job->entry.key);
+	if (!why && lacks_key_room(queue, job->entry.key, job->key_is_derived))
+		why = explain_key_refusal(queue, job->entry.key, plan);
 	if (why)
 		group_refuse(s, group, REFUSED_FULL, why, plan);
 	return why == NULL;
@@ -435,7 +445,7 @@ group_admit(struct submitter *s, struct group *group, struct plan *plan)
 	if (item->job.kind == JOB_BEGIN)
 		return admit_job(s, group, item->job.plan, plan);
 	if (item->job.kind == JOB_NONE)
-		group->no_key_room = check_key_room(queue, item->key);
+		group->no_key_room = lacks_key_room(queue, item->key, item->key_is_derived);
 	return true;
 }
 
@@ -633,7 +643,8 @@ on_key_reply(struct submitter *s, struct group *group, const struct core_event *
 	if (event->reply.tag == TAG_KEY_GET && event->reply.rc == RC_OK)
 		group_answer_key(s, group, &event->reply, plan);
 	else if (event->reply.rc == RC_NONODE && group->no_key_room)
-		group_refuse(s, group, REFUSED_FULL, group->no_key_room, plan);
+		group_refuse(s, group, REFUSED_FULL, explain_key_refusal(group->queue, group->items[0]->key, plan),
+		    plan);
 	else if (event->reply.tag == TAG_KEY_GET && event->reply.rc == RC_NONODE)
 		group_set_state(s, group, GROUP_WAITING); /* the leader has just removed the expired key */
 	else

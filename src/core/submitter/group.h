@@ -45,8 +45,8 @@ struct group {
 		const char *text; /* borrowed from an item */
 	} classes[MULTI_TASKS_MAX];
 	int class_count;
-	int class_missing;       /* in GROUP_CLASS: index of the missing class in classes */
-	const char *no_key_room; /* if not NULL, the refusal of its only task unless the idempotency key exists */
+	int class_missing; /* in GROUP_CLASS: index of the missing class in classes */
+	bool no_key_room;  /* its only task is refused unless the idempotency key exists */
 	/* The remaining members are used in GROUP_UNKNOWN, to find out whether the tasks were stored. */
 	bool settled;       /* the submit request whose reply was lost can no longer be applied */
 	int64_t settled_ms; /* if closing the segment failed: when the old session is certainly over; 0 = not set */

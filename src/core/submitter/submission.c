@@ -32,6 +32,7 @@ submit_job_step(enum job_step_kind kind, const struct job_plan *plan, const char
 		task.key = plan->entry.key;
 		task.idempotency_hash = plan->entry.idempotency_hash;
 		task.fingerprint = plan->fingerprint;
+		task.key_is_derived = plan->key_is_derived;
 		task.replaces = plan->replaces;
 	}
 	return task;
@@ -55,6 +56,7 @@ copy_item(struct submission *owner, struct item *item, const struct submit_task 
 	item->key_hash = task->key_hash;
 	item->idempotency_hash = task->idempotency_hash;
 	item->fingerprint = task->fingerprint;
+	item->key_is_derived = task->key_is_derived;
 	item->text = arena_copy(&owner->arena, task->text, task->len);
 	item->class_text = arena_string(&owner->arena, task->class_text);
 	item->key = arena_string(&owner->arena, task->key);

@@ -19,6 +19,7 @@ struct item {
 	int priority;
 	uint64_t class_hash, key_hash, idempotency_hash, fingerprint;
 	const char *class_text, *key;
+	bool key_is_derived;
 	struct condition *conditions;
 	int condition_count;
 	struct task_id replaces; /* as in struct submit_task; cleared if retention has removed its done/<seg> */

@@ -176,10 +176,11 @@ exceeds_memory_budget(const struct submit_queue *queue)
 	return queue->first && live_estimate(queue) * (ZNODE_BYTES + (int64_t)queue->first->len) > QUEUE_BYTES;
 }
 
+/* In a full queue, the budget explains the refusal. */
 static bool
 needs_budget(const struct submit_queue *queue)
 {
-	return queue->first && submission_budget_bytes(queue->first) > 0;
+	return queue->first && (queue->full || submission_budget_bytes(queue->first) > 0);
 }
 
 static bool
@@ -511,7 +512,8 @@ submit_queue_has_room(struct submitter *s, struct submit_queue *queue, const str
 	} else if (!full && !(over_budget && queue->alone)) {
 		return true;
 	} else if (event->now_ms < queue->full_until_ms) {
-		submit_queue_refuse(queue, REFUSED_FULL, NULL);
+		submit_queue_refuse(queue, REFUSED_FULL,
+		    queue->full ? budget_explain_refusal(&plan->arena, &queue->budget, ACCOUNT_TASKS) : NULL);
 	} else {
 		queue->counted = false;
 		read_tail(s, queue, plan);

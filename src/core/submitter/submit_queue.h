@@ -61,7 +61,7 @@ struct submit_queue {
 	uint32_t count_tail;
 	int64_t accepted; /* tasks of this client accepted since count was taken */
 	int64_t full_until_ms;
-	struct budget budget;  /* as the leader has published it; read only for jobs and idempotency keys */
+	struct budget budget;  /* as the leader has published it; read only for jobs, idempotency keys and refusals */
 	int64_t budget_credit; /* bytes that this client may still submit before it reads the budget again */
 
 	/*
@@ -75,7 +75,7 @@ struct submit_queue {
 /* Returns the cached state of the named queue, and allocates it on first use. s owns the result. */
 struct submit_queue *submit_queue_get(struct submitter *s, const char *name);
 void submit_queue_append(struct submit_queue *queue, struct item *item);
-/* Marks the waiting tasks for refusal by submit.c. text is a static string or NULL. */
+/* Marks the waiting tasks for refusal by submit.c. text may be NULL, and must live as long as the plan. */
 void submit_queue_refuse(struct submit_queue *queue, enum refused_code code, const char *text);
 /* Makes the next submit to the named queue, or to any if name is NULL, read the signing key again. */
 void submit_queue_forget_key(struct submitter *s, const char *name);

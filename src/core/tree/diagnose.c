@@ -363,19 +363,32 @@ count_waiting(const struct queue *queue)
 	return count - queue->claimed - queue->held;
 }
 
+/* Returns why the memory budget makes the queue refuse submissions, or NULL. */
+static const char *
+explain_full(struct arena *arena, const struct queue *queue, const struct budget *budget)
+{
+	if (queue->marked_full)
+		return budget_explain_refusal(arena, budget, ACCOUNT_TASKS);
+	if (budget_room(budget, ACCOUNT_KEYS) <= 0)
+		return budget_explain_refusal(arena, budget, ACCOUNT_KEYS);
+	if (budget_room(budget, ACCOUNT_RANDOM_KEYS) <= 0)
+		return budget_explain_refusal(arena, budget, ACCOUNT_RANDOM_KEYS);
+	return NULL;
+}
+
 static void
 check_room(struct problem_list *list, const struct tree *tree, const struct queue *queue, int64_t waiting)
 {
 	const struct budget budget = budget_of_queue(&tree->budget, queue->name);
-	const char *full = budget_check_key_room(&budget, ACCOUNT_KEYS);
+	const char *full = explain_full(list->arena, queue, &budget);
+	const char *nearly_full = NULL;
 
-	if (!full)
-		full = budget_check_key_room(&budget, ACCOUNT_RANDOM_KEYS);
-	if (queue->marked_full)
-		full = "its tasks have used up their budget of the ZooKeeper servers' memory; add workers, submit "
-		       "smaller tasks, or raise the dispatchers' --tree-memory";
+	for (int account = 0; account < ACCOUNTS && !nearly_full; account++)
+		nearly_full = budget_check_nearly_full(list->arena, &budget, account);
 	if (full)
 		report_queue(list, PROBLEM_QUEUE_FULL, queue, full);
+	else if (nearly_full)
+		report_queue(list, PROBLEM_QUEUE_NEARLY_FULL, queue, nearly_full);
 	else if (queue->waiting_max > 0 && waiting * 100 / NEARLY_FULL_PERCENT > queue->waiting_max)
 		report_queue(list, PROBLEM_QUEUE_NEARLY_FULL, queue,
 		    arena_printf(list->arena, "%s waiting, and it accepts at most %lld; start more workers",

@@ -528,7 +528,8 @@ fail_unknown(const struct forward *forward, int error)
 		json_object_set(call->error, "id", id);
 	if (forward->own_key)
 		put_format(call->error, "hint",
-		    "submit it again within an hour with --idempotency-key='%s': it cannot be added twice",
+		    "submit it again with --idempotency-key='%s': it cannot be added twice, unless ten minutes have "
+		    "passed and its result has been removed",
 		    forward->own_key);
 	else
 		put_string(call->error, "hint", "check whether it has taken effect before you repeat it");

@@ -255,5 +255,5 @@ def make_single_stage_job(options: Mapping[str, Any]) -> Json:
 
 
 def make_random_key() -> str:
-    """Return an idempotency key for one submission. Its prefix lets the leader remove it after an hour."""
+    """Return an idempotency key for one submission. Its prefix gives it a minimum lifetime of ten minutes."""
     return "zkq-request-" + os.urandom(16).hex()

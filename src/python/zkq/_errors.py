@@ -43,7 +43,8 @@ class OutcomeUnknown(Error):
     """A change was sent but not confirmed, so it may or may not have been made.
 
     After a submission, Client.task(error.id) shows whether the task exists. If the connection to the HTTP server broke,
-    id is None; repeat the submission within an hour with key=error.key, which cannot create a second task.
+    id is None; repeat the submission with key=error.key. That cannot create a second task, unless ten minutes have
+    passed and the result of the first has been removed.
     """
 
     key: str | None = None

@@ -172,6 +172,31 @@ class Refusals(unittest.TestCase):
             client.submit("-Q", "other", "--idempotency-key=new", "true")
             cluster.wait(lambda: measure_tree(cluster) < MIB * 1.1, 60, "the tree is within its budget")
 
+    def test_retries_and_backfills_need_no_room_for_keys(self):
+        with Cluster() as cluster:
+            client = start(cluster)
+            failed = client.submit("false"), client.submit("--array=1-2", "false")
+            client.zkq("cron", "set", "task", "--at=@yearly", "--tz=UTC", "true")
+            client.zkq("cron", "set", "job", "--at=@yearly", "--tz=UTC", "--array=1-2", "true")
+            for prefix in "", "zkq-request-":
+                lines = "".join('{"noop":true,"idempotency_key":"%s%01000d"}\n' % (prefix, n) for n in range(2000))
+                self.assertIn("keys of queue default", client.zkq("submit", "--stream=-", text=lines, code=75).stderr)
+            client.zkq("wait", *failed, code=1)
+            client.zkq("retry", *failed)
+            for name in "task", "job":
+                client.zkq("cron", "run", name, "--date=2020-01-01")
+
+    def test_refusal_names_the_queue_with_the_backlog(self):
+        with Cluster() as cluster:
+            client = start(cluster)
+            client.zkq("queue", "create", "flood")
+            client.submit("--hold", "--array=1-150", "true")
+            cluster.wait(lambda: cluster.zkq("submit", "-Q", "flood", "echo", "x" * 50000).returncode == 75, 60, "a refusal")
+            cluster.wait(lambda: cluster.record(QUEUE + "/tasks").get("full"), 60, "both queues are full")
+            for options in [], ["--array=1-2"]:
+                self.assertRegex(client.zkq("submit", *options, "true", code=75).stderr,
+                                 "queue default is full: .* tasks of queue flood take")
+
     def test_too_many_schedules(self):
         with Cluster() as cluster:
             client = start(cluster)
@@ -179,7 +204,7 @@ class Refusals(unittest.TestCase):
 
             def is_refused():
                 done = cluster.zkq("cron", "set", next(names), "--at=@yearly", "echo", "x" * 20000)
-                return "have used up their share" in done.stderr
+                return "no room for more schedules, because the schedules of queue default" in done.stderr
 
             cluster.wait(is_refused, 60, "a schedule is refused")
             client.zkq("cron", "set", "s0", "--at=@monthly")

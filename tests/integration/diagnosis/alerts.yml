@@ -152,6 +152,20 @@ tests:
             exp_annotations:
               summary: "2 schedules of queue q are overdue. List them with: zkq cron list"
 
+  - name: idempotency keys accumulate beside a large job
+    interval: 1m
+    input_series:
+      - {series: 'zkq_queue_budget_used_ratio{queue="q", account="keys"}', values: 0.79x4 0.8x5}
+      - {series: 'zkq_queue_budget_used_ratio{queue="q", account="tasks"}', values: 0.86x10}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: ZkqQueueNearlyFull, exp_alerts: []}
+      - eval_time: 6m
+        alertname: ZkqQueueNearlyFull
+        exp_alerts:
+          - exp_labels: {severity: warning, queue: q, account: keys}
+            exp_annotations:
+              summary: "Queue q is running out of memory for keys. Run: zkq doctor"
+
   - name: tasks stay quarantined
     interval: 1m
     input_series:

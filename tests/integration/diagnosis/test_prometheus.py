@@ -134,6 +134,10 @@ class Monitoring(unittest.TestCase):
             transaction.create(stories.QUEUE + "/inbox/stuck/child")
             transaction.commit()
 
+        def submit_many_keys():
+            lines = "".join('{"noop":true,"idempotency_key":"%01000d"}\n' % number for number in range(150))
+            cluster.zkq("submit", "--stream=-", text=lines)
+
         def crash_leader_repeatedly():
             for _ in range(6):
                 (_, epoch), = prometheus.wait("zkq_dispatcher_leader_epoch")
@@ -143,7 +147,7 @@ class Monitoring(unittest.TestCase):
         with Cluster(session_s=stories.SESSION_S, lost_after_s=10) as cluster, \
                 Forwarder(cluster.ensemble.address) as proxy:
             prometheus = Prometheus(cluster, ["d1", "w1"])
-            dispatcher = cluster.dispatcher("d1", extra=[prometheus.option("d1")])
+            dispatcher = cluster.dispatcher("d1", extra=[prometheus.option("d1"), "--tree-memory=1M"])
             worker = cluster.worker("w1", hosts=proxy.endpoint + cluster.ensemble.chroot, extra=[prometheus.option("w1")])
             cluster.ready(1)
             prometheus.wait('sum(zkq_zookeeper_connected) == 2 and on () zkq_workers{state="up"} == 1')
@@ -151,6 +155,7 @@ class Monitoring(unittest.TestCase):
 
             expect_alerts(lambda: cluster.submit("--where=absent", "true"), "ZkqNothingDispatched")
             expect_alerts(create_undeletable_task, "ZkqQuarantined")
+            expect_alerts(submit_many_keys, "ZkqQueueNearlyFull")
             cluster.submit("--pause-limit=0", "sleep", "600")
             prometheus.wait("sum(zkq_worker_slots_used) == 2")
             expect_alerts(proxy.cut, "ZkqZooKeeperLost", "ZkqWorkerLost", "ZkqNoWorker", "ZkqWorkerFenced")

@@ -180,5 +180,6 @@ class QueueSize(unittest.TestCase):
             return []
         gone = [name for name in names if not cluster.client.exists("%s/inbox/%s" % (QUEUE, name))]
         for name in gone:
-            self.assertEqual(cluster.result(moved_id(cluster, name))["reason"], "the queue is full; submit the task again later")
+            self.assertRegex(cluster.result(moved_id(cluster, name))["reason"],
+                             "^no room for more unfinished tasks, because the unfinished tasks of queue default take")
         return gone

@@ -82,7 +82,7 @@ class Executor(test_snakemake.Workflow):
                         last = zkq._errors.check_item(item)
                     client.task(last["id"]).wait()
             except zkq.QueueFull as error:
-                assert "stay for an hour" in str(error), error
+                assert "for ten minutes" in str(error), error
             with zkq.Executor() as executor:
                 future = executor.submit(abs, -1)
                 while "--tree-memory" not in future.reason():
@@ -94,7 +94,7 @@ class Executor(test_snakemake.Workflow):
         small.terminate()
         self.cluster.dispatcher("d3")
         self.write("full.go", "")
-        self.assertRegex(self.finish(program, 0), "will try again: .*no room for more of the idempotency keys")
+        self.assertRegex(self.finish(program, 0), "will try again: .*no room for more random idempotency keys")
 
     @stories.slow
     def test_restarts_of_the_store_and_the_web_server(self):

@@ -342,6 +342,7 @@ submit_job(const struct rebuild *rebuild, json_t *job, json_t *reply)
 		return error;
 
 	plan.replaces = rebuild->old->id;
+	plan.key_is_derived = true;
 	error = job_submit(call, rebuild->old->id.queue, &plan, reply);
 	if (error == ZKQ_EKEYREUSED)
 		return call_fail(call, ZKQ_EBUSY, "it has just been retried in another way, as %s; wait for that job",

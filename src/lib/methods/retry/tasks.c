@@ -168,6 +168,7 @@ add_retry_key(struct retry_set *set, const struct retry_task *task, struct submi
 	prepared->idempotency_hash = retry_key_write(&latest->id, key);
 	prepared->key = arena_string(&set->call->arena, key);
 	prepared->replaces = latest->id;
+	prepared->key_is_derived = true;
 }
 
 static int

@@ -354,10 +354,8 @@ check_budget(const struct edit *edit, const char *text)
 		growth += SCHEDULE_TYPICAL_BYTES;
 	if (growth <= MAX(budget_room(&budget, ACCOUNT_SCHEDULES), SMALL_EDIT_BYTES))
 		return ZKQ_OK;
-	return call_fail(call, ZKQ_EFULL,
-	    "%s: the schedules of queue %s have used up their share of ZooKeeper's memory; remove some, or raise the "
-	    "dispatchers' --tree-memory",
-	    edit->name, edit->queue);
+	return call_fail(call, ZKQ_EFULL, "%s: queue %s has %s", edit->name, edit->queue,
+	    budget_explain_refusal(&call->arena, &budget, ACCOUNT_SCHEDULES));
 }
 
 /* Checks that a new record may replace the one just read. old is the comparable_record() of that, or NULL. */

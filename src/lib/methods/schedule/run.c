@@ -435,18 +435,23 @@ check_room(struct runs *runs)
 		return error;
 
 	long long room = queue->record.queue.waiting_max - runs->waiting.queue_tasks;
+	const char *cause = "";
 	if (job) {
 		const int64_t bytes = MIN(budget_job_room(&budget), budget_job_limit(&budget));
+		const long long fitting = bytes / budget_job_bytes(job) * (job->size + 1);
+		struct arena *arena = &runs->call->arena;
 
-		room = MIN(room, bytes / budget_job_bytes(job) * (job->size + 1));
+		if (fitting < room && bytes < budget_job_limit(&budget))
+			cause = arena_printf(arena, ", because %s", budget_describe_use(arena, &budget, ACCOUNT_TASKS));
+		room = MIN(room, fitting);
 	}
 
 	room = MAX(room, 0);
 	if (needed <= room)
 		return ZKQ_OK;
 	return call_fail(runs->call, ZKQ_ESIZE,
-	    "%s: the backfill has %lld tasks, but the queue %s has room for %lld; give a shorter range", runs->name,
-	    needed, runs->queue, room);
+	    "%s: the backfill has %lld tasks, but the queue %s has room for %lld%s; give a shorter range", runs->name,
+	    needed, runs->queue, room, cause);
 }
 
 /* Finds the first idempotency key of a time that no request has used. Concurrent requests find the same one. */
@@ -797,6 +802,7 @@ submit_job(struct runs *runs, const char *key, json_t *times, json_t *item)
 		plan.entry.key = key;
 		plan.entry.idempotency_hash = text_hash(key, strlen(key));
 		plan.fingerprint = 0;
+		plan.key_is_derived = true;
 	}
 	return job_submit(call, runs->queue, &plan, item);
 }
@@ -819,6 +825,7 @@ submit_task(struct runs *runs, const char *key, json_t *times, json_t *item)
 		return error;
 
 	prepared.key = key;
+	prepared.key_is_derived = true;
 	prepared.idempotency_hash = key ? text_hash(key, strlen(key)) : 0;
 
 	json_auto_t *items = submit_tasks(call, runs->queue, &prepared, 1, &error);

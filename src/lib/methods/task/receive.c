@@ -212,9 +212,10 @@ admit_task(struct check *check)
 	if (error != ZKQ_OK || has_room_for_sources(check, &budget))
 		return error;
 	return call_fail(call, ZKQ_EFULL,
-	    "receive: queue %s has no room to keep the results of %lld sources beside the unfinished tasks; "
+	    "receive: queue %s has no room to keep the results of %lld sources beside the unfinished tasks: %s; "
 	    "try again later, or raise the dispatchers' --tree-memory",
-	    check->sources.queue, (long long)count_unreserved_members(check));
+	    check->sources.queue, (long long)count_unreserved_members(check),
+	    budget_describe_use(&call->arena, &budget, ACCOUNT_TASKS));
 }
 
 /* Adds the sources to the plan, for which the submitter checks the present room. */

@@ -76,6 +76,8 @@ on_answer(void *context, const struct answer *answer)
 		put_id(object, "existing_id", &answer->task_id);
 	if (error == ZKQ_EUNKNOWN)
 		describe_unknown(outcomes, answer, object);
+	else if (answer->code == REFUSED_FULL && answer->text)
+		put_format(object, "message", "queue %s is full: %s", outcomes->queue, answer->text);
 	else if (answer->text)
 		put_format(object, "message", "queue %s: %s", outcomes->queue, answer->text);
 	else if (error == ZKQ_EFULL)
