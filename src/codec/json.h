@@ -267,3 +267,7 @@ const char *queue_text_deleting(struct arena *arena, const char *text, bool forc
  */
 const char *queue_text_set(struct arena *arena, const char *text, const struct rec_queue *settings, const char *by,
     int64_t wall_ms);
+
+/* Returns whether text is valid as the setting "follows" of a schedule. */
+bool schedule_follows_ok(const char *text);
+#define FOLLOWS_PHRASE "must be the name of one schedule of the same queue, alone or with @today or @yesterday"

@@ -12,6 +12,7 @@
 #include "codec/path.h"
 #include "core/model/job.h"
 #include "core/model/numbers.h"
+#include "core/time/following.h"
 #include "core/util/keywords.h"
 
 const char *
@@ -40,6 +41,12 @@ static const char *
 catch_up_name(unsigned value)
 {
 	return catch_up_word((enum catch_up)value);
+}
+
+bool
+schedule_follows_ok(const char *text)
+{
+	return worker_name_ok(follows_parse(text).name);
 }
 
 static const struct field exception_fields[] = { TIME(rec_exception, "from", from_ms),
@@ -124,7 +131,7 @@ const struct field schedule_fields[] = { FIELD(rec_schedule, "times", times, .re
 	    .phrase = "must be skip, allow, queue or replace"),
 	WORD(rec_schedule, "catch_up", catch_up, catch_up_name, CATCH_UPS - 1, .phrase = "must be last, all or none"),
 	DURATION(rec_schedule, "start_within", start_within_ms),
-	FIELD(rec_schedule, "follows", follows, .ok = worker_name_ok, .phrase = "must be the name of a schedule"),
+	FIELD(rec_schedule, "follows", follows, .ok = schedule_follows_ok, .phrase = FOLLOWS_PHRASE),
 	OWN(write_template, read_template), FIELD(rec_schedule, "removed", removed),
 	TIME(rec_schedule, "created", created_ms), FIELD(rec_schedule, "by", by), TIME(rec_schedule, "at", at_wall_ms),
 	END };
@@ -150,7 +157,8 @@ static const struct field run_fields[] = { TIME(rec_run, "at", at_ms),
 	WORD(rec_run, "reason_code", reason, no_task_code, NO_TASK_REASONS - 1, .lenient = true),
 	WORD(rec_run, "state", state, final_state_name, STATES - 1, .lenient = true),
 	WORD(rec_run, "origin", trigger, run_trigger_word, RUN_TRIGGERS - 1, .lenient = true),
-	TIME(rec_run, "ended", ended_ms), FIELD(rec_run, "open", open), FIELD(rec_run, "variant", variant), END };
+	TIME(rec_run, "ended", ended_ms), FIELD(rec_run, "open", open), FIELD(rec_run, "other_date", other_date),
+	FIELD(rec_run, "variant", variant), END };
 
 static const struct field try_fields[] = { { ROW(rec_try, "id", FIELD_ID, id) }, TIME(rec_try, "at", at_ms),
 	WORD(rec_try, "origin", trigger, run_trigger_word, RUN_TRIGGERS - 1, .lenient = true),
@@ -190,7 +198,9 @@ write_runs(struct text *text, const void *record)
 
 	for (int i = 0; i < cursor->run_count; i++) {
 		const struct rec_run *run = &cursor->runs[i];
-		const char letter = run->reason ? reason_letters[run->reason] : state_letters[run->state];
+		/* Without its mark, the success of another date must count as unknown. */
+		const enum task_state state = run->other_date && run->state == STATE_DONE ? STATE_WAITING : run->state;
+		const char letter = run->reason ? reason_letters[run->reason] : state_letters[state];
 
 		if (run->id || run->why) {
 			detailed.runs[detailed.run_count++] = *run;

@@ -99,6 +99,7 @@ libclient_a_SOURCES = \
 	%D%/methods/schedule/effects.c %D%/methods/schedule/effects.h \
 	%D%/methods/schedule/list.c %D%/methods/schedule/list.h \
 	%D%/methods/schedule/merge.c %D%/methods/schedule/merge.h \
+	%D%/methods/schedule/pairs.c %D%/methods/schedule/pairs.h \
 	%D%/methods/schedule/record.c %D%/methods/schedule/record.h \
 	%D%/methods/schedule/run.c %D%/methods/schedule/run.h \
 	%D%/methods/schedule/table.c %D%/methods/schedule/table.h \

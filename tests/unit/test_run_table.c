@@ -9,7 +9,8 @@
 #include <string.h>
 
 #include "codec/json.h"
-#include "core/time/run_table.h"
+#include "core/model/plan.h"
+#include "core/time/following.h"
 #include "core/util/rng.h"
 
 #define DAY_MS 86400000LL
@@ -19,7 +20,8 @@ static struct arena arena;
 static struct rec_cursor table;
 static struct calendar calendar;
 static const char *encoded;
-static int64_t variant; /* of the next tries */
+static int64_t variant;  /* of the next tries */
+static const char *date; /* likewise */
 
 static void
 setup(void)
@@ -62,8 +64,8 @@ run(int64_t at_ms, enum run_trigger trigger, enum task_state state)
 	snprintf(try.id.token, sizeof try.id.token, "%012d", ++number);
 	table.at_ms = trigger == RUN_REGULAR ? at_ms : table.at_ms;
 	run_table_start_try(&arena, &table, &try);
-	run_table_end_try(&arena, &table, try.id.token, state, table.at_ms + number);
-	run_table_trim(&table, NULL);
+	run_table_end_try(&arena, &table, try.id.token, state, table.at_ms + number, date);
+	run_table_trim(&table);
 	record.cursor = table;
 	encoded = record_encode(&next, &record, &len);
 	arena_free(&arena);
@@ -85,7 +87,7 @@ START_TEST(keeps_the_outcomes_of_400_times)
 	for (int i = 0; i < 450; i++) {
 		const struct rec_run *row = run_table_find(&table, times[i]);
 
-		ck_assert_int_eq(run_table_has_forgotten(&table, times[i]), i < 50 && i % 7 != 0);
+		ck_assert_int_eq(!row && times[i] <= table.forgotten_ms, i < 50);
 		ck_assert(i < 50 || (row->state == (i % 7 ? STATE_DONE : STATE_TIMEOUT) && !row->id == (i < 400)));
 	}
 	ck_assert_int_lt(strstr(encoded, "\"last\"") - encoded, 2048);
@@ -119,18 +121,19 @@ START_TEST(a_backfill_does_not_displace_the_latest_failure)
 }
 END_TEST
 
-/* The follower has no rows, and runs at the given times in UTC. */
+/* The follower runs at the given times, in the zone of its source. */
 static int64_t
 find_obstacle(const struct followed *followed, const char *times, int64_t at_ms)
 {
-	struct calendar own;
+	struct calendar own = calendar;
 	char why[CRON_EXPR_WHY_SIZE];
 
-	ck_assert(schedule_calendar(&(struct rec_schedule){ .times = times }, "f", &own.times, &own.zone, why));
-	return followed_find_obstacle(followed, &(struct rec_cursor){ 0 }, &own, at_ms);
+	ck_assert(cron_expr_parse(times, "f", &own.times, why));
+	return followed_find_obstacle(followed, &own, at_ms);
 }
 
-START_TEST(weekly_follower_sees_every_day)
+/* One day of the week has failed, was cancelled, was paused, or has no row. */
+START_TEST(weekly_follower_needs_every_day)
 {
 	const int64_t week_ms = 7 * DAY_MS, previous_ms = (FIRST_MS / week_ms + 1) * week_ms,
 		      at_ms = previous_ms + week_ms;
@@ -138,131 +141,88 @@ START_TEST(weekly_follower_sees_every_day)
 	struct followed followed = { .table = &table, .calendar = &calendar };
 
 	set_times("@every 24h");
-	for (int64_t day_ms = previous_ms; day_ms <= at_ms; day_ms += DAY_MS)
-		run(day_ms, RUN_REGULAR, day_ms == previous_ms || day_ms == bad_ms ? STATE_FAILED : STATE_DONE);
-	run(previous_ms + 1, RUN_MANUAL, STATE_FAILED);
-	ck_assert_int_eq(run_table_count_gaps(&table), 2);
+	for (int64_t day_ms = previous_ms + DAY_MS; day_ms <= at_ms; day_ms += DAY_MS)
+		if (day_ms != bad_ms)
+			run(day_ms, RUN_REGULAR, STATE_DONE);
+	if (_i < 2)
+		run(bad_ms, RUN_DATED, _i ? STATE_CANCELLED : STATE_FAILED);
+	else if (_i == 2)
+		run_table_add_no_task(&arena, &table, bad_ms, NO_TASK_PAUSED, NULL);
+	run(bad_ms + 1, RUN_MANUAL, STATE_DONE);
 	ck_assert_int_eq(find_obstacle(&followed, "@every 168h", at_ms), bad_ms);
-	ck_assert_int_eq(find_obstacle(&followed, "@daily", bad_ms + DAY_MS), 0);
-	run(bad_ms, RUN_DATED, STATE_CANCELLED);
-	ck_assert_int_eq(find_obstacle(&followed, "@every 168h", at_ms), bad_ms);
+	ck_assert_int_eq(find_obstacle(&followed, "@every 24h", bad_ms + DAY_MS), 0);
 	run(bad_ms, RUN_DATED, STATE_DONE);
 	ck_assert_int_eq(find_obstacle(&followed, "@every 168h", at_ms), 0);
 	followed.waiting_ms = &bad_ms;
 	followed.waiting_count = 1;
 	ck_assert_int_eq(find_obstacle(&followed, "@every 168h", at_ms), bad_ms);
+	followed.follows = follows_parse("s@yesterday");
+	ck_assert_int_eq(find_obstacle(&followed, "@every 168h", at_ms), previous_ms);
+	set_times("@every 12h");
+	ck_assert_int_eq(find_obstacle(&followed, "@every 24h", at_ms), NEVER);
 }
 END_TEST
 
-/* A day has more times than the table. The number of failures at its beginning is 0, 1 or more than are kept. */
-START_TEST(follower_waits_for_old_failures)
-{
-	const int failures = (const int[]){ 0, 1, 450 }[_i];
-	const int64_t step_ms = 100000, at_ms = FIRST_MS + DAY_MS;
-	const struct followed followed = { .table = &table, .calendar = &calendar };
-
-	set_times("@every 100s");
-	for (int i = 1; i <= DAY_MS / step_ms; i++)
-		run(FIRST_MS + i * step_ms, RUN_REGULAR, i <= failures ? STATE_FAILED : STATE_DONE);
-	ck_assert_int_le(table.run_count, 800);
-	ck_assert_int_eq(run_table_count_gaps(&table), 0);
-	ck_assert_int_eq(find_obstacle(&followed, "@daily", at_ms) != 0, failures > 0);
-	ck_assert_int_eq(find_obstacle(&followed, "@every 1h", at_ms), 0);
-	run(FIRST_MS + step_ms, RUN_DATED, STATE_DONE);
-	ck_assert_int_eq(find_obstacle(&followed, "@daily", at_ms) != 0, failures > 1);
-	run_table_hide_old_rows(&table);
-	ck_assert_int_eq(table.run_count, 401);
-}
-END_TEST
-
-/* The followed schedule has moved from the evening to the morning at noon, and a user makes up for that day. */
-START_TEST(follower_needs_a_time_that_has_no_row_yet)
-{
-	const int64_t moved_ms = FIRST_MS + DAY_MS, at_ms = moved_ms + DAY_MS / 24;
-	const struct followed followed = { &table, &calendar, &moved_ms, 1 };
-
-	run(FIRST_MS + DAY_MS * 3 / 4, RUN_REGULAR, STATE_DONE);
-	set_times("@every 24h");
-	table.at_ms = moved_ms + DAY_MS / 2;
-	ck_assert_int_eq(find_obstacle(&followed, "0 1 * * *", at_ms), moved_ms);
-}
-END_TEST
-
-/* The followed schedule ran at 00:00 UTC, and has other times now. */
-START_TEST(follower_needs_the_time_that_was_scheduled_then)
+START_TEST(forgotten_date_releases_no_follower)
 {
 	const struct followed followed = { .table = &table, .calendar = &calendar };
-
-	for (int i = 0; i < 3; i++)
-		run(FIRST_MS + i * DAY_MS, RUN_REGULAR, i == 1 ? STATE_FAILED : STATE_DONE);
-	set_times("0 20 * * *");
-	table.at_ms += DAY_MS / 2;
-	ck_assert(find_obstacle(&followed, "@every 1s", FIRST_MS + 2 * DAY_MS - 1000));
-	ck_assert(!find_obstacle(&followed, "@every 1s", FIRST_MS + 2 * DAY_MS));
-	ck_assert(find_obstacle(&followed, "@every 1s", FIRST_MS + 3 * DAY_MS));
-}
-END_TEST
-
-START_TEST(follower_waits_for_a_queued_repetition)
-{
-	const int64_t at_ms = FIRST_MS;
-	const struct followed followed = { &table, &calendar, &at_ms, 1 };
 
 	set_times("@every 24h");
-	run(at_ms, RUN_REGULAR, STATE_DONE);
-	ck_assert_int_eq(find_obstacle(&followed, "@daily", at_ms), at_ms);
+	for (int i = 0; i < 420; i++)
+		run(FIRST_MS + i * DAY_MS, RUN_REGULAR, STATE_DONE);
+	for (int i = 0; i < 420; i++)
+		ck_assert_int_eq(find_obstacle(&followed, "@every 24h", FIRST_MS + i * DAY_MS) != 0, i < 20);
 }
 END_TEST
 
-START_TEST(later_success_stands_for_a_skipped_time)
+/* The source moves from UTC to Berlin, where 23:00 UTC on 8 January 2022 is on the next day, unlike noon. */
+START_TEST(success_counts_only_for_its_own_date)
 {
-	const int64_t step_ms = DAY_MS / 4;
+	const struct rec_schedule moved = {
+		.times = "@daily", .zone = "Europe/Berlin", .rule = "CET-1CEST,M3.5.0,M10.5.0/3"
+	};
 	const struct followed followed = { .table = &table, .calendar = &calendar };
+	const int64_t noon_ms = FIRST_MS - DAY_MS / 2, late_ms = FIRST_MS + DAY_MS * 23 / 24;
 
-	set_times("@every 6h");
-	run(FIRST_MS - step_ms, RUN_REGULAR, STATE_DONE);
-	run_table_add_no_task(&arena, &table, FIRST_MS, NO_TASK_OVERLAP, NULL);
-	ck_assert_int_eq(find_obstacle(&followed, "@daily", FIRST_MS), FIRST_MS);
-	run(FIRST_MS + step_ms, RUN_REGULAR, STATE_DONE);
-	ck_assert_int_eq(find_obstacle(&followed, "@daily", FIRST_MS), 0);
-
-	/* These followers have a run for the skipped time alone, or one for the later time. */
-	ck_assert_int_eq(find_obstacle(&followed, "0 0,18 * * *", FIRST_MS), FIRST_MS);
-	ck_assert_int_eq(find_obstacle(&followed, "0 0,6 * * *", FIRST_MS), FIRST_MS);
+	table.since_ms = 1000;
+	run(noon_ms, RUN_REGULAR, STATE_DONE);
+	run(late_ms, RUN_REGULAR, STATE_DONE);
+	schedule_restart_cursor(&moved, late_ms + DAY_MS, false, &table);
+	set_times(moved.times);
+	ck_assert_int_eq(find_obstacle(&followed, "@hourly", noon_ms), 0);
+	ck_assert_int_eq(find_obstacle(&followed, "@hourly", late_ms), late_ms);
+	date = "2022-01-08";
+	run(late_ms, RUN_DATED, STATE_DONE);
+	ck_assert_int_eq(find_obstacle(&followed, "@hourly", late_ms), late_ms);
+	date = "2022-01-09";
+	run(late_ms, RUN_DATED, STATE_DONE);
+	ck_assert_int_eq(find_obstacle(&followed, "@hourly", late_ms), 0);
 }
 END_TEST
 
-/* The backfill ran at 02:00 in Berlin. */
-START_TEST(follower_accepts_a_backfill_of_former_times)
+START_TEST(finds_a_source_that_can_be_later)
 {
-	const int64_t former_ms = FIRST_MS + DAY_MS / 24, at_ms = FIRST_MS + DAY_MS / 2;
-	const struct followed followed = { .table = &table, .calendar = &calendar };
+	static const struct {
+		const char *source, *follower;
+		int hour;
+	} rows[] = {
+		{ "0 2 * * *", "0 2 * * *", 0 },
+		{ "0 2 * * *", "*/5 2-23 * * *", 0 },
+		{ "0 2 * * *", "@hourly", 2 },
+		{ "0 2 * * *", "@every 7m", 2 },
+		{ "0 22 * * sun", "0 6 * * mon", 22 },
+		{ "@every 24h", "30 1 * * *", 2 }, /* only in summer */
+		{ "@every 24h", "@every 168h", 0 },
+		{ "@every 36h", "0 12 * * *", 14 },
+	};
 
-	table.since_ms = table.at_ms = FIRST_MS + 30 * DAY_MS;
-	set_times((const char *[]){ "0 1 * * *", "0 3 * * *", "0 20 * * *" }[_i]);
-	run(former_ms, RUN_DATED, STATE_FAILED);
-	ck_assert_int_eq(find_obstacle(&followed, "0 12 * * *", at_ms), former_ms);
-	run(former_ms, RUN_DATED, STATE_DONE);
-	ck_assert_int_eq(find_obstacle(&followed, "0 12 * * *", at_ms), 0);
-	ck_assert_int_ne(find_obstacle(&followed, "0 12 * * *", at_ms + 2 * DAY_MS), 0);
-}
-END_TEST
+	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+		set_times(rows[i].source);
+		const struct calendar source = calendar;
 
-START_TEST(backfilled_total_needs_all_its_loads)
-{
-	const struct followed followed = { .table = &table, .calendar = &calendar };
-
-	set_times("@every 6h");
-	run(FIRST_MS, RUN_DATED, STATE_DONE);
-	table.since_ms = table.at_ms = FIRST_MS - 1000;
-	ck_assert_int_eq(find_obstacle(&followed, "@daily", FIRST_MS), 0);
-
-	table.since_ms = table.at_ms = FIRST_MS + 30 * DAY_MS;
-	for (int64_t at_ms = FIRST_MS - DAY_MS * 3 / 4; at_ms < FIRST_MS; at_ms += DAY_MS / 4) {
-		ck_assert_int_eq(find_obstacle(&followed, "@daily", FIRST_MS), at_ms);
-		run(at_ms, RUN_DATED, STATE_DONE);
+		set_times(rows[i].follower);
+		ck_assert_int_eq(follow_find_later_time(&source, &calendar), rows[i].hour * 3600);
 	}
-	ck_assert_int_eq(find_obstacle(&followed, "@daily", FIRST_MS), 0);
 }
 END_TEST
 
@@ -320,14 +280,10 @@ main(void)
 	tcase_add_test(tcase, keeps_the_outcomes_of_400_times);
 	tcase_add_test(tcase, keeps_the_failure_of_a_date_until_it_ends);
 	tcase_add_test(tcase, a_backfill_does_not_displace_the_latest_failure);
-	tcase_add_test(tcase, weekly_follower_sees_every_day);
-	tcase_add_loop_test(tcase, follower_waits_for_old_failures, 0, 3);
-	tcase_add_test(tcase, follower_needs_a_time_that_has_no_row_yet);
-	tcase_add_test(tcase, follower_needs_the_time_that_was_scheduled_then);
-	tcase_add_test(tcase, follower_waits_for_a_queued_repetition);
-	tcase_add_test(tcase, later_success_stands_for_a_skipped_time);
-	tcase_add_loop_test(tcase, follower_accepts_a_backfill_of_former_times, 0, 3);
-	tcase_add_test(tcase, backfilled_total_needs_all_its_loads);
+	tcase_add_loop_test(tcase, weekly_follower_needs_every_day, 0, 4);
+	tcase_add_test(tcase, forgotten_date_releases_no_follower);
+	tcase_add_test(tcase, success_counts_only_for_its_own_date);
+	tcase_add_test(tcase, finds_a_source_that_can_be_later);
 	tcase_add_test(tcase, only_the_same_variant_ends_a_failure);
 	tcase_add_loop_test(tcase, latest_time_agrees_with_the_next, 0, 4);
 	suite_add_tcase(suite, tcase);

@@ -48,7 +48,7 @@ look_at(int64_t now_s)
 	schedule_run_decide(&arena, &facts, &decided);
 	if (!decided.changed)
 		return;
-	run_table_trim(&decided.cursor, NULL);
+	run_table_trim(&decided.cursor);
 	cursor = decided.cursor;
 	facts.cursor = &cursor;
 }
@@ -297,7 +297,7 @@ START_TEST(test_each_run_is_counted_once)
 		ck_assert(!decided.created_run_ms || (decided.created_run_ms > last_s * 1000 && !facts.error));
 		ck_assert(!decided.created_run_ms || !facts.paused_ms || decided.created_run_ms <= facts.paused_ms);
 		last_s = decided.created_run_ms ? decided.created_run_ms / 1000 : last_s;
-		ck_assert_int_le(cursor.run_count, 2 * RUN_TIMES_KEPT + 1); /* with the older missed times */
+		ck_assert_int_le(cursor.run_count, RUN_TIMES_KEPT + RUNS_KEPT);
 		struct arena other = { 0 };
 		const struct rec_cursor copy =
 		    run_table_copy(&other, &cursor); /* nothing of it belongs to an earlier one */

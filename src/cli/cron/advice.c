@@ -361,36 +361,30 @@ advice_report_change(const json_t *reply, bool dry_run)
 
 /* ---- followers ---- */
 
-bool
-advice_is_moved(const json_t *reply)
-{
-	const json_t *changes = json_object_get(reply, "changes");
-
-	return contains_string(changes, "times") || contains_string(changes, "zone") ||
-	    contains_string(json_object_get(reply, "removed_fields"), "zone");
-}
-
 void
-advice_report_moves(const char *queue, const json_t *names, bool dry_run)
+advice_report_pair(const json_t *pair, const char *queue)
 {
-	char next[CRON_TEXT], needed[CRON_TEXT];
-	json_t *reply;
+	const char *follower = get_string(pair, "follower");
+	const char *source = get_string(pair, "source");
+	const char *missing = get_string(pair, "first_missing");
+	char next[CRON_TEXT] = "", first[CRON_TEXT] = "", last[CRON_TEXT] = "";
 
-	if (settings.quiet || json_array_size(names) == 0)
+	cron_clock(get_string(pair, "scheduled_time"), next);
+	cron_clock(get_string(pair, "first_needed"), first);
+	cron_clock(get_string(pair, "last_needed"), last);
+	if (strcmp(first, last) == 0)
+		cli_message("%s follows %s: its run for %s will need that of %s for %s", follower, source, next, source,
+		    last);
+	else
+		cli_message("%s follows %s: its run for %s will need those of %s from %s to %s", follower, source, next,
+		    source, first, last);
+	if (!queue || !cron_clock(missing, first))
 		return;
-	cli_try("schedule.list", json_pack("{ss si}", "queue", queue, "upcoming", 1), NULL, NULL, &reply);
-	EACH_ITEM (follower, json_object_get(reply, "items")) {
-		const char *name = get_string(follower, "name");
-		const char *followed = get_string(follower, "follows");
 
-		if (!followed)
-			continue;
-		if (!contains_string(names, followed) && !contains_string(names, name))
-			continue;
-		if (!dry_run && cron_clock(get_string(follower, "next_needs"), needed))
-			cli_message("%s follows %s: its run for %s will need that of %s for %s", name, followed,
-			    cron_clock(get_string(follower, "next"), next), followed, needed);
-		else
-			cli_message("%s follows %s: check that their times still fit together", name, followed);
-	}
+	json_auto_t *schedule = copy_members(json_pack("{ss ss}", "name", source, "queue", queue), pair, "zone");
+	char *command = advice_format_run(schedule, missing, get_string(pair, "last_missing"));
+
+	cli_message("%s will wait, because %s has not succeeded for %s; to catch up: %s", follower, source, first,
+	    print_advice(command));
+	free(command);
 }

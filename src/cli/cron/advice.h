@@ -21,7 +21,8 @@ json_t *advice_list_repeats(const json_t *schedule, const json_t *ids, const cha
 void advice_print_commands(const json_t *commands);
 /* Reports the runs with the old definition and the lost days in a reply of schedule.set. Calls methods. */
 void advice_report_change(const json_t *reply, bool dry_run);
-/* Returns whether a reply of schedule.set shows new times or a new zone. */
-bool advice_is_moved(const json_t *reply);
-/* Names the followers that are affected because the schedules with these names have moved. Calls a method. */
-void advice_report_moves(const char *queue, const json_t *names, bool dry_run);
+/*
+ * Prints an element of "pairs" in a reply of schedule.set, even with --quiet. Unless queue is NULL, also proposes the
+ * command for the past runs that the follower lacks.
+ */
+void advice_report_pair(const json_t *pair, const char *queue);

@@ -4,7 +4,7 @@
  *
  * The whole file is validated and turned into a plan before the first change, so a file with an error changes no
  * schedule. The plan has one step for each schedule (apply.h). It is JSON because --json prints it, without the
- * "request" and the "reply" of its steps. Each step is a call of its own; after a failure, applying the file again
+ * "request", "record" and "reply" of its steps. Each step is a call of its own; after a failure, applying the file again
  * makes the remaining ones.
  */
 #include "config.h"
@@ -138,6 +138,7 @@ plan_schedule(struct layer *top, const char *name, const json_t *existing, json_
 	definition_free(&definition);
 	if (code)
 		return code;
+	json_object_set(step, "record", wanted);
 	put_string(step, "change", existing ? "changed" : "new");
 
 	json_t *differences = ensure_array(step, "differences");
@@ -182,32 +183,88 @@ read_top_level(const char *path, bool dry_run)
 	return mapping_read_top(root, path, "schedules", &kind);
 }
 
-/* Returns the name of the schedule that the one of a step follows once the plan is applied, or "". */
-static const char *
-find_followed(const json_t *step, const json_t *existing)
+/* Returns a new object with the record of each valid schedule once the plan is applied. */
+static json_t *
+list_final_records(const json_t *plan, const json_t *existing)
 {
-	const json_t *request = json_object_get(step, "request");
+	json_t *records = json_object();
 
-	if (request)
-		return get_string_or(request, "follows", "");
-	if (prune)
-		return "";
-	return get_string_or(json_object_get(existing, get_string(step, "name")), "follows", "");
+	EACH_ITEM (step, plan) {
+		const json_t *item = json_object_get(existing, get_string(step, "name"));
+		json_t *record = json_object_get(step, "record");
+
+		if (!record && !prune && !get_string(item, "invalid_reason"))
+			record = json_object_get(item, "schedule");
+		if (record)
+			json_object_set(records, get_string(step, "name"), record);
+	}
+	return records;
+}
+
+/* Returns a new string with the name of the schedule that the named one follows, which is empty if there is none. */
+static json_t *
+find_source(const json_t *records, const char *name)
+{
+	const char *follows = get_string_or(json_object_get(records, name), "follows", "");
+
+	return json_stringn(follows, strcspn(follows, "@"));
+}
+
+/* Returns whether the plan changes any of these members of the named schedule's record. */
+static bool
+changes_members(const json_t *existing, const json_t *records, const char *name, const char *members)
+{
+	json_auto_t *old =
+	    copy_members(json_object(), json_object_get(json_object_get(existing, name), "schedule"), members);
+	json_auto_t *new = copy_members(json_object(), json_object_get(records, name), members);
+
+	return !json_equal(old, new);
+}
+
+/* Checks the pairings that the plan makes or changes, and gives the step of each such follower its next "pair". */
+static int
+check_pairs(const struct layer *top, const json_t *existing, const json_t *records, json_t *plan)
+{
+	EACH_ITEM (step, plan) {
+		const char *name = get_string(step, "name");
+		json_auto_t *source_name = find_source(records, name);
+		const json_t *source = json_object_get(records, json_string_value(source_name));
+		json_t *reply;
+
+		if (!source ||
+		    (!changes_members(existing, records, name, "times zone follows") &&
+			!changes_members(existing, records, json_string_value(source_name), "times zone")))
+			continue;
+
+		json_t *request = json_pack("{ss s{sb}}", "name", name, "task", "noop", true);
+
+		copy_members(request, json_object_get(records, name), "times zone follows");
+		put_value(request, "source", copy_members(json_object(), source, "v times zone rule exceptions"));
+
+		const int error = cli_try("schedule.check", request, NULL, NULL, &reply);
+		if (error == ZKQ_EINVAL)
+			return layer_fail(top, "schedules", "%s",
+			    print_advice(get_string(json_object_get(reply, "error"), "message")));
+		if (error != ZKQ_OK)
+			return cli_report(reply);
+		json_object_set(step, "pair", get_element(reply, "pairs", 0));
+	}
+	return 0;
 }
 
 /*
  * Moves each step behind that of the schedule which it follows, so that no cycle exists in between either. Refuses a
- * cycle that would remain. existing has the items of schedule.list.
+ * cycle that would remain. records is from list_final_records().
  */
 static int
-order_steps(const struct layer *top, const json_t *existing, json_t *plan)
+order_steps(const struct layer *top, const json_t *records, json_t *plan)
 {
 	json_auto_t *steps = json_copy(plan);
 	json_auto_t *unplaced = json_object(); /* by name: the schedule that it follows */
 	bool has_progress;
 
 	EACH_ITEM (step, steps)
-		put_string(unplaced, get_string(step, "name"), find_followed(step, existing));
+		put_value(unplaced, get_string(step, "name"), find_source(records, get_string(step, "name")));
 
 	json_array_clear(plan);
 	do {
@@ -265,7 +322,13 @@ apply_plan(const char *path, bool dry_run, json_t *plan)
 		if (code)
 			return code;
 	}
-	return order_steps(top, existing, plan);
+
+	json_auto_t *records = list_final_records(plan, existing);
+
+	code = order_steps(top, records, plan);
+	if (code)
+		return code;
+	return check_pairs(top, existing, records, plan);
 }
 
 /* ---- changing ---- */
@@ -306,6 +369,7 @@ execute_step(json_t *step, bool check_workers)
 	if (!removes) {
 		json_object_update(request, json_object_get(step, "request"));
 		put_bool(request, "check_workers", check_workers);
+		put_bool(request, "ignore_followers", true); /* later steps may change them; see check_pairs() */
 	}
 
 	const int code = cli_call(removes ? "schedule.remove" : "schedule.set", request, &reply);
@@ -323,6 +387,8 @@ execute_step(json_t *step, bool check_workers)
 	delete_members(step, CRON_LEFT_BEHIND);
 	copy_members(step, reply, CRON_LEFT_BEHIND);
 	json_object_set(step, "reply", reply);
+	if (get_element(reply, "pairs", 0)) /* unlike the planned pair, this knows the past runs */
+		json_object_set(step, "pair", get_element(reply, "pairs", 0));
 	if (!get_bool(reply, "has_leader") && !settings.quiet)
 		cli_message_once("no dispatcher is the leader; the changes take effect once there is one");
 	return 0;
@@ -337,13 +403,14 @@ preview_step(json_t *step)
 
 	json_object_update(request, json_object_get(step, "request"));
 	put_bool(request, "dry_run", true);
+	put_bool(request, "ignore_followers", true);
+	json_object_del(request, "follows"); /* its source may not have been changed yet */
 	if (cli_try("schedule.set", request, NULL, NULL, &reply) == ZKQ_OK)
 		json_object_set(step, "reply", reply);
 }
 
-/* Adds the name of the schedule to moved if its times have changed. */
 static void
-report_effects(json_t *step, json_t *moved)
+report_effects(json_t *step)
 {
 	if (has_string(step, "change", "removed"))
 		cron_warn_left_behind(step);
@@ -351,12 +418,7 @@ report_effects(json_t *step, json_t *moved)
 		return;
 	if (dry)
 		preview_step(step);
-
-	const json_t *reply = json_object_get(step, "reply");
-
-	advice_report_change(reply, dry);
-	if (advice_is_moved(reply))
-		add_string(moved, get_string(step, "name"));
+	advice_report_change(json_object_get(step, "reply"), dry);
 }
 
 static bool
@@ -382,8 +444,6 @@ save_permit(const json_t *step)
 static int
 execute_plan(json_t *plan, int *changed)
 {
-	json_auto_t *moved = json_array();
-
 	EACH_ITEM (step, plan) {
 		if (has_string(step, "change", "removed") && !prune) {
 			put_string(step, "change", "kept");
@@ -399,15 +459,15 @@ execute_plan(json_t *plan, int *changed)
 			(*changed)++;
 			if (prints_text())
 				print_step(step);
-			report_effects(step, moved);
+			report_effects(step);
 		}
 
+		if (json_object_get(step, "pair") && !settings.json)
+			advice_report_pair(json_object_get(step, "pair"), cron_queue);
 		if (!dry)
 			save_permit(step);
-		delete_members(step, "request reply");
+		delete_members(step, "request record reply");
 	}
-
-	advice_report_moves(cron_queue, moved, dry);
 	return 0;
 }
 

@@ -74,7 +74,7 @@ const struct option_row cron_options[] = {
 	{ .name = "follows",
 	    .argument = "SCHEDULE",
 	    .kind = OPTION_TEXT,
-	    .help = "start each run after the latest run of this schedule has succeeded" },
+	    .help = "wait until this schedule has succeeded for the same date, or for SCHEDULE@yesterday" },
 	{ 0 },
 };
 

@@ -95,6 +95,10 @@ describe_problem(const json_t *schedule, char note[NOTE_SIZE])
 		describe_pause(schedule, note);
 	else if (get_string(schedule, "missing_schedule"))
 		snprintf(note, NOTE_SIZE, "follows %s, which does not exist", get_string(schedule, "missing_schedule"));
+	else if (get_string(schedule, "follows_problem"))
+		snprintf(note, NOTE_SIZE, "cannot run: %s", get_string(schedule, "follows_problem"));
+	else if (get_string(schedule, "overdue_detail"))
+		snprintf(note, NOTE_SIZE, "overdue: %s", get_string(schedule, "overdue_detail"));
 	else if (catching_up && !overdue)
 		snprintf(note, NOTE_SIZE, "catching up on late runs, one at a time");
 	else if (next_ms && next_ms + LATE_MS < cli_wall() && !catching_up)

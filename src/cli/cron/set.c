@@ -155,11 +155,11 @@ report_change(const struct change *change, const json_t *reply)
 	cron_warn_of_missing(name, reply);
 
 	advice_report_change(reply, dry_run);
-	if (advice_is_moved(reply)) {
-		json_auto_t *names = json_pack("[s]", get_string(reply, "name"));
 
-		advice_report_moves(get_string(reply, "queue"), names, dry_run);
-	}
+	/* A day that the change leaves without a run already has its command. */
+	const bool proposes_runs = !dry_run && (settings.quiet || !get_element(reply, "days_without_run", 0));
+	EACH_ITEM (pair, json_object_get(reply, "pairs"))
+		advice_report_pair(pair, proposes_runs ? get_string(reply, "queue") : NULL);
 }
 
 static void

@@ -75,8 +75,8 @@ struct schedule {
 	struct tries tries;
 	/* From the last valid record: */
 	struct calendar calendar;
-	char follows[SCHEDULE_NAME_MAX + 1]; /* "" = none */
-	bool is_followable;                  /* the followers have been woken since the table became current */
+	struct follows follows;
+	bool is_followable; /* the followers have been woken since the table became current */
 	/* During a check: */
 	enum check_phase check;
 	int32_t cursor_version; /* -1 = there is no cursor */
@@ -202,18 +202,20 @@ wake_followers(struct dispatcher *d, struct schedule *schedule)
 {
 	schedule->is_followable = true;
 	for (struct schedule *other = schedule->queue->rules->schedule->all; other; other = other->hh.next)
-		if (strcmp(other->follows, schedule->name) == 0)
+		if (strcmp(other->follows.name, schedule->name) == 0)
 			check_soon(d, other);
 }
 
 static struct followed
 find_followed(struct arena *arena, const struct schedule *follower)
 {
-	const struct schedule *schedule = find_schedule(follower->queue, follower->follows);
+	const struct schedule *schedule = find_schedule(follower->queue, follower->follows.name);
 
 	if (!schedule || !schedule->is_followable)
-		return (struct followed){ 0 };
-	struct followed followed = { .table = &schedule->table, .calendar = &schedule->calendar };
+		return (struct followed){ .follows = follower->follows };
+	struct followed followed = {
+		.follows = follower->follows, .table = &schedule->table, .calendar = &schedule->calendar
+	};
 
 	tries_list_waiting(arena, schedule->queue, schedule->name, &followed);
 	return followed;
@@ -404,60 +406,6 @@ add_missed(struct dispatcher *d, struct txn *txn, const struct schedule *schedul
 	txn_create(txn, node, &hook);
 }
 
-static void
-mark_needed_row(const struct followed *followed, int64_t at_ms, bool *is_needed)
-{
-	const struct rec_cursor *table = followed->table;
-	const struct rec_run *run = run_table_find(table, followed_needed_ms(followed, at_ms));
-
-	if (!run)
-		return;
-	is_needed[run - table->runs] = true;
-	if (run->reason != NO_TASK_OVERLAP)
-		return;
-	/* The next success may stand for a skipped time. */
-	for (; run < table->runs + table->run_count; run++) {
-		if (run->state == STATE_DONE && run->trigger != RUN_MANUAL) {
-			is_needed[run - table->runs] = true;
-			return;
-		}
-	}
-}
-
-static void
-mark_rows_for_follower(struct arena *arena, const struct followed *followed, const struct schedule *follower,
-    bool *is_needed)
-{
-	struct followed tries = { 0 };
-
-	tries_list_waiting(arena, follower->queue, follower->name, &tries);
-	for (int i = 0; i < tries.waiting_count; i++)
-		mark_needed_row(followed, tries.waiting_ms[i], is_needed);
-	for (int i = 0; i < follower->table.run_count; i++)
-		if (follower->table.runs[i].reason == NO_TASK_WAITING)
-			mark_needed_row(followed, follower->table.runs[i].at_ms, is_needed);
-}
-
-/* Returns the argument of run_table_trim() for a new table of the schedule, in arena. */
-static const bool *
-find_needed_rows(struct arena *arena, const struct schedule *schedule, const struct rec_cursor *table)
-{
-	if (table->run_count <= RUN_TIMES_KEPT)
-		return NULL;
-	const struct followed followed = { .table = table, .calendar = &schedule->calendar };
-	const size_t size = (size_t)table->run_count * sizeof(bool);
-	bool *is_needed = memset(arena_alloc(arena, size), false, size);
-
-	for (const struct schedule *other = schedule->queue->rules->schedule->all; other; other = other->hh.next) {
-		/* A new leader does not know yet which schedules are followers. */
-		if (other->listed && other->mzxid == 0)
-			return memset(is_needed, true, size);
-		if (strcmp(other->follows, schedule->name) == 0)
-			mark_rows_for_follower(arena, &followed, other, is_needed);
-	}
-	return is_needed;
-}
-
 static struct txn *
 send_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_reply *reply,
     const struct schedule_run_decision *decided)
@@ -469,7 +417,7 @@ send_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_reply
 	struct txn *txn = txn_new(d, "schedule", on_run_written, schedule);
 
 	assert(schedule->check == CHECK_RECORD);
-	run_table_trim(&cursor.cursor, find_needed_rows(&d->plan->arena, schedule, &cursor.cursor));
+	run_table_trim(&cursor.cursor);
 	txn_check(txn, node_schedule(NODE_SCHEDULE, queue, schedule->name), reply->stat.version);
 	if (schedule->cursor_version < 0)
 		txn_create(txn, node, &cursor);
@@ -616,6 +564,8 @@ decide_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_rep
 	input.next = task_id_of(schedule->queue->name, schedule->queue->tail_seg, "");
 	rng_token(&d->rng, input.next.token, TOKEN_LEN);
 	schedule_run_decide(arena, &input, &decided);
+	/* The stored rows do not fit a new time zone until the restarted cursor has been written. */
+	schedule->is_followable &= decided.cursor.zone_changed_ms == table.zone_changed_ms;
 	if (decided.created_run_ms) {
 		if (!complete_input(d, schedule, &input)) {
 			const struct class *class = class_find(schedule->queue, record->task.class_hash);
@@ -642,7 +592,7 @@ decide_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_rep
 		turn_count = tries_admit(d->tree, schedule->queue, schedule->name, record, &schedule->calendar,
 		    input.followed, &decided.cursor, &turns);
 	if (turn_count > 0)
-		schedule_run_miss_overtaken(arena, &decided);
+		schedule_run_miss_overtaken(arena, &input, &decided);
 	/* A try that ends before its turn may leave its table as it is, and then wakes no follower. */
 	if (followed.waiting_count > 0)
 		decided.next_ms = MIN(decided.next_ms, input.now_ms + FOLLOWED_POLL_MS);
@@ -791,7 +741,7 @@ on_record_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	} else {
 		arena_free(&schedule->hooks_arena);
 		schedule->hooks = hooks_copy(&schedule->hooks_arena, reply->record.schedule.task.hooks);
-		strcpy(schedule->follows, reply->record.schedule.follows ? reply->record.schedule.follows : "");
+		schedule->follows = follows_parse(reply->record.schedule.follows);
 		decide_runs(d, schedule, reply);
 	}
 }
@@ -1107,10 +1057,18 @@ schedule_each(const struct queue *queue, void (*each)(void *context, const struc
 	}
 }
 
-static bool
-lacks_followed(const struct schedule *schedule)
+/* Returns why a valid schedule cannot follow the one that it names, or NULL. */
+static const char *
+find_follow_problem(struct arena *arena, const struct schedule *schedule)
 {
-	return schedule->follows[0] && schedule_is_absent(schedule->queue, schedule->follows);
+	const char *name = schedule->follows.name;
+	const struct schedule *source = find_schedule(schedule->queue, name);
+
+	if (name[0] && schedule_is_absent(schedule->queue, name))
+		return arena_printf(arena, NO_FOLLOWED_MESSAGE, name);
+	if (source && source->is_followable && schedule->calendar.zone.name[0])
+		return follow_describe_conflict(arena, name, &source->calendar, &schedule->calendar);
+	return NULL;
 }
 
 int64_t
@@ -1143,9 +1101,13 @@ schedule_diagnose(struct problem_list *list, const struct queue *queue)
 		} else if (is_suspended(schedule)) {
 			facts.state = SCHEDULE_IS_INVALID;
 			facts.cause = schedule->error;
-		} else if (lacks_followed(schedule)) {
+		} else if ((facts.cause = find_follow_problem(list->arena, schedule))) {
 			facts.state = SCHEDULE_IS_INVALID;
-			facts.cause = arena_printf(list->arena, NO_FOLLOWED_MESSAGE, schedule->follows);
+		} else if (facts.overdue) {
+			const struct followed followed = find_followed(list->arena, schedule);
+
+			facts.wait =
+			    followed_describe_wait(list->arena, &followed, &schedule->calendar, &schedule->table);
 		}
 		struct problem *problem = problem_check_schedule(list, &facts);
 
@@ -1218,7 +1180,7 @@ schedule_has_recovered(const struct dispatcher *d, const struct queue *queue, co
 		return false;
 	if (variant)
 		return true; /* the other problems are those of the regular runs */
-	return !lacks_followed(schedule) && !is_suspended(schedule) &&
+	return !is_suspended(schedule) && !find_follow_problem(&d->plan->arena, schedule) &&
 	    (schedule->paused || schedule->overdue_ms > clock_for_deadlines(d->tree));
 }
 

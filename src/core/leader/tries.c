@@ -7,6 +7,7 @@
  */
 #include "core/leader/tries.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -39,6 +40,7 @@ struct tracked {
 	struct read *result;
 	enum task_state state; /* ENDED: as for run_table_end_try() */
 	int64_t ended_ms;
+	char date[sizeof "2026-12-24"];
 };
 
 /* Tests whether the result of an open failure, or its label "dismissed", exists. */
@@ -148,6 +150,8 @@ on_result_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	tracked->phase = TRACKED_ENDED;
 	tracked->state = valid ? reply->record.result.outcome.state : STATE_WAITING;
 	tracked->ended_ms = valid ? reply->stat.ctime_ms : 0;
+	if (valid && reply->record.result.date)
+		snprintf(tracked->date, sizeof tracked->date, "%s", reply->record.result.date);
 	if (!tracked->tries->probes)
 		start_probes(tree, tracked->tries, tracked->state == STATE_DONE);
 }
@@ -200,7 +204,8 @@ tries_record(struct arena *arena, const struct tries *tries, struct rec_cursor *
 	}
 	for (const struct tracked *tracked = tries->tracked; tracked; tracked = tracked->next)
 		if (tracked->phase == TRACKED_ENDED)
-			run_table_end_try(arena, table, tracked->id.token, tracked->state, tracked->ended_ms);
+			run_table_end_try(arena, table, tracked->id.token, tracked->state, tracked->ended_ms,
+			    tracked->date);
 	return table->live_count < live_count;
 }
 
@@ -357,12 +362,11 @@ tries_list_waiting(struct arena *arena, const struct queue *queue, const char *n
 }
 
 static bool
-waits_for_followed(const struct followed *followed, const struct rec_cursor *table, const struct calendar *calendar,
-    const struct turn *turn)
+waits_for_followed(const struct followed *followed, const struct calendar *calendar, const struct turn *turn)
 {
 	if (!followed || turn->wait == TURN_NO_WAIT)
 		return false;
-	return followed_find_obstacle(followed, table, calendar, turn->at_ms) != 0;
+	return followed_find_obstacle(followed, calendar, turn->at_ms) != 0;
 }
 
 static int
@@ -402,7 +406,7 @@ tries_admit(struct tree *tree, const struct queue *queue, const char *name, cons
 		const struct turn *turn = &candidates[i].turn;
 		const int peers = count_peers(table, turn);
 
-		if ((turn->backfill && peers >= turn->width) || waits_for_followed(followed, table, calendar, turn))
+		if ((turn->backfill && peers >= turn->width) || waits_for_followed(followed, calendar, turn))
 			continue;
 		/* The later ones must not overtake it, or a backfill would keep it waiting. */
 		if (record->overlap != OVERLAP_ALLOW && table->live_count > peers)

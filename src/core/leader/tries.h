@@ -7,7 +7,7 @@
 
 #include "core/leader/rule.h"
 #include "core/model/turn.h"
-#include "core/time/run_table.h"
+#include "core/time/following.h"
 
 struct condition_znode;
 

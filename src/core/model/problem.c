@@ -127,6 +127,9 @@ problem_check_schedule(struct problem_list *list, const struct schedule_facts *s
 	} else {
 		return NULL;
 	}
+	if (schedule->state == SCHEDULE_HAS_FAILED && schedule->overdue && schedule->has_live_run)
+		problem.effect = join_clauses(list->arena, problem.effect, "it is overdue, and a run has not ended");
+	problem.effect = join_clauses(list->arena, problem.effect, schedule->wait);
 	return problem_add(list, problem);
 }
 

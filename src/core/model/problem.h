@@ -132,7 +132,8 @@ struct schedule_facts {
 	bool separate;     /* one of them has a date or a variant, so that no regular run ends its failure */
 	struct task_id failed_run;
 	bool has_live_run;
-	bool overdue; /* by overdue_deadline_ms() */
+	bool overdue;     /* by overdue_deadline_ms() */
+	const char *wait; /* if it is overdue: the result of followed_describe_wait() */
 };
 
 /* Adds the problem of a schedule, which has at most one, and returns it or NULL. */

@@ -841,7 +841,7 @@ struct rec_schedule {
 	enum overlap overlap;
 	enum catch_up catch_up;
 	int64_t start_within_ms; /* a task expires if not started this long after its scheduled time; 0 = never */
-	const char *follows;     /* the schedule of the same queue whose runs must succeed first; NULL = none */
+	const char *follows;     /* see follows_parse() in core/time/following.h; NULL = none */
 	struct rec_task task;    /* the task to create, or the entry task of the job */
 	/* the job's JSON in its numbered form (zkq-api(7)); NULL = the schedule creates a single task */
 	const char *job_text;
@@ -890,6 +890,7 @@ struct rec_run {
 	enum run_trigger trigger;
 	int64_t ended_ms; /* server clock; 0 = not known */
 	bool open;        /* the run has failed or was missed, and that is still a problem */
+	bool other_date;  /* the try had another date than its time has in the present time zone */
 	int64_t variant;  /* that of the try that has this outcome */
 };
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * run_table.c: the rules R1 to R3 and R6 of "Runs" in PROTOCOL.md.
+ * run_table.c: the rules R1 to R3 of "Runs" in PROTOCOL.md.
  */
 #include "core/time/run_table.h"
 
@@ -9,11 +9,8 @@
 
 #include "core/model/plan.h"
 
-#define DAY_SECONDS 86400
 #define DISPLACED_MAX_MS (2 * (RUN_TIMES_KEPT + RUNS_KEPT)) /* by all manual rows that a table can have */
 #define LIVE_MAX (2 * BACKFILL_WIDTH_MAX)                   /* bounds the cursor if overlapping runs never end */
-#define OLD_NEEDED_KEPT 2000    /* old times that followers wait for: five of the largest backfills */
-#define OLD_INCOMPLETE_KEPT 400 /* incomplete times that are remembered beyond RUN_TIMES_KEPT */
 
 /* Returns a copy of an array with space for room elements. */
 static void *
@@ -44,9 +41,8 @@ run_table_copy(struct arena *arena, const struct rec_cursor *table)
 
 /* ---- queries ---- */
 
-/* Returns the number of rows before a time. */
-static int
-count_before(const struct rec_cursor *table, int64_t at_ms)
+int
+run_table_count_before(const struct rec_cursor *table, int64_t at_ms)
 {
 	int low = 0, high = table->run_count;
 
@@ -64,7 +60,7 @@ count_before(const struct rec_cursor *table, int64_t at_ms)
 struct rec_run *
 run_table_find(const struct rec_cursor *table, int64_t at_ms)
 {
-	const int index = count_before(table, at_ms);
+	const int index = run_table_count_before(table, at_ms);
 
 	return index < table->run_count && table->runs[index].at_ms == at_ms ? &table->runs[index] : NULL;
 }
@@ -77,8 +73,8 @@ run_table_row_time(const struct rec_cursor *table, const struct turn *turn)
 	if (turn->trigger != RUN_MANUAL)
 		return at_ms;
 	/* The rows that have displaced it may have been dropped since. */
-	for (int i = count_before(table, at_ms); turn->variant && i < count_before(table, at_ms + DISPLACED_MAX_MS);
-	     i++)
+	for (int i = run_table_count_before(table, at_ms);
+	     turn->variant && i < run_table_count_before(table, at_ms + DISPLACED_MAX_MS); i++)
 		if (table->runs[i].variant == turn->variant)
 			return table->runs[i].at_ms;
 	for (const struct rec_run *run; (run = run_table_find(table, at_ms)) && run->variant != turn->variant;)
@@ -123,12 +119,6 @@ run_table_oldest_waiting(const struct rec_cursor *table)
 }
 
 bool
-run_table_has_forgotten(const struct rec_cursor *table, int64_t at_ms)
-{
-	return at_ms <= table->forgotten_ms && !run_table_find(table, at_ms) && !run_table_find_live(table, at_ms);
-}
-
-bool
 run_table_excludes(const struct rec_cursor *table, int64_t at_ms)
 {
 	return at_ms > MAX(table->since_ms, table->forgotten_ms) && at_ms <= table->at_ms &&
@@ -142,7 +132,7 @@ run_table_latest_time(const struct rec_cursor *table, const struct calendar *cal
 
 	if (!run_table_excludes(table, latest_ms))
 		return latest_ms;
-	for (int i = count_before(table, at_ms + 1) - 1; i >= 0; i--)
+	for (int i = run_table_count_before(table, at_ms + 1) - 1; i >= 0; i--)
 		if (table->runs[i].trigger != RUN_MANUAL && table->runs[i].at_ms > table->forgotten_ms)
 			return table->runs[i].at_ms;
 	return latest_ms;
@@ -162,19 +152,10 @@ is_miss(enum no_task_reason reason)
 	return reason == NO_TASK_LATE || reason == NO_TASK_QUEUE_FULL || reason == NO_TASK_INVALID;
 }
 
-bool
-run_is_failed_or_missed(const struct rec_run *run)
+static bool
+is_failed_or_missed(const struct rec_run *run)
 {
 	return is_miss(run->reason) || task_state_is_failure(run->state);
-}
-
-/* Returns whether the row holds up a follower even if it is not that of the latest time. */
-static bool
-is_incomplete(const struct rec_cursor *table, const struct rec_run *run)
-{
-	if (run->trigger == RUN_MANUAL)
-		return false;
-	return run_is_failed_or_missed(run) || run->reason == NO_TASK_WAITING || run_table_find_live(table, run->at_ms);
 }
 
 static bool
@@ -197,15 +178,10 @@ is_gap(const struct rec_cursor *table, const struct rec_run *run)
 int
 run_table_count_gaps(const struct rec_cursor *table)
 {
-	int count = 0, times = 0;
+	int count = 0;
 
-	for (int i = table->run_count - 1; i >= 0; i--) {
-		const struct rec_run *run = &table->runs[i];
-
-		if (times < RUN_TIMES_KEPT || has_details(run))
-			count += is_gap(table, run);
-		times += run->trigger != RUN_MANUAL;
-	}
+	for (int i = 0; i < table->run_count; i++)
+		count += is_gap(table, &table->runs[i]);
 	return count;
 }
 
@@ -215,7 +191,7 @@ run_table_count_gaps(const struct rec_cursor *table)
 static void
 put_row(struct arena *arena, struct rec_cursor *table, struct rec_run run)
 {
-	const int index = count_before(table, run.at_ms);
+	const int index = run_table_count_before(table, run.at_ms);
 
 	if (!run_table_find(table, run.at_ms)) {
 		if (table->run_count == table->run_room) {
@@ -294,7 +270,7 @@ is_routine(const struct rec_run *run)
 static bool
 has_later_success(const struct rec_cursor *table, int64_t at_ms)
 {
-	for (int i = count_before(table, at_ms + 1); i < table->run_count; i++)
+	for (int i = run_table_count_before(table, at_ms + 1); i < table->run_count; i++)
 		if (table->runs[i].state == STATE_DONE && table->runs[i].id && is_routine(&table->runs[i]))
 			return true;
 	return false;
@@ -314,9 +290,21 @@ record_success(struct rec_cursor *table, const struct rec_try *try, int64_t ende
 		table->done_ms = MAX(table->done_ms, ended_ms);
 }
 
+/* A try from before a change of the time zone keeps its date, and so do its retries. */
+static bool
+has_other_date(struct arena *arena, const struct rec_cursor *table, int64_t at_ms, const char *date)
+{
+	struct zone zone;
+
+	if (at_ms > table->zone_changed_ms)
+		return false;
+	return !date || zone_parse(table->rule ? table->rule : "UTC0", &zone) ||
+	    strcmp(date, schedule_date(arena, &zone, at_ms)) != 0;
+}
+
 void
 run_table_end_try(struct arena *arena, struct rec_cursor *table, const char *token, enum task_state state,
-    int64_t ended_ms)
+    int64_t ended_ms, const char *date)
 {
 	const struct rec_try *live = run_table_find_token(table, token);
 
@@ -328,10 +316,11 @@ run_table_end_try(struct arena *arena, struct rec_cursor *table, const char *tok
 	struct rec_run run = describe_try(arena, &try);
 
 	remove_live(table, (int)(live - table->live));
-	if (state != STATE_DONE && !failed && old && run_is_failed_or_missed(old))
+	if (state != STATE_DONE && !failed && old && is_failed_or_missed(old))
 		return;
 	run.state = state;
 	run.ended_ms = ended_ms;
+	run.other_date = has_other_date(arena, table, try.at_ms, date);
 	run.open = failed && (try.by_user || !has_later_success(table, try.at_ms));
 	put_row(arena, table, run);
 	if (state == STATE_DONE)
@@ -381,28 +370,17 @@ find_excess_details(struct rec_cursor *table)
 	return count > RUNS_KEPT ? oldest : NULL;
 }
 
-/* Drops the old rows without details, except the needed ones and the latest incomplete_kept incomplete ones. */
+/* Drops the old rows without details. */
 static void
-drop_old_rows(struct rec_cursor *table, const bool *is_needed, int incomplete_kept)
+drop_old_rows(struct rec_cursor *table)
 {
-	int times = 0, old_incomplete = 0, old_needed = 0, first_kept = table->run_count;
+	int times = 0, first_kept = table->run_count;
 
 	for (int i = table->run_count - 1; i >= 0; i--) {
 		const struct rec_run *run = &table->runs[i];
 		const bool is_scheduled = run->trigger != RUN_MANUAL;
-		bool keep = has_details(run) || (is_scheduled && times < RUN_TIMES_KEPT);
 
-		/* Dropping such a row would end the wait of a follower. */
-		if (!keep && is_incomplete(table, run) && old_incomplete < incomplete_kept) {
-			keep = true;
-			old_incomplete++;
-		}
-		/* Without such a row, the wait would never end. */
-		if (!keep && is_scheduled && is_needed && is_needed[i] && old_needed < OLD_NEEDED_KEPT) {
-			keep = true;
-			old_needed++;
-		}
-		if (keep)
+		if (has_details(run) || (is_scheduled && times < RUN_TIMES_KEPT))
 			table->runs[--first_kept] = *run;
 		else if (is_scheduled)
 			table->forgotten_ms = MAX(table->forgotten_ms, run->at_ms);
@@ -413,198 +391,9 @@ drop_old_rows(struct rec_cursor *table, const bool *is_needed, int incomplete_ke
 }
 
 void
-run_table_trim(struct rec_cursor *table, const bool *is_needed)
+run_table_trim(struct rec_cursor *table)
 {
 	for (struct rec_run *run; (run = find_excess_details(table));)
 		run->id = run->why = NULL;
-	drop_old_rows(table, is_needed, OLD_INCOMPLETE_KEPT);
-}
-
-void
-run_table_hide_old_rows(struct rec_cursor *table)
-{
-	drop_old_rows(table, NULL, 0);
-}
-
-/* ---- following ---- */
-
-/* Returns the first time of the calendar after at_ms, or NEVER. */
-static int64_t
-next_time(const struct calendar *calendar, int64_t at_ms)
-{
-	const int64_t next_s = calendar_next(&calendar->times, &calendar->zone, at_ms / 1000);
-
-	return next_s == CALENDAR_NEVER ? NEVER : next_s * 1000;
-}
-
-/* Returns the last time of the calendar that is not after at_ms, or 0. */
-static int64_t
-latest_time(const struct calendar *calendar, int64_t at_ms)
-{
-	return calendar_latest(&calendar->times, &calendar->zone, at_ms / 1000) * 1000;
-}
-
-static int64_t
-local_day(const struct calendar *calendar, int64_t at_ms)
-{
-	return (at_ms / 1000 + zone_at(&calendar->zone, at_ms / 1000).offset_s) / DAY_SECONDS;
-}
-
-static bool
-is_only_time_of_day(const struct calendar *calendar, int64_t at_ms)
-{
-	const int64_t day = local_day(calendar, at_ms);
-	const int64_t next_ms = next_time(calendar, at_ms);
-
-	if (next_ms != NEVER && local_day(calendar, next_ms) == day)
-		return false;
-	return local_day(calendar, latest_time(calendar, at_ms - 1)) != day;
-}
-
-/*
- * Returns the time that a follower's run at at_ms needs in place of needed_ms, which precedes the creation of the
- * followed schedule and has no try. A backfill may have run it before the times were changed.
- */
-static int64_t
-find_former_time(const struct followed *followed, int64_t needed_ms, int64_t at_ms)
-{
-	const struct rec_cursor *table = followed->table;
-	const int64_t day = local_day(followed->calendar, needed_ms);
-	const bool is_only_time = is_only_time_of_day(followed->calendar, needed_ms);
-	const int64_t longest_day_ms = 2000LL * DAY_SECONDS; /* a bound for any change of the clocks */
-
-	for (int i = count_before(table, at_ms + longest_day_ms) - 1; i >= 0; i--) {
-		const struct rec_run *run = &table->runs[i];
-
-		if (run->at_ms <= MAX(table->zone_changed_ms, needed_ms - longest_day_ms))
-			break;
-		if (run->trigger == RUN_MANUAL)
-			continue;
-		if (run->at_ms > needed_ms && run->at_ms <= at_ms)
-			return run->at_ms;
-		if (is_only_time && local_day(followed->calendar, run->at_ms) == day)
-			return run->at_ms;
-	}
-	return needed_ms;
-}
-
-int64_t
-followed_needed_ms(const struct followed *followed, int64_t at_ms)
-{
-	if (!followed->table)
-		return 0;
-	int64_t needed_ms = run_table_latest_time(followed->table, followed->calendar, at_ms);
-
-	if (needed_ms && needed_ms <= followed->table->since_ms && !run_table_find(followed->table, needed_ms) &&
-	    !followed_has_waiting_try(followed, needed_ms))
-		needed_ms = find_former_time(followed, needed_ms, at_ms);
-
-	/* A try for a time that a change of the times has left out gets its row only when it is admitted. */
-	for (int i = 0; i < followed->waiting_count; i++) {
-		const int64_t waiting_ms = followed->waiting_ms[i];
-
-		if (waiting_ms > needed_ms && waiting_ms <= at_ms && !run_table_find(followed->table, waiting_ms))
-			needed_ms = waiting_ms;
-	}
-	return needed_ms;
-}
-
-bool
-followed_has_waiting_try(const struct followed *followed, int64_t at_ms)
-{
-	for (int i = 0; i < followed->waiting_count; i++)
-		if (followed->waiting_ms[i] == at_ms)
-			return true;
-	return false;
-}
-
-/* Returns the scheduled time before at_ms. */
-static int64_t
-find_previous_time(const struct rec_cursor *table, const struct calendar *calendar, int64_t at_ms)
-{
-	const int64_t previous_ms = run_table_latest_time(table, calendar, at_ms - 1);
-
-	if (previous_ms > table->since_ms)
-		return previous_ms;
-	/* The row of a backfill from before the creation of the schedule can be any number of times ago. */
-	return latest_time(calendar, at_ms - 1);
-}
-
-/* Returns the first time after after_ms that is failed, missed, waiting or running, but at most limit_ms. */
-static int64_t
-find_incomplete_time(const struct followed *followed, int64_t after_ms, int64_t limit_ms)
-{
-	const struct rec_cursor *table = followed->table;
-	int64_t first_ms = limit_ms;
-
-	for (int i = 0; i < followed->waiting_count; i++)
-		if (followed->waiting_ms[i] > after_ms)
-			first_ms = MIN(first_ms, followed->waiting_ms[i]);
-	for (int i = count_before(table, after_ms + 1); i < table->run_count && table->runs[i].at_ms < first_ms; i++)
-		if (is_incomplete(table, &table->runs[i]))
-			return table->runs[i].at_ms;
-	return first_ms;
-}
-
-/* Returns the first time after after_ms that no backfill has included, but at most limit_ms. */
-static int64_t
-find_unrequested_time(const struct followed *followed, int64_t after_ms, int64_t limit_ms)
-{
-	const struct rec_cursor *table = followed->table;
-
-	/* If the rows have former times, the calendar does not show which ones are missing. */
-	for (int i = count_before(table, after_ms + 1); i < count_before(table, limit_ms + 1); i++)
-		if (next_time(followed->calendar, table->runs[i].at_ms - 1) != table->runs[i].at_ms)
-			return limit_ms;
-
-	int64_t at_ms = next_time(followed->calendar, MAX(after_ms, table->forgotten_ms));
-	while (at_ms < limit_ms && run_table_find(table, at_ms))
-		at_ms = next_time(followed->calendar, at_ms);
-	return MIN(at_ms, limit_ms);
-}
-
-/*
- * Returns whether a later success makes up for a needed time that was skipped for overlap. previous_ms and next_ms are
- * the adjacent times of the follower. If the schedules run in pairs, the later run has done the work of another day.
- */
-static bool
-has_substitute(const struct followed *followed, int64_t needed_ms, int64_t previous_ms, int64_t next_ms)
-{
-	const struct rec_cursor *table = followed->table;
-
-	if (next_ms == NEVER || run_table_latest_time(table, followed->calendar, needed_ms - 1) <= previous_ms)
-		return false;
-
-	const int end = count_before(table, followed_needed_ms(followed, next_ms));
-	for (int i = count_before(table, needed_ms); i < end; i++)
-		if (table->runs[i].trigger != RUN_MANUAL && table->runs[i].state == STATE_DONE)
-			return true;
-	return false;
-}
-
-int64_t
-followed_find_obstacle(const struct followed *followed, const struct rec_cursor *table, const struct calendar *calendar,
-    int64_t at_ms)
-{
-	const int64_t needed_ms = followed_needed_ms(followed, at_ms);
-
-	if (!needed_ms)
-		return NEVER;
-	const int64_t previous_ms = find_previous_time(table, calendar, at_ms);
-	int64_t first_ms = find_incomplete_time(followed, previous_ms, needed_ms);
-
-	/* This is for backfills: the first regular run must not wait for times that precede the followed schedule. */
-	if (at_ms <= followed->table->since_ms)
-		first_ms = MIN(first_ms, find_unrequested_time(followed, previous_ms, needed_ms));
-
-	const struct rec_run *needed = run_table_find(followed->table, needed_ms);
-
-	if (first_ms < needed_ms)
-		return first_ms;
-	if (!needed || run_table_find_live(followed->table, needed_ms) || followed_has_waiting_try(followed, needed_ms))
-		return needed_ms;
-	if (needed->reason == NO_TASK_OVERLAP &&
-	    has_substitute(followed, needed_ms, previous_ms, next_time(calendar, at_ms)))
-		return 0;
-	return needed->state == STATE_DONE ? 0 : needed_ms;
+	drop_old_rows(table);
 }

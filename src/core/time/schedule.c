@@ -10,6 +10,8 @@
 #include "core/model/plan.h"
 #include "core/model/start_rule.h"
 
+#define DAY_SECONDS 86400
+
 static bool
 same_text(const char *a, const char *b)
 {
@@ -22,6 +24,12 @@ schedule_next_ms(const struct calendar *calendar, int64_t after_ms)
 	const int64_t next_s = calendar_next(&calendar->times, &calendar->zone, after_ms / 1000);
 
 	return next_s == CALENDAR_NEVER ? NEVER : next_s * 1000;
+}
+
+int64_t
+schedule_day(const struct zone *zone, int64_t at_ms)
+{
+	return (at_ms / 1000 + zone_at(zone, at_ms / 1000).offset_s) / DAY_SECONDS;
 }
 
 const char *
@@ -58,9 +66,22 @@ schedule_calendar(const struct rec_schedule *schedule, const char *name, struct 
 		if (!zone_add_exception(zone, one->from_ms / 1000, one->until_ms / 1000, one->offset_s))
 			error = "the time zone has too many exceptions, or they are out of order";
 	}
+	snprintf(zone->name, sizeof zone->name, "%s", schedule->zone ? schedule->zone : "UTC");
 	if (error)
 		snprintf(why, CRON_EXPR_WHY_SIZE, "zone: %s", error);
 	return !error && cron_expr_parse(schedule->times, name, times, why);
+}
+
+/* Marks the rows whose times have another date by the new rule, which may be NULL. */
+static void
+mark_other_dates(struct rec_cursor *cursor, const char *rule)
+{
+	struct zone old, new;
+	const bool is_valid =
+	    !zone_parse(cursor->rule ? cursor->rule : "UTC0", &old) && !zone_parse(rule ? rule : "UTC0", &new);
+
+	for (struct rec_run *run = cursor->runs; run < cursor->runs + cursor->run_count; run++)
+		run->other_date |= !is_valid || schedule_day(&old, run->at_ms) != schedule_day(&new, run->at_ms);
 }
 
 bool
@@ -73,8 +94,10 @@ schedule_restart_cursor(const struct rec_schedule *schedule, int64_t changed_ms,
 		return false;
 	/* Another name for the same rule, such as Etc/UTC for UTC, moves no time to another date. */
 	if (!same_zone && !same_text(schedule->rule, cursor->rule) && cursor->since_ms &&
-	    (cursor->run_count > 0 || has_waiting_tries))
+	    (cursor->run_count > 0 || has_waiting_tries)) {
 		cursor->zone_changed_ms = changed_ms;
+		mark_other_dates(cursor, schedule->rule);
+	}
 	cursor->at_ms = changed_ms;
 	cursor->since_ms = cursor->since_ms ? cursor->since_ms : changed_ms;
 	cursor->times = schedule->times;

@@ -8,9 +8,6 @@
 #include "core/time/calendar.h"
 #include "core/util/arena.h"
 
-/* The cause of the problem of a schedule. The argument is the name of the missing schedule. */
-#define NO_FOLLOWED_MESSAGE "it follows the schedule %s, which does not exist in its queue"
-
 /* The parsed times and time zone of a schedule. */
 struct calendar {
 	struct cron_expr times;
@@ -19,6 +16,8 @@ struct calendar {
 
 /* Returns the first time of the calendar after after_ms, or NEVER. */
 int64_t schedule_next_ms(const struct calendar *calendar, int64_t after_ms);
+/* Returns the local day of a time, counted from 1970. */
+int64_t schedule_day(const struct zone *zone, int64_t at_ms);
 /* Returns the day of a time in a zone, such as "2026-12-24", in arena. */
 const char *schedule_date(struct arena *arena, const struct zone *zone, int64_t at_ms);
 /* Like schedule_date() for the time of day, such as "02:30". It has the seconds unless they are zero. */
@@ -28,7 +27,7 @@ bool schedule_calendar(const struct rec_schedule *schedule, const char *name, st
     struct zone *zone, char why[CRON_EXPR_WHY_SIZE]);
 /*
  * If the cursor is empty, or was written for another cron expression or time zone, restarts it at changed_ms (the mtime
- * of the record), and returns true. The cursor then borrows strings from the schedule.
+ * of the record), and returns true. The cursor then borrows strings from the schedule. Its rows may change too.
  */
 bool schedule_restart_cursor(const struct rec_schedule *schedule, int64_t changed_ms, bool has_waiting_tries,
     struct rec_cursor *cursor);

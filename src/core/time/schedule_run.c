@@ -169,14 +169,22 @@ count_missed(struct schedule_run_decision *decision, int count, struct rec_run l
 
 /* Gives up the runs before end_ms that wait for the followed schedule. */
 static void
-miss_waiting_runs(struct arena *arena, struct schedule_run_decision *decision, int64_t end_ms, const char *why)
+miss_waiting_runs(struct arena *arena, const struct schedule_run_input *input, struct schedule_run_decision *decision,
+    int64_t end_ms, const char *event)
 {
+	const struct calendar calendar = { *input->times, *input->zone };
 	struct rec_cursor *cursor = &decision->cursor;
 
 	for (int i = 0; i < cursor->run_count && cursor->runs[i].at_ms < end_ms; i++) {
 		if (cursor->runs[i].reason != NO_TASK_WAITING)
 			continue;
-		run_table_add_no_task(arena, cursor, cursor->runs[i].at_ms, NO_TASK_LATE, why);
+		const int64_t at_ms = cursor->runs[i].at_ms;
+		const char *obstacle =
+		    input->followed ? followed_describe_obstacle(arena, input->followed, &calendar, at_ms) : NULL;
+		const char *why =
+		    arena_printf(arena, "%s while it was waiting for %s", event, obstacle ? obstacle : "its turn");
+
+		run_table_add_no_task(arena, cursor, at_ms, NO_TASK_LATE, why);
 		cursor->skipped--;
 		count_missed(decision, 1, cursor->runs[i]);
 		decision->changed = true;
@@ -184,7 +192,8 @@ miss_waiting_runs(struct arena *arena, struct schedule_run_decision *decision, i
 }
 
 void
-schedule_run_miss_overtaken(struct arena *arena, struct schedule_run_decision *decision)
+schedule_run_miss_overtaken(struct arena *arena, const struct schedule_run_input *input,
+    struct schedule_run_decision *decision)
 {
 	const struct rec_cursor *cursor = &decision->cursor;
 	int64_t latest_ms = 0;
@@ -192,8 +201,20 @@ schedule_run_miss_overtaken(struct arena *arena, struct schedule_run_decision *d
 	for (int i = 0; i < cursor->live_count; i++)
 		if (cursor->live[i].trigger != RUN_MANUAL)
 			latest_ms = MAX(latest_ms, cursor->live[i].at_ms);
-	miss_waiting_runs(arena, decision, latest_ms,
-	    "a later time ran while this one was waiting for the schedule that it follows");
+	miss_waiting_runs(arena, input, decision, latest_ms, "a later time ran");
+}
+
+/* A waiting run must not leave the table without a report. */
+static void
+miss_displaced_runs(struct arena *arena, const struct schedule_run_input *input, struct schedule_run_decision *decision)
+{
+	const struct rec_cursor *cursor = &decision->cursor;
+	int index = cursor->run_count, times = 0;
+
+	while (index > 0 && times < RUN_TIMES_KEPT)
+		times += cursor->runs[--index].trigger != RUN_MANUAL;
+	if (index > 0)
+		miss_waiting_runs(arena, input, decision, cursor->runs[index].at_ms, "the table of runs filled up");
 }
 
 /* Applies start_within to the waiting runs, and plans a decision for the next of their deadlines. */
@@ -205,8 +226,7 @@ expire_waiting_runs(struct arena *arena, const struct schedule_run_input *input,
 
 	if (!within_ms)
 		return;
-	miss_waiting_runs(arena, decision, input->now_ms - within_ms + 1,
-	    "its start deadline passed while it was waiting for the schedule that it follows");
+	miss_waiting_runs(arena, input, decision, input->now_ms - within_ms + 1, "its start deadline passed");
 	for (int i = 0; i < cursor->run_count; i++)
 		if (cursor->runs[i].reason == NO_TASK_WAITING)
 			decision->next_ms = MIN(decision->next_ms, cursor->runs[i].at_ms + within_ms);
@@ -223,7 +243,7 @@ create_run(struct arena *arena, const struct schedule_run_input *input, struct s
 	run_table_start_try(arena, cursor,
 	    &(struct rec_try){
 		.id = input->next, .at_ms = at_ms, .time_limit_ms = overdue_time_limit_ms(input->schedule) });
-	schedule_run_miss_overtaken(arena, decision);
+	schedule_run_miss_overtaken(arena, input, decision);
 	decision->changed = true;
 	decision->created_run_ms = at_ms;
 	decision->missed = cursor->missed_since;
@@ -240,13 +260,13 @@ is_prevented_by_overlap(const struct schedule_run_input *input, int64_t at_s)
 }
 
 static bool
-waits_for_followed(const struct schedule_run_input *input, const struct rec_cursor *cursor, int64_t at_ms)
+waits_for_followed(const struct schedule_run_input *input, int64_t at_ms)
 {
 	if (!input->followed)
 		return false;
 	const struct calendar calendar = { *input->times, *input->zone };
 
-	return followed_find_obstacle(input->followed, cursor, &calendar, at_ms) != 0;
+	return followed_find_obstacle(input->followed, &calendar, at_ms) != 0;
 }
 
 static void
@@ -261,7 +281,7 @@ static int64_t
 find_ready_run(const struct schedule_run_input *input, const struct rec_cursor *cursor)
 {
 	for (const struct rec_run *run = cursor->runs; run < cursor->runs + cursor->run_count; run++)
-		if (run->reason == NO_TASK_WAITING && !waits_for_followed(input, cursor, run->at_ms))
+		if (run->reason == NO_TASK_WAITING && !waits_for_followed(input, run->at_ms))
 			return run->at_ms;
 	return 0;
 }
@@ -313,7 +333,7 @@ decide_due(struct arena *arena, const struct schedule_run_input *input, struct s
 
 	if (at == count || (missed && more))
 		return at;
-	if (!paused && waits_for_followed(input, cursor, due[at] * 1000)) {
+	if (!paused && waits_for_followed(input, due[at] * 1000)) {
 		add_waiting_run(arena, decision, due[at]);
 		return at + 1;
 	}
@@ -374,6 +394,7 @@ schedule_run_decide(struct arena *arena, const struct schedule_run_input *input,
 	else if (decision->next_ms == NEVER && next_s != CALENDAR_NEVER)
 		decision->next_ms = next_s * 1000;
 	expire_waiting_runs(arena, input, decision);
+	miss_displaced_runs(arena, input, decision);
 	if (!decision->created_run_ms && !input->paused_ms)
 		release_waiting_run(arena, input, decision);
 }

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "core/time/run_table.h"
+#include "core/time/following.h"
 
 #define SCHEDULE_RUN_LATE_MS 60000     /* CATCH_UP_NONE: a run that is later than this is missed */
 #define SCHEDULE_RUN_CATCH_UP_MAX 1000 /* CATCH_UP_ALL: beyond this many late runs, the oldest are missed */
@@ -55,4 +55,5 @@ struct schedule_run_decision {
 void schedule_run_decide(struct arena *arena, const struct schedule_run_input *input,
     struct schedule_run_decision *decision);
 /* Counts the waiting times as missed that a live try has overtaken. Call it after adding tries to the cursor. */
-void schedule_run_miss_overtaken(struct arena *arena, struct schedule_run_decision *decision);
+void schedule_run_miss_overtaken(struct arena *arena, const struct schedule_run_input *input,
+    struct schedule_run_decision *decision);

@@ -30,6 +30,7 @@ struct zone_exception {
 
 /* A time zone. Offsets are seconds ahead of UTC: 3600 for Berlin in winter. */
 struct zone {
+	char name[ZONE_NAME_MAX + 1]; /* set only by schedule_calendar() */
 	char rule[ZONE_RULE_MAX + 1]; /* the text that was parsed */
 	int standard_s, dst_s;
 	bool has_dst; /* daylight saving time applies from begin to end, which may be in the next year */

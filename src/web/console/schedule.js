@@ -50,7 +50,7 @@ const definition = (schedule, queue, followers = []) =>
 			[
 				S.follows,
 				schedule.follows &&
-					link(scheduleAddress(schedule.follows, schedule.queue), schedule.follows),
+					link(scheduleAddress(schedule.follows.split('@')[0], schedule.queue), schedule.follows),
 			],
 			[
 				S.followers,

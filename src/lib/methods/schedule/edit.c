@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * edit.c: the methods that set, pause, resume, run and remove a schedule.
+ * edit.c: the methods that check, set, pause, resume, run and remove a schedule.
  *
  * Every change reads the schedule, and then writes it together with its parent znode, at the version that it has read.
  * If another client was faster, or the reply is lost, the change starts again from the reading. It must therefore
@@ -14,12 +14,14 @@
 #include <sys/param.h>
 
 #include "base/conf.h"
+#include "core/time/following.h"
 #include "core/util/alloc.h"
 #include "lib/methods/cluster/worker.h"
 #include "lib/methods/schedule/differences.h"
 #include "lib/methods/schedule/effects.h"
 #include "lib/methods/schedule/list.h"
 #include "lib/methods/schedule/merge.h"
+#include "lib/methods/schedule/pairs.h"
 #include "lib/methods/schedule/record.h"
 #include "lib/methods/schedule/run.h"
 #include "lib/methods/schedule/workers.h"
@@ -481,10 +483,12 @@ static int
 check_followed(struct edit *edit)
 {
 	struct zkq_call *call = edit->call;
-	const char *name = get_string(json_object_get(call->reply, "schedule"), "follows");
+	struct follows follows = follows_parse(get_string(json_object_get(call->reply, "schedule"), "follows"));
 	const char *chain = edit->name;
 
-	for (int i = 0; name && i < SCHEDULES_MAX; i++) {
+	for (int i = 0; follows.name[0] && i < SCHEDULES_MAX; i++) {
+		const char *name = follows.name;
+
 		chain = arena_printf(&call->arena, "%s follows %s", i < CHAIN_SHOWN_MAX ? chain : "...", name);
 		if (strcmp(name, edit->name) == 0)
 			return call_fail(call, ZKQ_EINVAL,
@@ -500,7 +504,7 @@ check_followed(struct edit *edit)
 		const bool exists = has_record(other) && !other->record.schedule.removed;
 		if (i == 0 && !exists)
 			put_string(call->reply, "missing_schedule", name);
-		name = exists ? other->record.schedule.follows : NULL;
+		follows = follows_parse(exists ? other->record.schedule.follows : NULL);
 	}
 	return ZKQ_OK;
 }
@@ -522,6 +526,9 @@ set_schedule(struct edit *edit)
 		error = schedule_encode(call, call->request, &text);
 	if (error == ZKQ_OK)
 		error = check_followed(edit);
+	if (error == ZKQ_OK)
+		error =
+		    pairs_check_stored(call, edit->queue, existed ? json_object_get(edit->before, "schedule") : NULL);
 	if (error == ZKQ_OK && checks_inputs)
 		error = inputs_check_text(call, edit->queue, text);
 	if (error == ZKQ_OK)
@@ -545,6 +552,19 @@ run_set(struct zkq_call *call, const json_t *request)
 	if (schedule_is_complete(request) && !json_object_get(request, "queue"))
 		put_string(call->request, "queue", "default");
 	return run_edit(call, set_schedule, false);
+}
+
+/* ---- schedule.check ---- */
+
+static int
+run_check(struct zkq_call *call, const json_t *request)
+{
+	const char *text;
+	const int error = schedule_encode(call, request, &text);
+
+	if (error != ZKQ_OK || !json_object_get(request, "source"))
+		return error;
+	return pairs_check_planned(call, json_object_get(request, "source"));
 }
 
 /* ---- schedule.pause and schedule.resume ---- */
@@ -733,6 +753,14 @@ static const struct param name_params[] = {
 	{ 0 },
 };
 
+const struct method method_schedule_check = {
+	.name = "schedule.check",
+	.params = (const struct param[]){ SCHEDULE_PARAMS, { "source", .type = PARAM_OBJECT }, { 0 } },
+	.run = run_check,
+	.reads = true,
+	.offline = true,
+};
+
 const struct method method_schedule_pause = {
 	.name = "schedule.pause",
 	.params =
@@ -778,6 +806,7 @@ const struct method method_schedule_set = {
 		{ "check_inputs", .type = PARAM_BOOLEAN },
 		{ "check_workers", .type = PARAM_BOOLEAN },
 		{ "dry_run", .type = PARAM_BOOLEAN },
+		{ "ignore_followers", .type = PARAM_BOOLEAN },
 		{ "keep", .type = PARAM_BOOLEAN },
 		{ "paused", .type = PARAM_BOOLEAN },
 		{ "queue", PARAM_STRING, .check = check_queue_name },

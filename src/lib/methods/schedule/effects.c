@@ -28,29 +28,11 @@ has_field_of_definition(const json_t *fields)
 	return false;
 }
 
-static bool
-parse_calendar(struct arena *arena, const char *name, const json_t *stored, struct calendar *calendar)
-{
-	char why[CRON_EXPR_WHY_SIZE];
-	struct record record;
-	const char *problem;
-
-	if (!stored)
-		return false;
-
-	char *text = json_dumps(stored, JSON_COMPACT);
-	const bool is_valid = text && record_decode(arena, REC_SCHEDULE, text, strlen(text), &record, &problem) &&
-	    schedule_calendar(&record.schedule, name, &calendar->times, &calendar->zone, why);
-
-	free(text);
-	return is_valid;
-}
-
 /* Returns the local day of a time, counted from 1970. */
 static int64_t
 day_of(const struct calendar *calendar, int64_t at_s)
 {
-	return (at_s + zone_at(&calendar->zone, at_s).offset_s) / DAY_SECONDS;
+	return schedule_day(&calendar->zone, at_s * 1000);
 }
 
 static int64_t
@@ -121,8 +103,8 @@ describe_effects(struct zkq_call *call, const char *queue, const char *name, con
 	if (error == ZKQ_OK && is_redefined)
 		list_unfinished(&schedule.table, &waiting, name, 0, ensure_array(call->reply, "unfinished"));
 	free(waiting.list);
-	if (error == ZKQ_OK && parse_calendar(&call->arena, name, old, &before) &&
-	    parse_calendar(&call->arena, name, json_object_get(call->reply, "schedule"), &after))
+	if (error == ZKQ_OK && schedule_parse_calendar(name, old, &before) &&
+	    schedule_parse_calendar(name, json_object_get(call->reply, "schedule"), &after))
 		add_days_without_run(call, &schedule.table, &before, &after);
 	return error;
 }

@@ -158,7 +158,9 @@ select_followers(struct reading *reading)
 			continue;
 
 		json_auto_t *record = parse_json(schedule->text, JSON_ALLOW_NUL, NULL);
-		if (has_string(record, "follows", reading->query.follows) && !get_bool(record, "removed"))
+		const struct follows follows = follows_parse(get_string(record, "follows"));
+
+		if (strcmp(follows.name, reading->query.follows) == 0 && !get_bool(record, "removed"))
 			reading->schedules[count++] = *schedule;
 	}
 	reading->count = count;
@@ -404,7 +406,6 @@ describe_table(struct reading *reading, json_t *item, struct schedule_znodes *sc
 	int64_t skipped = table->skipped;
 
 	describe_unfinished(&reading->arena, item, schedule);
-	run_table_hide_old_rows(table);
 	put_int(item, "gaps", run_table_count_gaps(table));
 	table_add_unfinished(&reading->arena, table, &schedule->waiting, schedule->node.schedule);
 	if (reading->query.gaps)
@@ -449,42 +450,69 @@ describe_blocked_runs(struct arena *arena, json_t *item, const struct schedule_z
 	}
 }
 
+/* Returns whether an item has anything to say about the runs of the followed schedule. */
 static bool
-has_blocked_run(const json_t *item)
+needs_followed_table(const struct reading *reading, const json_t *item)
 {
 	EACH_ITEM (row, json_object_get(item, "last"))
 		if (has_string(row, "state", "blocked"))
 			return true;
-	return false;
+	return reading->query.upcoming || get_bool(item, "overdue");
 }
 
-/* Adds whether the followed schedule is missing, and which of its runs the blocked and upcoming runs need. */
+/* Adds why the other schedule cannot be followed, if that is so. */
+static int
+describe_follow_problem(struct zkq_call *call, json_t *item, const char *name)
+{
+	const struct zk_reply *znode =
+	    call_get(call, node_schedule(NODE_SCHEDULE, get_string(item, "queue"), name), REC_BYTES);
+	const int error = call_await(call);
+	struct calendar own, source;
+
+	if (znode->rc == RC_NONODE) {
+		put_string(item, "missing_schedule", name);
+		put_format(item, "follows_problem", NO_FOLLOWED_MESSAGE, name);
+	}
+	if (error != ZKQ_OK || znode->rc != RC_OK)
+		return error;
+
+	json_auto_t *stored = parse_json_bytes(znode->record.bytes.data, znode->record.bytes.len, JSON_ALLOW_NUL, NULL);
+
+	if (schedule_parse_calendar(name, stored, &source) &&
+	    schedule_parse_calendar(get_string(item, "name"), json_object_get(item, "schedule"), &own))
+		put_string(item, "follows_problem", follow_describe_conflict(&call->arena, name, &source, &own));
+	return ZKQ_OK;
+}
+
+/* Also adds which runs of the followed schedule the blocked and upcoming runs need. */
 static int
 describe_following(struct reading *reading, json_t *item, const struct schedule_znodes *schedule)
 {
-	const char *name = get_string(item, "follows");
+	const char *setting = get_string(item, "follows");
+	const struct follows follows = follows_parse(setting);
 	const char *queue = schedule->node.queue;
 	struct zkq_call *call = reading->call;
-	const struct zk_reply *znode = call_exists(call, node_schedule(NODE_SCHEDULE, queue, name));
 	struct loaded_schedule own, other;
-	int error = call_await(call);
+	int error = describe_follow_problem(call, item, follows.name);
 
-	if (znode->rc == RC_NONODE)
-		put_string(item, "missing_schedule", name);
-	if (error != ZKQ_OK || (!has_blocked_run(item) && !reading->query.upcoming))
+	if (error != ZKQ_OK || !needs_followed_table(reading, item))
 		return error;
 
 	error = schedule_load(call, queue, schedule->node.schedule, &own);
 	if (error == ZKQ_OK)
-		error = schedule_load(call, queue, name, &other);
-	if (error != ZKQ_OK)
+		error = schedule_load(call, queue, follows.name, &other);
+	if (error != ZKQ_OK || !own.is_valid)
 		return error;
 
-	const struct followed followed = schedule_as_followed(&reading->arena, name, &other, &schedule->waiting);
+	const struct followed followed = schedule_as_followed(&reading->arena, setting, &other, &schedule->waiting);
 
 	describe_blocked_runs(&reading->arena, item, schedule, &own, &followed);
+	if (get_bool(item, "overdue"))
+		put_string(item, "overdue_detail",
+		    followed_describe_wait(&reading->arena, &followed, &own.calendar, &own.table));
 	if (reading->query.upcoming && get_time(item, "next"))
-		put_zoned_time(item, "next_needs", followed_needed_ms(&followed, get_time(item, "next")),
+		put_zoned_time(item, "next_needs",
+		    followed_find_needed(&followed, &own.calendar, get_time(item, "next")).last_ms,
 		    &other.calendar.zone);
 	return ZKQ_OK;
 }

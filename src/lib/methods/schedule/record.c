@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * record.c: validates and encodes schedules, and implements the method schedule.check.
+ * record.c: validates and encodes schedules.
  *
  * A record has all that the leader needs to start a run: the rules of its time zone, and the task or job in its normal
  * form. Its member "given" keeps the definition and the options apart, so that a later request can replace either.
@@ -475,8 +475,8 @@ encode_settings(struct zkq_call *call, const json_t *request, struct rec_schedul
 
 	if (!*follows)
 		return ZKQ_OK;
-	if (!worker_name_ok(follows))
-		return reject(call, "follows", "must be the name of one schedule of the same queue");
+	if (!schedule_follows_ok(follows))
+		return reject(call, "follows", FOLLOWS_PHRASE);
 	record->follows = follows;
 	return ZKQ_OK;
 }
@@ -534,21 +534,24 @@ schedule_encode(struct zkq_call *call, const json_t *request, const char **text)
 	return ZKQ_OK;
 }
 
-static int
-run_check(struct zkq_call *call, const json_t *request)
+bool
+schedule_parse_calendar(const char *name, const json_t *stored, struct calendar *calendar)
 {
-	const char *text;
+	/* Decoding the real task or job would be slow. */
+	json_auto_t *times =
+	    copy_members(json_pack("{s{sb}}", "task", "noop", true), stored, "v times zone rule exceptions");
+	char *text = xcheck(json_dumps(times, JSON_COMPACT));
+	char why[CRON_EXPR_WHY_SIZE];
+	struct arena arena = { 0 };
+	struct record record;
+	const char *problem;
+	const bool is_valid = record_decode(&arena, REC_SCHEDULE, text, strlen(text), &record, &problem) &&
+	    schedule_calendar(&record.schedule, name, &calendar->times, &calendar->zone, why);
 
-	return schedule_encode(call, request, &text);
+	arena_free(&arena);
+	free(text);
+	return is_valid;
 }
-
-const struct method method_schedule_check = {
-	.name = "schedule.check",
-	.params = (const struct param[]){ SCHEDULE_PARAMS, { 0 } },
-	.run = run_check,
-	.reads = true,
-	.offline = true,
-};
 
 const char *
 schedule_keep_creation(struct arena *arena, const char *text, const char *old, int64_t ctime_ms)

@@ -38,6 +38,8 @@ int schedule_encode(struct zkq_call *call, const json_t *request, const char **t
  * object, returns text itself.
  */
 const char *schedule_keep_creation(struct arena *arena, const char *text, const char *old, int64_t ctime_ms);
+/* Parses the calendar in the stored record of the named schedule. Returns false if that is NULL or invalid. */
+bool schedule_parse_calendar(const char *name, const json_t *stored, struct calendar *calendar);
 /* Adds a time with the UTC offset that the zone has then. zone may be NULL. Omits the member unless wall_ms > 0. */
 void put_zoned_time(json_t *object, const char *key, int64_t wall_ms, const struct zone *zone);
 /* Adds "upcoming", the first count runs after after_ms. */

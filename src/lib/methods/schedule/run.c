@@ -30,7 +30,6 @@
 #include "lib/reader/describe.h"
 #include "lib/reader/get.h"
 
-#define DAY_SECONDS 86400
 /* A change of the clocks makes a day shorter or longer, by a multiple of CLOCK_STEP_MS. */
 #define SHORTEST_DAY_MS (22 * HOUR_MS)
 #define CLOCK_STEP_MS (HOUR_MS / 4)
@@ -105,17 +104,14 @@ choose_variant(struct runs *runs)
 static int64_t
 local_day(const struct runs *runs, int64_t at_ms)
 {
-	return (at_ms / 1000 + zone_at(&runs->schedule.calendar.zone, at_ms / 1000).offset_s) / DAY_SECONDS;
+	return schedule_day(&runs->schedule.calendar.zone, at_ms);
 }
 
 /* Returns the first time of the calendar after at_ms, or NEVER. */
 static int64_t
 next_time(const struct runs *runs, int64_t at_ms)
 {
-	const struct calendar *calendar = &runs->schedule.calendar;
-	const int64_t next_s = calendar_next(&calendar->times, &calendar->zone, at_ms / 1000);
-
-	return next_s == CALENDAR_NEVER ? NEVER : next_s * 1000;
+	return schedule_next_ms(&runs->schedule.calendar, at_ms);
 }
 
 /* Returns the last time of the calendar before at_ms, or 0. */
@@ -264,37 +260,31 @@ choose_wait(const struct runs *runs)
 }
 
 static bool
-needs_forgotten_run(const struct runs *runs, int64_t at_ms)
+needs_old_date(const struct runs *runs, int64_t at_ms)
 {
-	const int64_t needed_ms = followed_needed_ms(&runs->followed, at_ms);
+	const int64_t first_ms = followed_find_needed(&runs->followed, &runs->schedule.calendar, at_ms).first_ms;
 
-	if (choose_wait(runs) == TURN_NO_WAIT || !needed_ms || followed_has_waiting_try(&runs->followed, needed_ms))
-		return false;
-	return run_table_has_forgotten(runs->followed.table, needed_ms);
+	return first_ms && local_day(runs, runs->now_ms) - local_day(runs, first_ms) > FOLLOWED_DAYS_MAX;
 }
 
-/* Fails if a run would wait for an outcome that is unknown. The other runs must go on waiting for theirs. */
+/* Fails if a run would wait for a date that the table of the followed schedule may forget. */
 static int
 check_needed_runs(struct runs *runs)
 {
 	struct arena *arena = &runs->call->arena;
 	const struct zone *zone = &runs->schedule.calendar.zone;
-	int first = 0;
+	const char *source = runs->followed.follows.name;
+	int count = 0;
 
-	while (first < runs->count && !needs_forgotten_run(runs, runs->times[first]))
-		first++;
-	if (first == runs->count)
+	while (choose_wait(runs) == TURN_WAIT && count < runs->count && needs_old_date(runs, runs->times[count]))
+		count++;
+	if (count == 0)
 		return ZKQ_OK;
-
-	int last = first;
-
-	while (last + 1 < runs->count && needs_forgotten_run(runs, runs->times[last + 1]))
-		last++;
 	return call_fail(runs->call, ZKQ_EINVAL,
-	    "%s: the times from %s to %s need runs of %s that are no longer remembered; if those have succeeded, "
-	    "give only these times to 'zkq cron run' with --ignore-follows",
-	    runs->name, format_run_time(arena, zone, runs->times[first]),
-	    format_run_time(arena, zone, runs->times[last]), runs->schedule.record.follows);
+	    "%s: the times from %s to %s need dates of %s that are over %d days old; run %s for those first, and "
+	    "then give only these times to 'zkq cron run' with --ignore-follows",
+	    runs->name, format_run_time(arena, zone, runs->times[0]),
+	    format_run_time(arena, zone, runs->times[count - 1]), source, FOLLOWED_DAYS_MAX, source);
 }
 
 /* Returns whether the run of this time, or a user's try of it, is waiting for the followed schedule. */
@@ -494,7 +484,7 @@ load_schedules(struct runs *runs)
 
 	const char *follows = runs->schedule.record.follows;
 	if (follows) {
-		error = schedule_load(call, runs->queue, follows, &runs->other);
+		error = schedule_load(call, runs->queue, follows_parse(follows).name, &runs->other);
 		runs->followed = schedule_as_followed(&call->arena, follows, &runs->other, &runs->waiting);
 	}
 	return error;

@@ -29,7 +29,7 @@ on_live_result(void *context, const struct zk_reply *reply)
 
 	if (has_record(reply))
 		run_table_end_try(update->arena, update->tables[reply->arg >> 32], reply->node.task.token,
-		    reply->record.result.outcome.state, reply->stat.ctime_ms);
+		    reply->record.result.outcome.state, reply->stat.ctime_ms, reply->record.result.date);
 }
 
 static void
@@ -184,11 +184,13 @@ list_unfinished(const struct rec_cursor *table, const struct waiting_tries *trie
 /* ---- following ---- */
 
 struct followed
-schedule_as_followed(struct arena *arena, const char *name, const struct loaded_schedule *schedule,
+schedule_as_followed(struct arena *arena, const char *setting, const struct loaded_schedule *schedule,
     const struct waiting_tries *tries)
 {
+	const struct follows follows = follows_parse(setting);
+
 	if (!schedule->is_valid)
-		return (struct followed){ 0 };
+		return (struct followed){ .follows = follows };
 
 	int64_t *times = arena_alloc(arena, ((size_t)tries->count + 1) * sizeof *times);
 	int count = 0;
@@ -196,32 +198,20 @@ schedule_as_followed(struct arena *arena, const char *name, const struct loaded_
 	for (int i = 0; i < tries->count; i++) {
 		const struct turn *turn = &tries->list[i].turn;
 
-		if (turn->trigger != RUN_MANUAL && strcmp(turn->schedule, name) == 0)
+		if (turn->trigger != RUN_MANUAL && strcmp(turn->schedule, follows.name) == 0)
 			times[count++] = turn->at_ms;
 	}
-	return (struct followed){ &schedule->table, &schedule->calendar, times, count };
+	return (struct followed){ follows, &schedule->table, &schedule->calendar, times, count };
 }
 
 const char *
 describe_wait(struct arena *arena, const struct loaded_schedule *follower, const struct followed *followed,
     int64_t at_ms)
 {
-	const char *name = follower->record.follows;
-
-	if (!name)
+	if (!follower->record.follows)
 		return NULL;
 
-	const int64_t needed_ms = followed_needed_ms(followed, at_ms);
-	const int64_t obstacle_ms = followed_find_obstacle(followed, &follower->table, &follower->calendar, at_ms);
+	const char *obstacle = followed_describe_obstacle(arena, followed, &follower->calendar, at_ms);
 
-	if (!needed_ms)
-		return arena_printf(arena, "waits for the schedule %s", name);
-	if (!obstacle_ms)
-		return NULL;
-	const bool is_forgotten =
-	    run_table_has_forgotten(followed->table, obstacle_ms) && !followed_has_waiting_try(followed, obstacle_ms);
-
-	return arena_printf(arena, "waits for the run of %s for %s%s", name,
-	    format_run_time(arena, &followed->calendar->zone, obstacle_ms),
-	    is_forgotten ? ", which is no longer remembered" : "");
+	return obstacle ? arena_printf(arena, "waits for %s", obstacle) : NULL;
 }

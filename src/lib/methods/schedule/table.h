@@ -7,7 +7,7 @@
 #pragma once
 
 #include "core/model/turn.h"
-#include "core/time/run_table.h"
+#include "core/time/following.h"
 #include "lib/handle/requests.h"
 
 /*
@@ -49,8 +49,8 @@ void table_add_unfinished(struct arena *arena, struct rec_cursor *table, const s
 void list_unfinished(const struct rec_cursor *table, const struct waiting_tries *tries, const char *name, int64_t at_ms,
     json_t *ids);
 
-/* Returns what the followers of the named schedule depend on. It points into *schedule and arena. */
-struct followed schedule_as_followed(struct arena *arena, const char *name, const struct loaded_schedule *schedule,
+/* Returns what a follower with this setting depends on. It points into arena and *schedule, the source. */
+struct followed schedule_as_followed(struct arena *arena, const char *setting, const struct loaded_schedule *schedule,
     const struct waiting_tries *tries);
 /*
  * Returns a text such as "waits for the run of load for 2026-12-24 02:30", or NULL if the follower's run at at_ms does

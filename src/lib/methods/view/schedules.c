@@ -205,7 +205,8 @@ gather_facts(struct arena *arena, const json_t *schedule, const struct open_fail
 		.name = get_string(schedule, "name"),
 		.since_ms = get_time(schedule, "last_done"),
 		.has_live_run = get_bool(schedule, "live"),
-		.overdue = get_bool(schedule, "overdue") };
+		.overdue = get_bool(schedule, "overdue"),
+		.wait = get_string(schedule, "overdue_detail") };
 
 	if (get_bool(schedule, "paused")) {
 		facts.state = SCHEDULE_IS_PAUSED;
@@ -218,10 +219,10 @@ gather_facts(struct arena *arena, const json_t *schedule, const struct open_fail
 		facts.state = SCHEDULE_IS_INVALID;
 		facts.since_ms = get_time(schedule, "set");
 		facts.cause = get_string(schedule, "invalid_reason");
-	} else if (get_string(schedule, "missing_schedule")) {
+	} else if (get_string(schedule, "follows_problem")) {
 		facts.state = SCHEDULE_IS_INVALID;
 		facts.since_ms = 0;
-		facts.cause = arena_printf(arena, NO_FOLLOWED_MESSAGE, get_string(schedule, "missing_schedule"));
+		facts.cause = get_string(schedule, "follows_problem");
 	} else if (is_failed(run) && id_parse(get_string_or(run, "id", ""), &facts.failed_run)) {
 		facts.state = SCHEDULE_HAS_FAILED;
 		facts.cause = find_error(arena, failures, &facts.failed_run, run);
