@@ -414,6 +414,8 @@ report_effects(json_t *step)
 {
 	if (has_string(step, "change", "removed"))
 		cron_warn_left_behind(step);
+	if (has_string(step, "change", "new"))
+		cron_warn_of_namesakes(get_string(step, "name"), dry);
 	if (!has_string(step, "change", "changed"))
 		return;
 	if (dry)

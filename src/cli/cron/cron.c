@@ -232,6 +232,22 @@ cron_warn_left_behind(const json_t *schedule)
 }
 
 void
+cron_warn_of_namesakes(const char *name, bool dry_run)
+{
+	json_t *reply;
+
+	cli_try("schedule.list", json_pack("{ss si}", "name", name, "history", 0), NULL, NULL, &reply);
+	EACH_ITEM (schedule, json_object_get(reply, "items")) {
+		const char *queue = get_string(schedule, "queue");
+
+		if (strcmp(queue, cron_queue) != 0 && !get_bool(schedule, "removed"))
+			cli_message("warning: %s %s in the queues %s and %s; to remove the older one: "
+				    "zkq cron remove -Q %s %s",
+			    name, dry_run ? "would exist" : "now exists", cron_queue, queue, queue, name);
+	}
+}
+
+void
 cron_print_yaml(const char *text)
 {
 	json_auto_t *reply = json_pack("{ss ss}", "schema", "zkq.cron.yaml/1", "yaml", text);

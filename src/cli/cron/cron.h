@@ -55,3 +55,5 @@ void cron_print_yaml(const char *text);
 void cron_save_permit(const char *name, const json_t *earlier);
 /* Prints a warning if a reply of schedule.set shows that the followed schedule does not exist. */
 void cron_warn_of_missing(const char *name, const json_t *reply);
+/* Warns if a readable queue other than cron_queue has a schedule with the name of a new one. Calls a method. */
+void cron_warn_of_namesakes(const char *name, bool dry_run);

@@ -162,18 +162,6 @@ report_change(const struct change *change, const json_t *reply)
 		advice_report_pair(pair, proposes_runs ? get_string(reply, "queue") : NULL);
 }
 
-static void
-on_namesake(void *context, json_t *schedule)
-{
-	const char *name = get_string(schedule, "name");
-	const char *queue = get_string(schedule, "queue");
-
-	if (strcmp(queue, cron_queue) != 0 && !get_bool(schedule, "removed"))
-		cli_message("warning: %s now exists in the queues %s and %s; to remove the older one: "
-			    "zkq cron remove -Q %s %s",
-		    name, cron_queue, queue, queue, name);
-}
-
 /* The default queue can differ between two shells, so a command that was meant to replace a schedule may add one. */
 static void
 warn_of_namesakes(const char *name)
@@ -181,7 +169,7 @@ warn_of_namesakes(const char *name)
 	const bool is_default_queue = cron_queue && !options_given("queue");
 
 	if (is_default_queue)
-		cli_try("schedule.list", json_pack("{ss si}", "name", name, "history", 0), on_namesake, NULL, NULL);
+		cron_warn_of_namesakes(name, false);
 }
 
 /* ---- the existing schedule ---- */
