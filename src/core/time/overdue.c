@@ -113,14 +113,19 @@ int64_t
 overdue_deadline_ms(const struct rec_schedule *schedule, const struct calendar *calendar,
     const struct rec_cursor *table, int64_t changed_ms)
 {
+	const int64_t unfinished_ms = find_oldest_unfinished(schedule, table);
 	/* A change may have repaired the cause of a failure, but does nothing for a run that is still unfinished. */
-	const int64_t excused_ms = MIN(changed_ms, find_oldest_unfinished(schedule, table) - 1);
+	const int64_t excused_ms = MIN(changed_ms, unfinished_ms - 1);
 	const int64_t since_ms = MAX(excused_ms, MAX(table->done_ms, table->paused_ms));
 	const int64_t first_ms = find_next_time(calendar, table, since_ms);
 
 	if (first_ms == NEVER)
 		return NEVER;
-	const int64_t end_ms = find_expected_end(calendar, table, first_ms);
+	int64_t end_ms = find_expected_end(calendar, table, first_ms);
+
+	/* A run can be older than the last success or pause, and the next time may then be a month away. */
+	if (unfinished_ms <= since_ms && schedule->overlap != OVERLAP_ALLOW)
+		end_ms = MIN(end_ms, since_ms + WAIT_MAX_MS);
 	const int64_t deadline_ms = is_blocked(table, since_ms) ? end_ms : end_ms + GRACE_MS;
 
 	return MAX(deadline_ms, MIN(find_end_of_limit(calendar, table), deadline_ms + WAIT_MAX_MS));
