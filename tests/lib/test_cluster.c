@@ -47,6 +47,7 @@ START_TEST(worker_members)
 	worker_has.labels = (struct labels){ .count = 2, .list = { { "ssd", "" }, { "zone", "eu" } } };
 	worker_renders = true;
 	make_worker("127.0.0.1:1");
+	ck_assert_str_eq(list("worker.list", "running"), "0"); /* although its last report has one task */
 	submit_one();
 	claim(1);
 	ck_assert_str_eq(list("worker.list", "name state host version slots running claims load1 queues labels"),

@@ -245,8 +245,8 @@ print_worker(const json_t *worker)
 	if (!is_stopped(worker)) {
 		put_format(cells, "slots", "%g of %g in use", get_real(worker, "slots_used"),
 		    get_real(worker, "slots"));
-		put_format(cells, "claims", "%.0f assigned, %.0f running; see 'zkq status -W %s'",
-		    get_real(worker, "claims"), get_real(worker, "running"), get_string(worker, "name"));
+		put_format(cells, "claims", "%.0f assigned; see 'zkq status -W %s'", get_real(worker, "claims"),
+		    get_string(worker, "name"));
 	}
 
 	for (size_t i = 0; i < sizeof lines / sizeof *lines; i++) {

@@ -48,10 +48,12 @@ warn_about_parallel_syntax(char **operands)
 static void
 warn_about_late_option(char **operands)
 {
-	static const char distinctive[] = "--notify --retries --retry-on --time-limit --where --not-on --queue "
-					  "--on-fail --on-done --on-end --on-lost --start-at --start-by --start-within "
-					  "--catch-up --kill-grace --warn-signal --mutex --idempotency-key "
-					  "--at-most-once --non-exclusive --all-workers";
+	static const char distinctive[] =
+	    "--notify --retries --retry-on --time-limit --where --not-on --queue "
+	    "--on-fail --on-done --on-end --on-lost --start-at --start-by --start-within "
+	    "--catch-up --kill-grace --warn-signal --mutex --idempotency-key "
+	    "--at-most-once --non-exclusive --all-workers --return --send --receive "
+	    "--receive-each --after-any --after-fail --max-running --max-fails --no-retry-on";
 	bool found = false;
 
 	if (settings.quiet || !operands[0] || cli_has_separator(operands))

@@ -96,7 +96,8 @@ static void
 print_state(const json_t *task)
 {
 	const int color = terminal_color(stdout, settings.color) ? task_color(task) : 0;
-	char state[32], outcome[TASK_TEXT_SIZE];
+	const int64_t started_ms = get_time(task, get_string(task, "started") ? "started" : "claimed");
+	char state[32], age[32], outcome[TASK_TEXT_SIZE];
 
 	task_state_title(task, state);
 	if (color)
@@ -107,6 +108,8 @@ print_state(const json_t *task)
 		print_optional("  ", outcome);
 	if (task_has_ended(task) && get_time(task, "started"))
 		print_out("  after %.3f s", get_real(task, "run_seconds"));
+	if (has_any(task, "state", "running stopping") && !has_string(task, "reason", "NotStarted") && started_ms)
+		print_out("  for %s", cli_format_age(started_ms, age));
 	print_optional("  on ", get_string(task, "worker"));
 	print_number("  attempt ", task, "attempt");
 	if (settings.verbose)

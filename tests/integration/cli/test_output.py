@@ -1043,7 +1043,8 @@ def workers_and_queues():
     expect("worker list: drained", run(["worker", "list"], more=away), 0, out_has=["absent",
         "by anna: fan; then it exits"])
     expect("worker show", run(["worker", "show", "w1"]), 0, err="", out_has=[
-        "Worker    w1\nState     up\n", "Labels    ssd,zone=eu\n", "Output    127.0.0.1:1\n", "1 assigned, 1 running"])
+        "Worker    w1\nState     up\n", "Labels    ssd,zone=eu\n", "Output    127.0.0.1:1\n", "1 assigned; see"])
+    expect("show: running", run(["show", "default.1.hhhhhhhhhhhh"]), 0, out_has=["RUNNING  for "])
     expect("worker show: unenforced", run(["worker", "show", "w5"], more=worker_znodes("w5", unenforced="no cgroups")),
            0, out_has="Warning   no cgroups\n")
     expect("worker show --json", run(["worker", "show", "--json", "w1"]), 0, out_has=["zkq.worker.list/1", '"slots":4'])

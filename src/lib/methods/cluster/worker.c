@@ -199,7 +199,7 @@ describe_worker(const struct tree_snapshot *snapshot, const struct worker *worke
 	put_string(item, "unhealthy_reason", unhealthy_reason);
 	put_int(item, "slots", record && !record->bad ? record->record.slots : worker->slots);
 	put_real(item, "slots_used", (double)(load->free > 0 ? load->slots - load->free : load->slots) / UNIT);
-	put_int(item, "running", report ? report->report.in_use : 0);
+	put_int(item, "running", (int64_t)worker->unresolved);
 	put_int(item, "claims", (int64_t)worker->unresolved);
 	if (report)
 		add_report(item, tree_snapshot_tree(snapshot), worker, report);
