@@ -313,7 +313,7 @@
 	    (.read = read_idempotency_key), \
 	    .name = "idempotency-key", .directive = DIRECTIVE_ALLOWED, .argument = "TEXT", \
 	    .help = "submit nothing if a task with this key exists") \
-	/* boolean: Hold the task until it is released. */ \
+	/* boolean: Hold the task or job until it is released. The tasks of a job cannot have this field. */ \
 	INTERNAL(hold, (.job = true, .neutral = true, .fixed = true), (.read = read_hold)) \
 	/* integer: Only for a job: the most members that run at once; 0 means no limit. */ \
 	INTERNAL(max_running, (.job = true, .neutral = true, .fixed = true), ()) \

@@ -51,6 +51,16 @@ set_and_get(const char *members, const char *key)
 	return text;
 }
 
+START_TEST(all_workers_has_an_alternative)
+{
+	ck_assert_int_eq(
+	    invoke("schedule.set",
+		"{'name':'a','times':'@daily','zone':'UTC','job':{'all_workers':true,'tasks':[{'argv':['a']}]}}"),
+	    ZKQ_EINVAL);
+	ck_assert_ptr_nonnull(strstr(get_string(json_object_get(reply, "error"), "message"), "--where=worker==NAME"));
+}
+END_TEST
+
 START_TEST(options_outlast_the_definition)
 {
 	static const char *const steps[][3] = {
@@ -336,7 +346,7 @@ END_TEST
 int
 main(void)
 {
-	return RUN_TESTS("schedule", options_outlast_the_definition, invalid_schedules, daylight_saving_time,
-	    set_and_pause, concurrent_change, name_in_two_queues, removal, manual_run, cursor_of_the_leader,
-	    overdue_schedule, full_queue, lost_replies);
+	return RUN_TESTS("schedule", all_workers_has_an_alternative, options_outlast_the_definition, invalid_schedules,
+	    daylight_saving_time, set_and_pause, concurrent_change, name_in_two_queues, removal, manual_run,
+	    cursor_of_the_leader, overdue_schedule, full_queue, lost_replies);
 }

@@ -248,6 +248,29 @@ class StoredOutput(unittest.TestCase):
         self.assertTrue(os.path.exists(paths[0]))
 
     @stories.slow
+    def test_download_outlasts_silence(self):
+        """Both the store and the worker fall silent between the end of a task and the download of its files."""
+        self.start_worker()
+        script = "echo began; until [ -e %s ]; do sleep 0.05; done; seq 100000 >data" % self.client.path("gate")
+        with subprocess.Popen(self.cluster.program("zkq") + ["run", "--url=", "--return=data", "--shell", script], text=True,
+                              cwd=self.client.directory, env=self.cluster.environment, stdin=subprocess.DEVNULL,
+                              stdout=subprocess.PIPE, stderr=subprocess.PIPE) as run:
+            task = run.stderr.readline().split()[-1]
+            self.assertEqual(run.stdout.readline(), "began\n")
+            stories.suspend(run.pid)
+            self.client.write("gate", "")
+            self.cluster.result(task)
+            server = self.worker.helper_pid(b"zkq-http")
+            stories.suspend(server)
+            self.store.suspend()
+            run.send_signal(signal.SIGCONT)
+            has_waited = any("waiting to continue the download" in line for line in run.stderr)
+            os.kill(server, signal.SIGCONT)
+            self.store.signal(signal.SIGCONT)
+            self.assertEqual((has_waited, run.wait()), (True, 0), run.stderr.read())
+        self.assertTrue(self.client.read("data") == numbers(100000))
+
+    @stories.slow
     def test_long_outage_does_not_hold_results(self):
         self.start_worker()
         self.store.suspend()
