@@ -153,7 +153,7 @@ class Users(unittest.TestCase):
         why = 'queue later: no user "carl"'
         self.cluster.wait(lambda: why in self.cluster.zkq("worker", "list").stdout, 10, "the user has been looked up")
         self.assertIn(why, self.cluster.zkq("explain", one).stdout)
-        self.assertIn(why, json.loads(self.cluster.zkq("explain", "--json", one).stdout)["items"][0]["notice"])
+        self.assertIn(why, json.loads(self.cluster.zkq("explain", "--json", one).stdout)["items"][0]["remedy"])
         self.assertIn(why, self.cluster.zkq("doctor").stdout)
         self.cluster.write_people(PEOPLE % self.cluster.folder + CARL)
         self.worker.signal(signal.SIGHUP)
