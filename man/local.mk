@@ -41,6 +41,7 @@ GUIDE_PAGES = \
 	%D%/zkq-kubernetes.7 \
 	%D%/zkq-pipelines.7 \
 	%D%/zkq-python.7 \
+	%D%/zkq-schedules.7 \
 	%D%/zkq-workflows.7 \
 	%D%/zkq-znodes.7 \
 	%D%/zkq.7

@@ -57,7 +57,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has killed tasks because it lost contact with ZooKeeper."
 
-      # zkq-cron(1) defines when a schedule is overdue. For an earlier alert, add a rule such as
+      # zkq-schedules(7) defines when a schedule is overdue. For an earlier alert, add a rule such as
       # time() - zkq_schedule_last_done_timestamp_seconds{schedule="nightly"} > 26 * 3600
       - alert: ZkqScheduleOverdue
         expr: zkq_schedules_overdue > 0
