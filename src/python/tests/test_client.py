@@ -381,21 +381,25 @@ def test_run_of_schedule_with_options(client, name):
     schedule = client.set_schedule(name, "30 0 22 7 *", 'echo $ZKQ_INSTANT $A "$@"', shell=True, zone="Asia/Tokyo")
     local = datetime.datetime(2025, 7, 22, 0, 30)
     for date in local.date(), local, datetime.datetime(2025, 7, 21, 15, 30, tzinfo=datetime.timezone.utc):
-        task = schedule.run(date=date, env={"A": "a"}, args=["-n", 1])
-        assert task.wait().output() == b"2025-07-21T15:30:00Z a -n 1\n"
+        assert schedule.run(date=date).wait().output() == b"2025-07-21T15:30:00Z\n"
+    assert schedule.run(env={"A": "a"}, args=["-n", 1]).wait().output().endswith(b"Z a -n 1\n")
+    with pytest.raises(zkq.Invalid, match="no variables or arguments"):
+        schedule.run(date=local, env={"A": "a"})
     with pytest.raises(zkq.Invalid, match="no run on that day"):
         schedule.run(date=datetime.date(2025, 7, 21))
     schedule.remove()
 
 
 def test_backfill(client, name):
-    first = client.set_schedule(name, "30 0 22 7 *", ["true"], zone="Asia/Tokyo")
-    second = client.set_schedule(name + "2", "30 1 22 7 *", "echo $ZKQ_DATE", shell=True, zone="Asia/Tokyo", follows=name)
-    days = datetime.date(2024, 7, 22), datetime.date(2025, 7, 22)
+    day = datetime.date.today() - datetime.timedelta(days=100)
+    days = day.replace(day=21), day.replace(day=22)
+    first = client.set_schedule(name, f"30 0 21,22 {day.month} *", ["true"], zone="Asia/Tokyo")
+    second = client.set_schedule(name + "2", f"0 0 21,22 {day.month} *", "echo $ZKQ_DATE", shell=True, zone="Asia/Tokyo",
+                                 follows=name + "@today")
     tasks = second.backfill(*days, max_running=2)
     assert [task.id for task in second.backfill(*days)] == [task.id for task in tasks]
     assert len(first.backfill(*days)) == 2
-    assert [task.wait().output() for task in tasks] == [b"2024-07-22\n", b"2025-07-22\n"]
+    assert [task.wait().output() for task in tasks] == [f"{day}\n".encode() for day in days]
     assert second.backfill(*days) == []
     second.remove()
     first.remove()

@@ -73,28 +73,17 @@ class Grid(unittest.TestCase):
             page.click(".files a")
             page.wait(lambda: report.exists() and report.read_bytes() == b"2025-11-27\n", "the report is downloaded")
 
-    def test_failed_day_keeps_its_variables(self):
-        with open_console(start, "--allow-actions") as (cluster, _, page):
-            repaired = pathlib.Path(cluster.folder, "eu")
-            zkq(cluster, "cron", "set", "etl", *daily(2), "--shell", "test -f %s/$REGION" % cluster.folder)
-            cluster.zkq("cron", "run", "-w", "--date=2025-11-01", "-e", "REGION=eu", "etl")
-            repaired.touch()
-            page.visit("/schedules?name=etl", "Not succeeded")
-            page.wait_for_text("Retry", selector=".unsuccessful")
-            self.assertFalse(page.texts(".grid button"))
-            press(page, "Retry", within=".unsuccessful")
-            confirm(page)
-            self.wait_for_grid(page, Outcome="d")
-
     def test_backfill_from_another_time_zone(self):
         """At 00:30 in Auckland, it is still the previous day in UTC and in the browser. The clocks move on the 28th."""
         week = ["2025-09-%d" % day for day in range(24, 31)]
         with open_console(start, "--allow-actions") as (cluster, _, page):
             set_pipeline(cluster, ["--tz=Pacific/Auckland", "--at=30 0 * * *"], "load", "report")
             zkq(cluster, "cron", "pause", "etl")
-            zkq(cluster, "cron", "set", "mart", *daily(2), "--follows=etl", "true")
+            zkq(cluster, "cron", "set", "mart", "--tz=Pacific/Auckland", "--at=0 3 29 2 *", "--follows=etl@yesterday", "true")
             page.devtools("Emulation.setTimezoneOverride", timezoneId="America/Los_Angeles")
-            page.visit("/schedules?name=etl", "Followers", "mart")
+            page.visit("/schedules?name=mart", "Follows")
+            page.driver.find_element("link text", "etl@yesterday").click()
+            page.wait_for_text("Followers", "mart")
             press(page, "Run now", "Pacific/Auckland")
             enter_days(page, "is in the future", first_day="2099-01-01")
             self.assertFalse(page.texts(".confirm .verb:enabled"))

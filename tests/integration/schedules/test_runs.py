@@ -28,6 +28,11 @@ def zone_at_noon():
     return zone, datetime.datetime.now(zoneinfo.ZoneInfo(zone)).date().isoformat()
 
 
+def days_ago(count):
+    """Returns a date in the zone of zone_at_noon(). A follower cannot use fixed dates, which become too old."""
+    return str(datetime.date.fromisoformat(zone_at_noon()[1]) - datetime.timedelta(days=count))
+
+
 class Runs(unittest.TestCase):
     def setUp(self):
         self.cluster = self.enterContext(Cluster())
@@ -152,96 +157,102 @@ class Runs(unittest.TestCase):
 
     def test_successful_wait_means_that_the_work_is_done(self):
         """Compares random backfills, some of which are still unfinished, with the log that their tasks write."""
-        script = 'cd "$0"; sleep 0.1; [ $ZKQ_DATE$A != 2025-11-02eu ] && echo $ZKQ_DATE "-$A$1" >>log'
+        script = 'cd "$0"; sleep 0.1; [ $ZKQ_DATE != 2025-11-02 ] && echo $ZKQ_DATE >>log'
         self.zkq("cron", "set", "load", *daily(2), "--", "sh", "-c", script, self.client.directory)
-        variants = {"-": ["load"], "-eu": ["-e", "A=eu", "load"], "-x": ["load", "--", "x"]}
         rng = random.Random(1)
         codes = set()
-        accepted = set()
-
-        def run(days, variant, *options):
-            words = ["--date=" + "..".join(days), *options, *variants[variant]]
-            code = self.zkq("cron", "run", *words, code=None).returncode
-            if code in (0, 1):
-                accepted.update((day, variant) for day in days)
-            return code
-
-        for _ in range(20):
-            first = rng.randint(1, 3)
+        for _ in range(12):
+            first = rng.randint(1, 4)
             days = ["2025-11-0%d" % day for day in range(first, first + rng.randint(1, 2))]
+            run = ["cron", "run", "--date=" + "..".join(days), "load"]
             if rng.random() < 0.5:
-                run(days, rng.choice(sorted(variants)), "--again")
-            variant = rng.choice(sorted(variants))
-            code = run(days, variant, "--wait", *rng.choice([[], ["--again"]]))
+                self.zkq(*run, "--again")
+            code = self.zkq(*run, "--wait", *rng.choice([[], ["--again"]]), code=None).returncode
             codes.add(code)
-            done = {row["at"][:10] for row in self.schedule("load")["last"] if row["state"] == "done"}
-            missing = accepted - set(map(tuple, self.logged()))
-            self.assertFalse([work for work in missing if work[0] in done])
-            if code == 0:
-                self.assertFalse([work for work in missing if work[0] in days])
-            self.cluster.wait(lambda: not any(row.get("live") for row in self.schedule("load")["last"]),
-                              30, "the end of the runs")
-        self.assertEqual(codes, {0, 1, 65, 125})
+            logged = {day for day, in self.logged()}
+            self.assertLessEqual({row["at"][:10] for row in self.schedule("load")["last"] if row["state"] == "done"}, logged)
+            self.assertEqual(code == 0, logged.issuperset(days))
+        self.assertEqual(codes, {0, 1})
 
-    def backfill_hours(self, *ranges):
-        for days in ranges:
-            self.zkq("cron", "run", "-qw", "-j20", "--date=" + days, "load")
+    def test_follower_needs_no_old_dates(self):
+        times = "--tz=" + zone_at_noon()[0], "--at=02:00"
+        self.zkq("cron", "set", "load", *times, "true")
+        self.zkq("cron", "set", "mart", *times, "--follows=load@yesterday", "true")
+        self.zkq("cron", "run", "-w", f"--date={days_ago(371)}..{days_ago(370)}", "load")
+        said = self.zkq("cron", "run", f"--date={days_ago(370)}..{days_ago(369)}", "mart", code=65).stderr
+        self.assertRegex(said, "from {0} 02:00 to {0} 02:00 .* over 370 days old.*--ignore-follows".format(days_ago(370)))
+        self.zkq("cron", "run", "-w", "--ignore-follows", "--date=" + days_ago(370), "mart")
+        self.zkq("cron", "run", "-w", "--date=" + days_ago(369), "mart")
 
-    def test_followers_of_a_table_that_forgets(self):
-        """The totals are slower than the loads, whose first days have left the table when their turn comes."""
-        self.zkq("cron", "set", "load", "--tz=UTC", "--at=0 * * 11 *", "true")
-        self.set_load("--tz=UTC", "--at=30 23 * 11 *", "--follows=load", name="total")
-        for name in "load", "total":
-            self.zkq("cron", "pause", name)
-        self.client.write("hold", "")
-        totals = self.zkq("cron", "run", "--date=2025-11-01..2025-11-03", "total").stdout.split()
-        self.backfill_hours("2025-11-01..2025-11-10", "2025-11-11..2025-11-21")
-        self.cluster.daemons[0].terminate()
-        self.cluster.dispatcher("d2")
-        self.backfill_hours("2025-11-22..2025-11-22")
-        os.remove(self.client.path("hold"))
-        self.zkq("wait", "--timeout=60s", *totals)
+    def test_schedules_must_fit_together(self):
+        """Each refusal applies whichever schedule is set last, and to the final state of a file."""
+        def cron_set(name, at, tz, *options, code=0):
+            return self.zkq("cron", "set", "-q", name, "--at=" + at, "--tz=" + tz, *options, "--replace", "true", code=code).stderr
 
-        # A forgotten time never counts as a success.
-        day = "--date=2025-11-04..2025-11-04"
-        self.assertIn("no longer remembered", self.zkq("cron", "run", "--again", day, "total", code=65).stderr)
-        self.zkq("cron", "set", "load", "sleep", "300")
-        self.zkq("cron", "run", "--again", day, "load")
-        total = self.zkq("cron", "run", day, "total").stdout.strip()
-        self.zkq("cancel", "-y", "--schedule=load")
-        self.zkq("cron", "run", "-w", "--date=2025-11-22..2025-11-22", "total")    # a later backfill overtakes no ready one
-        self.assertEqual(self.zkq("status", "--no-header", "--output=state", total).stdout, "BLOCKED\n")
-        self.zkq("cron", "run", "-w", "--ignore-follows", day, "total")
+        def apply(load, mart, *options, code=0):
+            schedules = {"first": {"at": "@yearly"}, "load": load, **({"mart": mart} if mart else {})}
+            self.client.write("s.yaml", json.dumps({"tz": zone, "shell": "true", "schedules": schedules}))
+            return self.zkq("cron", "apply", "-q", *options, "s.yaml", code=code).stderr
+
+        zone, today = zone_at_noon()
+        pair = "mart follows load: its run for ... %s 06:00 will need that of load for ... %s 22:00" % (days_ago(-1), today)
+        for at, tz, refusal in (("0 1,2 * * *", zone, "more than once a day.*pipeline"), ("02:00", "Asia/Kathmandu", "time zone"),
+                                ("22:00", zone, "later hours.*load@yesterday.*load@today")):
+            cron_set("mart", "06:00", zone)
+            cron_set("load", at, tz)
+            self.assertRegex(cron_set("mart", "06:00", zone, "--follows=load", code=65), refusal)
+            cron_set("load", "02:00", zone)
+            self.assertIn("will need", cron_set("mart", "06:00", zone, "--follows=load"))
+            self.assertRegex(apply({"at": at, "tz": tz}, None, code=65), refusal)
+            said = cron_set("load", at, tz, code=65)
+            self.assertRegex(said, refusal)
+        self.assertNotIn("first", self.zkq("cron", "list").stdout)
+        self.zkq(*re.search("zkq (cron set .*)", said)[1].split())
+        self.assertRegex(cron_set("load", "22:00", zone), pair)
+        self.assertEqual(self.zkq("cron", "set", "-q", "mart", "--retries=1").stderr, "")
+        self.assertIn("follows: load@yesterday", self.zkq("cron", "export").stdout)
+        self.assertIn("@today or @yesterday", self.zkq("cron", "set", "mart", "--follows=load@-2", code=64).stderr)
+
+        # No order of single changes leads from one of these states to the other.
+        apply({"at": "02:00", "tz": "Asia/Kathmandu"}, {"at": "06:00", "tz": "Asia/Kathmandu", "follows": "load"})
+        evening = {"at": "22:00"}, {"at": "06:00", "follows": "load@yesterday"}
+        self.assertRegex(apply(*evening, "--dry-run", code=1), pair)
+        self.assertRegex(apply(*evening), pair)
+        self.assertEqual(apply(*evening), "")
+
+    def test_apply_names_a_schedule_in_another_queue(self):
+        self.zkq("queue", "create", "billing")
+        self.client.write("s.yaml", "schedules: {invoices: {at: '@yearly', command: uname}}")
+        self.assertEqual(self.zkq("cron", "apply", "-q", "s.yaml").stderr, "")
+        self.assertIn("would exist", self.zkq("cron", "apply", "-Qbilling", "--dry-run", "s.yaml", code=1).stderr)
+        said = self.zkq("cron", "apply", "-q", "-Qbilling", "s.yaml").stderr
+        self.zkq(*re.search("zkq (cron remove .*)", said)[1].split())
+        self.assertEqual(self.schedule("invoices")["queue"], "billing")
 
     def test_other_variant_never_hides_a_failure(self):
-        def run(region, *options, code=0):
-            return self.zkq("cron", "run", "-w", "--date=2025-11-01", "-e", "A=" + region, *options, "load", code=code)
+        def run(*words, code=0):
+            self.zkq("cron", "run", "-w", "load", *words, code=code)
 
-        self.zkq("cron", "set", "load", *daily(2), "--shell", '[ $A = us ] || [ "$FIX" = yes ]')
-        old = run("asia", code=1).stdout.strip()
-        self.zkq(*re.search(r"'zkq (dismiss .*?)'", run("eu", code=125).stderr)[1].split())
-        run("eu", code=1)
-        self.assertIn("would hide", self.zkq("retry", old, code=1).stderr)
-        retry = re.search(r"'zkq (retry .*?)'", run("us", "--replace", code=125).stderr)[1].split()
-        self.zkq(*retry, "-w", "-e", "FIX=no", code=1)
-        run("eu", "-e", "FIX=no", code=1)
-        self.zkq("retry", "-w", "--schedule=load", "-e", "FIX=yes")
-        run("us")
+        self.zkq("cron", "set", "load", *daily(2), "--", "sh", "-c", 'cd "$0"; [ -e ok-$A$1 ] && echo -$A$1 >>log', self.client.directory)
+        self.client.write("ok-us", "")
+        for words in ["-e", "A=eu"], ["--", "x"], []:
+            run(*words, code=1)
+        run("-e", "A=us")
+        self.assertEqual(len(self.schedule("load")["open_failures"]), 3)
+        for name in "ok-", "ok-eu", "ok-x":
+            self.client.write(name, "")
+        run()
+        run("--", "x")
+        self.assertEqual(len(self.problems()), 1)
+        self.zkq("retry", "-w", "--failed")
+        self.assertEqual((self.logged(), self.problems()), ([["-us"], ["-"], ["-x"], ["-eu"]], []))
 
-    def test_advice_replaces_a_corrected_retry(self):
+    def test_replacement_never_drops_the_variables_of_a_retry(self):
         self.zkq("cron", "set", "load", *daily(2), "--shell", '[ "$FIX" ] && sleep 300')
         failed = self.zkq("cron", "run", "-w", "--date=2025-11-01", "load", code=1).stdout.strip()
         self.zkq("retry", "-e", "FIX=yes", failed)
-        self.paste(self.zkq("cron", "set", "load", "--shell", '[ "$FIX" ]').stderr, "--wait")
-
-    def test_only_one_of_concurrent_variants_is_accepted(self):
-        def run(number):
-            date = "2025-11-01" + "..2025-11-02" * (number % 2)
-            return self.zkq("cron", "run", "--date=" + date, "-e", "A=%d" % number, "load", code=None).returncode
-
-        self.zkq("cron", "set", "load", *daily(2), "false")
-        with concurrent.futures.ThreadPoolExecutor(6) as pool:
-            self.assertEqual(sorted(pool.map(run, range(6))), [0] + [65] * 5)
+        self.assertIn("no command is proposed", self.zkq("cron", "set", "load", "--shell", '[ "$FIX" ]').stderr)
+        self.assertIn("its own variables", self.zkq("cron", "run", "--date=2025-11-01", "--replace", "load", code=65).stderr)
 
     def test_name_never_stands_for_the_failure_before_an_expired_success(self):
         self.set_load(*daily(2))
@@ -254,22 +265,17 @@ class Runs(unittest.TestCase):
         for name in "load", "load@2025-11-01", "load@2025-11-01T" + self.schedule("load")["last"][0]["at"][11:16]:
             self.assertIn("its result has expired", self.zkq("show", name, code=1).stderr)
 
-    def test_missing_days_keep_their_variables(self):
-        script = 'cd "$0"; [ ! -e bad-$ZKQ_DATE ] && echo $ZKQ_DATE $A "$@" >>log'
-        self.zkq("cron", "set", "load", *daily(2), "--array=1", "--", "sh", "-c", script, self.client.directory)
-        bad = ["bad-2025-11-0%d" % day for day in (1, 2, 3, 5)]
-        for name in bad:
-            self.client.write(name, "")
-        backfill = ["cron", "run", "-w", "--date=2025-11-02..2025-11-04", "-e", "A=eu", "load", "--", "x"]
-        self.zkq(*backfill, code=1)
-        for day in "2025-11-01", "2025-11-05":
-            self.zkq("cron", "run", "-w", "--date=%s..%s" % (day, day), "load", code=1)
-        for name in bad:
-            os.remove(self.client.path(name))
-        self.zkq("retry", "--wait", "load@2025-11-02")
-        self.paste(self.zkq("cron", "show", "load").stdout, "--wait")
-        self.assertCountEqual(self.logged(), [["2025-11-01"], ["2025-11-05"],
-                                              *(["2025-11-0%d" % day, "eu", "x"] for day in (2, 3, 4))])
+    def test_dates_take_no_variables(self):
+        self.set_load(*daily(2))
+        for date in "--date=2025-11-02", NOVEMBER:
+            for words in ["-e", "A=eu"], ["--", "x"]:
+                self.assertIn("second schedule", self.zkq("cron", "run", date, "load", *words, code=65).stderr)
+        self.assertEqual(self.schedule("load")["last"], [])
+
+    def test_wait_for_days_of_a_former_zone(self):
+        self.set_load(*daily(2))
+        backfill = ["cron", "run", "-w", "--date=2025-11-02..2025-11-04", "load"]
+        self.zkq(*backfill)
         self.assertIn("left out 3 that had succeeded", self.zkq(*backfill).stderr)
         self.zkq("cron", "set", "load", "--tz=Asia/Kathmandu")
         self.assertIn("is unknown", self.zkq(*backfill, code=75).stderr)
@@ -329,12 +335,12 @@ class Runs(unittest.TestCase):
         self.assertEqual(planned("new"), days)
 
     def test_paused_follower(self):
-        self.zkq("cron", "set", "load", *daily(2), "true")
-        self.zkq("cron", "set", "mart", "--every=1s", "--follows=load", "true")
+        zone, today = zone_at_noon()
+        self.zkq("cron", "set", "load", "--tz=" + zone, "--at=02:00", "true")
+        self.zkq("cron", "set", "mart", "--tz=" + zone, "--every=1s", "--follows=load@today", "true")
         self.cluster.wait(lambda: self.schedule("mart")["last"], 60, "the mart falls due")
         self.zkq("cron", "pause", "mart")
-        night = datetime.datetime.now(datetime.timezone.utc) - datetime.timedelta(hours=2)
-        self.zkq("cron", "run", "--wait", "--date=%s" % night.date(), "load")
+        self.zkq("cron", "run", "--wait", "--date=" + today, "load")
         self.assertNotIn("no task: Waiting", self.zkq("cron", "show", "mart").stdout)
 
     def test_time_that_occurs_twice(self):
@@ -369,9 +375,10 @@ class Runs(unittest.TestCase):
     def test_mart_follows_the_repaired_warehouse(self):
         """The time of the warehouse has passed, and the mart's falls due once."""
         zkq = self.zkq
-        options = daily(2)
-        night = (datetime.datetime.now(datetime.timezone.utc) - datetime.timedelta(hours=2)).date().isoformat()
-        self.assertIn("not a schedule", zkq("cron", "set", "mart", "--at=@yearly", "--follows=load", "printenv", "ZKQ_DATE").stderr)
+        zone, night = zone_at_noon()
+        options = "--tz=" + zone, "--at=02:00"
+        said = zkq("cron", "set", "mart", *options, "--follows=load@today", "printenv", "ZKQ_DATE").stderr
+        self.assertIn("not a schedule", said)
         self.assertIn("load, which does not exist", self.problems()[0]["detail"])
         self.set_load(*options)
         self.assertIn("load follows mart follows load", zkq("cron", "set", "load", "--follows=mart", code=65).stderr)
@@ -380,7 +387,7 @@ class Runs(unittest.TestCase):
 
         zkq("cron", "set", "mart", "--every=1s")
         self.cluster.wait(lambda: self.schedule("mart")["last"], 60, "the mart falls due")
-        zkq("cron", "set", "mart", "--at=@yearly")
+        zkq("cron", "set", "mart", *options)
         self.assertIn("no task: waits for the run of load for " + night, zkq("cron", "show", "mart").stdout)
         self.assertEqual(zkq("status", "--schedule=mart", "-o", "id", "--no-header").stdout, "")
         os.remove(self.client.path("bad-" + night))
@@ -388,16 +395,16 @@ class Runs(unittest.TestCase):
         self.cluster.wait(lambda: {run["state"] for run in self.schedule("mart")["last"]} == {"done"}, 60, "the mart is loaded")
 
         # In a backfill, a day whose warehouse has failed holds up no other.
-        zkq("cron", "set", "mart", *options)
-        self.client.write("bad-2025-11-01", "")
-        first, second = zkq("cron", "run", "--date=2025-11-01..2025-11-02", "mart").stdout.split()
-        zkq("cron", "run", "--date=2025-11-01..2025-11-02", "load")
+        bad, good = days_ago(9), days_ago(8)
+        self.client.write(f"bad-{bad}", "")
+        first, second = zkq("cron", "run", f"--date={bad}..{good}", "mart").stdout.split()
+        zkq("cron", "run", f"--date={bad}..{good}", "load")
         zkq("wait", second)
-        self.assertIn(first + "  BLOCKED: waits for the run of load for 2025-11-01", zkq("cron", "show", "mart").stdout)
-        os.remove(self.client.path("bad-2025-11-01"))
-        zkq("cron", "run", "--date=2025-11-01", "load")
+        self.assertIn(first + f"  BLOCKED: waits for the run of load for {bad}", zkq("cron", "show", "mart").stdout)
+        os.remove(self.client.path(f"bad-{bad}"))
+        zkq("cron", "run", f"--date={bad}", "load")
         zkq("wait", first)
-        self.assertEqual(zkq("logs", "--no-header", first).stdout, "2025-11-01\n")
+        self.assertEqual(zkq("logs", "--no-header", first).stdout, f"{bad}\n")
         self.cluster.audit()
 
     def test_files_may_reverse_the_order(self):
@@ -426,31 +433,39 @@ class Runs(unittest.TestCase):
                               ("2025-11-02..2025-11-01", "earlier date first"), ("2025-11-01..2025-11-30", "has room for 20")):
             self.assertIn(problem, zkq("cron", "run", "--date=" + date, "tokyo", code=65).stderr)
 
-    def test_daily_total_waits_for_every_hour(self):
+    def test_weekly_total_waits_for_every_day(self):
         zkq = self.zkq
-        zkq("cron", "set", "hours", "--tz=UTC", "--at=0 */6 * * *", "sh", "-c", '[ ! -e "$0/$ZKQ_INSTANT" ]', self.client.directory)
-        zkq("cron", "set", "total", "--tz=UTC", "--at=23:30", "--follows=hours", "true")
-        for name in "hours", "total":
-            zkq("cron", "pause", name)
-        for name in "2025-11-01T06:00:00Z", "2025-11-02T00:00:00Z":
-            self.client.write(name, "")
-        said = zkq("cron", "run", "-w", "-j4", "--date=2025-11-01..2025-11-03", "hours", code=1).stderr
-        self.assertIn("total follows hours", said)
-        self.assertIn("(hours for 2025-11-01 06:00): FAILED", said)
-        done = zkq("cron", "run", "--date=2025-11-01..2025-11-03", "total")
-        self.assertRegex(done.stderr, "waits for the run of hours for 2025-11-01 06:00\n.*--ignore-follows")
+        zone, today = zone_at_noon()
+        self.set_load("--tz=" + zone, "--at=02:00")
+        weekly = "--at=0 23 * * " + datetime.date.fromisoformat(today).strftime("%w")
+        said = zkq("cron", "set", "total", "--tz=" + zone, weekly, "--follows=load", "true").stderr
+        self.paste(said, "--wait", "-j4")
+        self.assertCountEqual([line[0] for line in self.logged()], map(days_ago, range(7)))
+
+        # The first day of the first week is never loaded, and a day of the second one fails.
+        self.client.write("bad-" + days_ago(16), "")
+        said = zkq("cron", "run", "-w", "-j4", f"--date={days_ago(26)}..{days_ago(7)}", "load", code=3).stderr
+        self.assertIn("total follows load", said)
+        self.assertIn(f"(load for {days_ago(16)} 02:00): FAILED", said)
+        done = zkq("cron", "run", f"--date={days_ago(21)}..{days_ago(7)}", "total")
+        self.assertRegex(done.stderr, f"waits for the run of load for {days_ago(27)} 02:00\n.*--ignore-follows")
         holiday, repaired, complete = done.stdout.split()
         zkq("wait", complete)
         self.assertEqual(zkq("status", "--no-header", "-o", "state", holiday, repaired).stdout.split(), ["BLOCKED"] * 2)
 
         self.paste(re.search("Waiting .*", zkq("cron", "show", "total").stdout)[0], "--wait")
         self.assertEqual(self.cluster.result(holiday)["state"], "cancelled")
-        zkq("wait", "total@2025-11-01")
-        os.remove(self.client.path("2025-11-02T00:00:00Z"))
-        self.assertIn("several runs on that day", zkq("retry", "hours@2025-11-02", code=65).stderr)
-        self.assertIn("total follows hours", zkq("retry", "hours@2025-11-02 00:00").stderr)
+        zkq("wait", "total@" + days_ago(21))
+        os.remove(self.client.path("bad-" + days_ago(16)))
+        self.assertIn("total follows load", zkq("retry", "load@" + days_ago(16)).stderr)
         zkq("wait", repaired)
         self.cluster.audit()
+
+    def test_day_with_several_runs_needs_a_time(self):
+        self.zkq("cron", "set", "hours", "--tz=UTC", "--at=0 0,6 2 11 *", "false")
+        self.zkq("cron", "run", "-w", "--date=2025-11-02..2025-11-02", "hours", code=1)
+        self.assertIn("several runs on that day", self.zkq("retry", "hours@2025-11-02", code=65).stderr)
+        self.zkq("retry", "hours@2025-11-02 00:00")
 
     def test_manual_run_retries_only_the_failure_of_today(self):
         zone, today = zone_at_noon()
@@ -461,7 +476,7 @@ class Runs(unittest.TestCase):
             os.remove(self.client.path("bad-" + day))
         self.assertIn("--date %sT02:00" % today, self.zkq("cron", "run", "-w", "-e", "A=1", "load").stderr)
         self.assertIn("2 gaps", self.zkq("cron", "list").stdout)
-        self.zkq("cron", "set", "mart", *daily(1), "--follows=load", "true")
+        self.zkq("cron", "set", "mart", "--tz=" + zone, "--at=03:00", "--follows=load", "true")
         said = self.zkq("cron", "run", "-w", "load").stderr
         self.assertIn("mart follows load", said)
         self.assertRegex(said, "retry of the failed run for ... %s 02:00" % today)
@@ -481,7 +496,7 @@ class Runs(unittest.TestCase):
         self.assertIn("would leave %s without a run" % today, apply("06:00", "--dry-run", code=1))
         said = apply("06:00")
         self.assertRegex(said, "mart follows load: its run for ... {0} 19:00 will need that of load for ... {0} 06:00".format(today))
-        self.assertNotIn("without a run", self.zkq("cron", "set", "load", "--at=20:00").stderr)
+        self.assertNotIn("without a run", self.zkq("cron", "set", "load", "--at=18:30").stderr)
         self.assertIn(today + " without a run", self.zkq("cron", "set", "load", "--at=06:00").stderr)
         run, = self.paste(said, "--wait")
         self.assertEqual(self.zkq("logs", "--no-header", run).stdout, today + "\n")
@@ -490,7 +505,7 @@ class Runs(unittest.TestCase):
 
     def test_advice_replaces_exactly_the_runs_with_the_old_definition(self):
         def define(version, hours_ago):
-            script = 'cd "$0"; while [ -e hold ]; do sleep 0.05; done; echo $ZKQ_DATE %s $A "$@" >>log' % version
+            script = 'cd "$0"; while [ -e hold ]; do sleep 0.05; done; echo ${A:-$ZKQ_DATE} %s "$@" >>log' % version
             return self.zkq("cron", "set", "load", *daily(hours_ago), "--", "sh", "-c", script, self.client.directory).stderr
 
         define("old", 2)
@@ -498,10 +513,11 @@ class Runs(unittest.TestCase):
         self.client.write("hold", "")
         old = self.zkq("cron", "run", "-j2", "--date=2025-11-01..2025-11-05", "load").stdout.split()
         old += self.zkq("cron", "run", "--date=2025-11-07..2025-11-07", "load").stdout.split()
-        old += self.zkq("cron", "run", "--date=2025-11-08..2025-11-09", "-e", "A=it's", "load", "--", "x").stdout.split()
+        old += self.zkq("cron", "run", "-e", "A=it's", "load", "--", "x").stdout.split()
         self.assertNotIn("old definition", self.zkq("cron", "set", "load", "--catch-up=none").stderr)
         said = define("new", 3)
-        self.assertIn("7 unfinished runs still have the old definition", said)
+        self.assertIn("6 unfinished runs still have the old definition", said)
+        self.zkq(*re.search("zkq (cancel .*?);", said)[1].split())
         new = self.paste(said)
         self.assertEqual({self.cluster.result(run)["state"] for run in old}, {"cancelled"})
         self.cluster.wait(lambda: "running" in [run["state"] for run in self.schedule("load")["last"]], 60, "a new run starts")
@@ -510,32 +526,31 @@ class Runs(unittest.TestCase):
         for run in new:
             self.cluster.result(run)
         self.assertCountEqual(self.logged(), [["2025-11-03", "old"], *(["2025-11-0%d" % day, "new"] for day in (1, 2, 4, 5, 7)),
-                                              *(["2025-11-0%d" % day, "new", "it's", "x"] for day in (8, 9))])
+                                              ["it's", "new", "x"]])
 
     def test_advice_keeps_the_options_of_every_try(self):
         def define(command):
             self.client.write("p.yaml", json.dumps({"stages": {"a": {"shell": command}}}))
-            return zkq("cron", "set", "mart", *daily(1), "--follows=load", "p.yaml").stderr
+            return zkq("cron", "set", "mart", *daily(1), "--follows=load@today", "p.yaml").stderr
 
         zkq = self.zkq
         self.set_load(*daily(2))
         define("sleep 300")
-        regions = {"2025-10-30": "east", "2025-10-31": "west", "2025-11-01": "north"}
-        for day, region in regions.items():
-            zkq("cron", "run", "--date=" + day, "--ignore-follows", "-e", "R=" + region, "mart")
+        days = "2025-10-30", "2025-11-01"
+        for day in days:
+            zkq("cron", "run", "--date=" + day, "--ignore-follows", "mart")
         zkq("cron", "run", "--date=2025-11-02..2025-11-02", "--ignore-follows", "mart")
-        self.assertIn("other variables", zkq("cron", "run", "--date=2025-11-01", "--replace", "mart", code=65).stderr)
         later = zkq("cron", "cancel", "mart").stderr
-        zkq("wait", *self.paste(define("echo $ZKQ_DATE $R >>" + self.client.path("log")) + later))
-        self.assertCountEqual(self.logged(), [["2025-11-02"], *map(list, regions.items())])
+        zkq("wait", *self.paste(define("echo $ZKQ_DATE >>" + self.client.path("log")) + later))
+        self.assertCountEqual(self.logged(), [["2025-11-02"], *([day] for day in days)])
         self.assertNotIn("ambiguous", zkq("retry", "mart@2025-11-02", code=1).stderr)
 
-        withdrawn = zkq("cron", "run", "--date=2025-11-03..2025-11-03", "mart").stdout.strip()
+        withdrawn = zkq("cron", "run", f"--date={days_ago(5)}..{days_ago(5)}", "mart").stdout.strip()
         zkq("cron", "cancel", "mart")
         self.cluster.result(withdrawn)
         self.assertIn("the run for 2025-11-02", zkq("show", "mart").stderr)
-        zkq("cron", "run", "--date=2025-11-04", "mart")
-        self.assertRegex(zkq("cron", "remove", "mart").stderr, "2025-11-04 .* is dropped")
+        zkq("cron", "run", "--date=" + days_ago(4), "mart")
+        self.assertRegex(zkq("cron", "remove", "mart").stderr, days_ago(4) + " .* is dropped")
 
     def test_replacement_never_has_another_date(self):
         zkq = self.zkq

@@ -232,11 +232,35 @@ class Alerts(unittest.TestCase):
             targets = self.start(cluster, to)
             self.zkq(cluster, "cron", "set", "mart", "--every=1s", "--tz=Pacific/Auckland", "--follows=load", "--start-within=1s",
                      *targets, "true")
-            self.assertRegex(self.wait_for_text(cluster, to, "mart missed"), r"schedule that it follows; scheduled for [\d-]+ [\d:]+\s")
+            self.assertRegex(self.wait_for_text(cluster, to, "mart missed"), r"waiting for the schedule load; scheduled for [\d-]+ [\d:]+\s")
             self.zkq(cluster, "cron", "set", "mart", "--follows=", "--start-within=1h")
             self.assertRegex(self.wait_for_text(cluster, to, "mart has recovered"), r"has recovered, but has \d+ gap")
             self.zkq(cluster, "cron", "remove", "mart")
             self.wait_until_idle(cluster)
+            cluster.audit()
+
+    def test_variants_fail_and_recover_separately(self):
+        """The failures have the same cause, and some of them share a digest."""
+        def reported(kind):
+            return {event["id"]: event for post in list(to.posts) for event in post["events"] if event["event"] in kind}
+
+        def run(name, *options):
+            task = self.zkq(cluster, "cron", "run", name, *options)
+            cluster.result(task)
+            return task
+
+        with Receivers() as to, Cluster() as cluster:
+            targets = self.start(cluster, to)
+            for name, options in ("task", []), ("job", ["--array=1"]):
+                self.zkq(cluster, "cron", "set", name, "--at=0 3 29 2 *", *targets, *options, "--shell", '[ "$C" = ok ]')
+            repaired = run("task")
+            cluster.wait(lambda: repaired in reported(["ended"]), 60, "the first report")
+            failed = {run(name, "-eC=" + customer) for name in ("task", "job") for customer in "ab"}
+            run("task", "-eC=ok")
+            retry = self.zkq(cluster, "retry", "-eC=ok", repaired)
+            self.wait_until_idle(cluster)
+            self.assertEqual(set(reported(["ended", "failing"])), failed | {repaired})
+            self.assertEqual({task: event["other_failures"] for task, event in reported(["recovered"]).items()}, {retry: 2})
             cluster.audit()
 
     def test_failed_job_and_its_failed_hook(self):
