@@ -2,7 +2,7 @@
 /*
  * Checks that each scheduled run is handled exactly once. The cursor passes every scheduled time, never moves back and
  * never moves early, and the transaction that counts a run as made also creates its task. The schedules have the form
- * "@every 10s", so that this checker can count the runs independently. It also checks R6 to R8 of "Runs" in
+ * "@every 10s", so that this checker can count the runs independently. It also checks R7 of "Runs" in
  * src/PROTOCOL.md.
  */
 #ifndef ZKQ_SIM_INSTANTS_H
@@ -16,11 +16,9 @@ void instants_txn(struct invariant *invariant, const struct tree *tree, const ch
     bool jumped);
 /*
  * How many schedules there are in the queue "default"; how many of their instants are not settled after five seconds,
- * at most 1,000 of each, or wait needlessly.
+ * at most 1,000 of each.
  */
 int instants_schedules(const struct tree *tree, const char *root, int64_t now_ms, int *overdue);
-/* Returns how many runs of an idle follower wait although their condition holds. By R8, that must not last. */
-int instants_count_needless_waits(const struct tree *tree, const char *root, const char *name);
 /* What the cursor of a schedule there says; all zero when there is none. Lives until the next call. */
 struct rec_cursor instants_cursor(const struct tree *tree, const char *root, const char *name);
 

@@ -14,6 +14,7 @@
 #define NOTIFY_ENDS "1,0,0,0,0"
 #define SLOW_NOTIFY_ENDS "1,1,1,0,0,0" /* for mailto:slow, so that newer messages can overtake */
 #define OVER_QUOTA_PPM 10000           /* of the attempts */
+#define HANG_US (24 * 60 * MINUTE_US)  /* longer than any scenario that uses it */
 #define GRACE_MS 3000                  /* the kill grace of every task */
 
 enum attempt_state {
@@ -690,6 +691,8 @@ start(struct runner *runner, const struct effect *effect, int64_t limit_ms, cons
 	const bool trivial = cluster->conf.trivial_ppm && agenda_chance(agenda, cluster->conf.trivial_ppm);
 	if (trivial)
 		took_us = 1000;
+	if (strcmp(ends, "h") == 0)
+		took_us = HANG_US;
 	attempt->outcome.started_wall_ms = actor_wall_ms(runner->actor);
 	attempt->outcome.run_seconds = (double)took_us / 1e6;
 	attempt->outcome.has_exit = true;

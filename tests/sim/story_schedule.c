@@ -371,28 +371,17 @@ follower(void)
 	return instants_cursor(ensemble_tree(story_cluster(story)->ensemble), SIM_ROOT, "f");
 }
 
-/*
- * The followed schedule fails twice. The follower's two runs wait without a task, also across a change of the leader,
- * and are missed when its third run starts.
- */
-START_TEST(follower_waits_and_leaves_gaps)
+/* The table has no room for all waiting runs. instants.c checks that none is lost without a report. */
+START_TEST(follower_misses_runs_that_leave_the_table)
 {
-	begin(EVERY_10_S "}");
+	begin("{\"v\":1,\"times\":\"@yearly\",\"task\":{\"argv\":[\"true\"]}}");
 	struct cluster *cluster = story_cluster(story);
 
-	cluster->conf.fail_ppm = 1000000;
-	person_schedule(cluster, "f", EVERY_10_S ",\"follows\":\"s\"}");
-	until_made(2);
-	struct actor *leader = cluster_leader(cluster);
-	actor_kill(leader);
-	actor_start(leader);
-	story_run_ms(story, 8000);
-	ck_assert(follower().run_count == 2 && follower().created == 0);
-	ck_assert(follower().runs[0].reason == NO_TASK_WAITING && follower().runs[1].reason == NO_TASK_WAITING);
-	cluster->conf.fail_ppm = 0;
-	story_run_ms(story, 8000);
-	ck_assert(follower().runs[0].reason == NO_TASK_LATE && follower().runs[1].reason == NO_TASK_LATE);
-	ck_assert(follower().runs[2].state == STATE_DONE && follower().created == 1 && follower().missed == 2);
+	person_schedule(cluster, "f",
+	    "{\"v\":1,\"times\":\"@every 1s\",\"follows\":\"s\",\"task\":{\"argv\":[\"true\"]}}");
+	story_run_ms(story, (RUN_TIMES_KEPT + 20) * 1000);
+	ck_assert_int_eq(follower().skipped, RUN_TIMES_KEPT);
+	ck_assert_int_ge(follower().missed, 10);
 	person_schedule(cluster, "f", EVERY_10_S ",\"removed\":true}");
 	end();
 }
@@ -431,20 +420,18 @@ set_pairs(const char *load, const char *mart)
 	}
 }
 
-/*
- * Each follower falls due while there is no leader, and needs two or three runs. The new leader reads the schedules
- * in any order.
- */
-static void
-change_leaders_under_followers(int fail_ppm)
+/* Each follower falls due while there is no leader. The new leader reads the schedules in any order. */
+START_TEST(new_leader_wakes_followers)
 {
 	begin("{\"v\":1,\"times\":\"@yearly\",\"task\":{\"argv\":[\"true\"]}}");
 	struct cluster *cluster = story_cluster(story);
-	int64_t created = 0;
+	const int64_t day_ms = 24 * 3600 * 1000;
 	char name[16];
 
-	cluster->conf.fail_ppm = fail_ppm;
-	set_pairs("{\"v\":1,\"times\":\"@every 80s\",\"task\":{\"argv\":[\"true\"]}",
+	invariant_jumped(cluster->invariant);
+	ensemble_jump(cluster->ensemble,
+	    2 * day_ms - ensemble_time_ms(cluster->ensemble) % day_ms - MART_INTERVAL_MS / 2);
+	set_pairs("{\"v\":1,\"times\":\"@daily\",\"task\":{\"argv\":[\"true\"]}",
 	    "{\"v\":1,\"times\":\"@every 200s\",\"task\":{\"argv\":[\"true\"],\"notify\":[\"mailto:a\"]}");
 	for (int round = 0; round < 6; round++) {
 		story_run_ms(story, MART_INTERVAL_MS - (ensemble_time_ms(cluster->ensemble) + 1000) % MART_INTERVAL_MS);
@@ -456,28 +443,13 @@ change_leaders_under_followers(int fail_ppm)
 		story_run_ms(story, 35000);
 		for (int i = 0; i < PAIRS; i++) {
 			snprintf(name, sizeof name, "mart%d", i);
-			ck_assert_msg(instants_count_needless_waits(ensemble_tree(cluster->ensemble), SIM_ROOT, name) ==
-				0,
+			ck_assert_msg(instants_cursor(ensemble_tree(cluster->ensemble), SIM_ROOT, name).created ==
+				round + 1,
 			    "R8: %s waits for nothing", name);
-			created += instants_cursor(ensemble_tree(cluster->ensemble), SIM_ROOT, name).created;
 		}
 	}
-	ck_assert_int_gt(created, 0);
-	cluster->conf.fail_ppm = 0;
 	set_pairs(EVERY_10_S ",\"removed\":true", EVERY_10_S ",\"removed\":true");
 	end();
-}
-
-START_TEST(new_leader_wakes_followers)
-{
-	change_leaders_under_followers(0);
-}
-END_TEST
-
-/* instants.c checks that no run starts too early, or is lost without a report. */
-START_TEST(followers_see_every_failure)
-{
-	change_leaders_under_followers(150000);
 }
 END_TEST
 
@@ -552,6 +524,44 @@ START_TEST(overdue_only_when_tasks_hang)
 	cluster->conf.task_min_us = cluster->conf.task_max_us = SECOND_US;
 	ck_assert_int_eq(overdue_after(6), 0);
 	end();
+}
+END_TEST
+
+/* The limit of a job is the sum over its members. A new leader and a change of the schedule make no difference. */
+START_TEST(run_within_its_time_limit_is_not_overdue)
+{
+	begin(
+	    _i ? "{\"v\":1,\"times\":\"@every 10s\",\"job\":{\"max_running\":1,\"stages\":["
+		 "{\"numbers\":\"1-2\",\"task\":{\"argv\":[\"true\"],\"time_limit\":100,\"ends\":\"h\"}}]}}"
+	       : "{\"v\":1,\"times\":\"@every 10s\",\"task\":{\"argv\":[\"true\"],\"time_limit\":200,\"ends\":\"h\"}}");
+	struct cluster *cluster = story_cluster(story);
+	struct actor *old = cluster_leader(cluster);
+
+	ck_assert_int_eq(overdue_after(2), 0);
+	person_schedule(cluster, "s",
+	    "{\"v\":1,\"times\":\"@every 10s\",\"task\":{\"argv\":[\"true\"],\"time_limit\":3600,\"ends\":\"h\"}}");
+	actor_kill(old);
+	actor_start(old);
+	ck_assert_int_eq(overdue_after(1), 0);
+	ck_assert_int_eq(overdue_after(2), 1); /* the next run is not the first since a success */
+	story_leave(story);
+}
+END_TEST
+
+START_TEST(overdue_follower_names_its_source)
+{
+	begin("{\"v\":1,\"times\":\"@every 60s\",\"follows\":\"load\",\"task\":{\"argv\":[\"true\"]}}");
+	struct cluster *cluster = story_cluster(story);
+	struct actor *leader = cluster_leader(cluster);
+	struct arena arena = { 0 };
+
+	person_schedule(cluster, "load", "{\"v\":1,\"times\":\"@yearly\",\"task\":{\"argv\":[\"true\"]}}");
+	ck_assert_int_eq(overdue_after(13), 1);
+	const struct problem *problem = dispatcher_problems(actor_dispatcher(leader), actor_now_ms(leader), &arena);
+
+	ck_assert_ptr_nonnull(strstr(problem_detail(&arena, problem), "waits for the run of load for "));
+	arena_free(&arena);
+	story_leave(story);
 }
 END_TEST
 
@@ -735,12 +745,13 @@ story_schedule(void)
 	tcase_add_test(tcase, replace_task_with_pending_request);
 	tcase_add_test(tcase, replacement_does_not_expire_during_kill_grace);
 	tcase_add_test(tcase, pause_discards_missed_runs);
-	tcase_add_test(tcase, follower_waits_and_leaves_gaps);
+	tcase_add_test(tcase, follower_misses_runs_that_leave_the_table);
 	tcase_add_test(tcase, follower_misses_its_start_deadline);
 	tcase_add_test(tcase, new_leader_wakes_followers);
-	tcase_add_test(tcase, followers_see_every_failure);
 	tcase_add_test(tcase, last_success_is_recorded);
 	tcase_add_test(tcase, overdue_only_when_tasks_hang);
+	tcase_add_loop_test(tcase, run_within_its_time_limit_is_not_overdue, 0, 2);
+	tcase_add_test(tcase, overdue_follower_names_its_source);
 	tcase_add_test(tcase, server_clock_jumps_by_a_day);
 	tcase_add_loop_test(tcase, daylight_saving_transitions, 0, 4);
 	tcase_add_loop_test(tcase, daylight_saving_transitions_with_faults, 0, 8);

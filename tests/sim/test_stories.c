@@ -32,6 +32,7 @@ Suite *story_retry(void);
 Suite *story_service(void);
 Suite *story_scale(void);
 Suite *story_schedule(void);
+Suite *story_following(void);
 Suite *story_truth(void);
 
 void __real__tcase_add_test(TCase *tcase, const TTest *test, int signal, int exit_code, int start, int end);
@@ -76,6 +77,7 @@ main(void)
 	srunner_add_suite(runner, story_service());
 	srunner_add_suite(runner, story_scale());
 	srunner_add_suite(runner, story_schedule());
+	srunner_add_suite(runner, story_following());
 	srunner_add_suite(runner, story_truth());
 	srunner_run_all(runner, CK_ENV);
 	int failed = srunner_ntests_failed(runner);

@@ -316,7 +316,7 @@ schedule(struct chaos *chaos, struct rng *rng)
 	    what == 0                         ? ",\"removed\":true"
 		: what == 2 && name[1] != '0' ? ",\"start_within\":15,\"follows\":\"s0\""
 		: what <= 2                   ? ",\"start_within\":3"
-		: what <= 4 && name[1] != '0' ? ",\"follows\":\"s0\""
+		: what == 3 && name[1] != '0' ? ",\"follows\":\"s0\""
 					      : "",
 	    what % 2 ? ",\"notify\":[\"mailto:slow\"]" : ",\"notify\":[\"mailto:slow\"],\"ends\":\"1\"");
 	if (what <= 6)

@@ -293,7 +293,6 @@ library_new(struct chaos *chaos)
 		if (odds(&rng, actions[i].percent))
 			library->actions |= 1u << i;
 	library->overlap = (enum overlap)pick(&rng, 0, OVERLAPS - 1);
-	library->second_follows_first = odds(&rng, 50);
 	conf->choose_acl = keys_choose_acl;
 	conf->acl_context = library;
 	if (odds(&rng, ROTATION_PERCENT))
@@ -337,7 +336,6 @@ library_free(struct library *library)
 	}
 	for (int i = 0; i < SCHEDULE_NAMES; i++) {
 		json_decref(library->schedules[i].record);
-		json_decref(library->schedules[i].successes);
 		json_decref(library->schedules[i].intervals);
 		free(library->schedules[i].runs);
 	}

@@ -41,7 +41,7 @@ struct known_task {
 	struct known_schedule *schedule; /* of a run of a program's schedule */
 	/* For such a run, from runs.c: */
 	int64_t at_ms;
-	bool is_dated, is_manual, must_follow;
+	bool is_dated, is_manual;
 	bool is_live;                     /* the leader has created or admitted it, and has not recorded its outcome */
 	bool has_run;                     /* it has had a claim */
 	const struct operation *backfill; /* the call that has submitted it with a range, or NULL */
@@ -85,7 +85,6 @@ struct known_schedule {
 		bool open;
 	} * runs;
 	int run_count, run_room;
-	json_t *successes; /* an array of the times that have ever succeeded */
 	json_t *intervals; /* an array of the intervals that it has ever had, in seconds */
 };
 
@@ -100,8 +99,7 @@ struct library {
 	uint32_t mishap_ppm; /* of the writes of programs */
 	struct known_task *tasks;
 	struct known_schedule schedules[SCHEDULE_NAMES];
-	enum overlap overlap; /* of those schedules */
-	bool second_follows_first;
+	enum overlap overlap;      /* of those schedules */
 	struct rotation *rotation; /* NULL = this run has no access keys */
 	struct copy *copy;         /* NULL = this run has no import */
 };

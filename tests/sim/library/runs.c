@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Manual runs and backfills, and a reference for the table of runs. The reference is built from the requests, tasks and
- * results; the cursor shows only when the leader admits a try and records its outcome. The rules are R1 to R6 of "Runs"
+ * results; the cursor shows only when the leader admits a try and records its outcome. The rules are R1 to R5 of "Runs"
  * in src/PROTOCOL.md. The simulated runs are too short to reach the limits of a table, which test_run_table.c covers.
  */
 #include <string.h>
@@ -51,7 +51,6 @@ runs_on_created(struct library *library, struct known_task *try, const struct kn
 	try->at_ms = get_time(definition, "scheduled_time");
 	try->is_dated = old ? old->is_dated : call != NULL;
 	try->is_manual = old ? old->is_manual : try->is_own && !call;
-	try->must_follow = old ? false : !try->is_manual;
 	try->backfill = !old && call && get_string(call->request, "since") ? call : NULL;
 	if (!old && try->is_manual)
 		check_undated_run(library, try, definition);
@@ -104,10 +103,6 @@ record_outcome(struct known_schedule *schedule, const struct known_task *try, in
 			other->open = false;
 		if (!try->is_own && other->at_ms > at_ms && other->try->end == STATE_DONE && !other->try->is_dated)
 			run->open = false;
-	}
-	if (try->end == STATE_DONE && !try->is_manual) {
-		schedule->successes = schedule->successes ? schedule->successes : json_array();
-		add_value(schedule->successes, json_integer(at_ms));
 	}
 }
 
@@ -182,55 +177,12 @@ decode_cursor(struct arena *arena, const struct blob *blob)
 	    : (struct rec_cursor){ 0 };
 }
 
-/* Returns whether the followed schedule has skipped this time for overlap. */
-static bool
-was_skipped(struct library *library, int64_t at_ms)
-{
-	struct arena arena = { 0 };
-	const struct znode *cursor = tree_find(ensemble_tree(library->cluster->ensemble), QUEUE_PATH "/cursors/own0");
-	const struct rec_cursor table = decode_cursor(&arena, cursor ? cursor->blob : NULL);
-	const struct rec_run *row = find_row(&table, at_ms);
-	const bool skipped = row && row->reason == NO_TASK_OVERLAP;
-
-	arena_free(&arena);
-	return skipped;
-}
-
-/* The leader may not know the present times of the followed schedule yet, so any that it has had count. */
-static bool
-has_needed_success(struct library *library, const struct known_schedule *followed, int64_t at_ms)
-{
-	int64_t latest_ms = 0;
-
-	for (int i = 0; i < followed->run_count; i++)
-		if (!followed->runs[i].try->is_manual && followed->runs[i].at_ms <= at_ms &&
-		    followed->runs[i].at_ms > latest_ms)
-			latest_ms = followed->runs[i].at_ms;
-	EACH_ITEM (success, followed->successes) {
-		if (json_integer_value(success) == latest_ms && json_array_size(followed->intervals) > 1)
-			return true;
-		EACH_ITEM (interval, followed->intervals) {
-			const int64_t needed_ms = at_ms - at_ms % (json_integer_value(interval) * 1000);
-
-			if (json_integer_value(success) == needed_ms)
-				return true;
-			if (json_integer_value(success) > needed_ms && was_skipped(library, needed_ms))
-				return true;
-		}
-	}
-	return false;
-}
-
 static void
-check_admission(struct library *library, const struct known_task *try, const struct rec_cursor *table)
+check_admission(struct library *library, const struct known_task *try)
 {
 	const bool may_overlap = library->overlap == OVERLAP_ALLOW;
 	int peers = 0;
 
-	if (try->must_follow && get_string(try->schedule->record, "follows") && !table->forgotten_ms &&
-	    !invariant_has_jumped(library->cluster->invariant) &&
-	    !has_needed_success(library, &library->schedules[0], try->at_ms))
-		VIOLATION(library, "R6: %s starts before the run that it follows has succeeded", try->id);
 	EACH_KNOWN_TASK (library, other) {
 		const bool is_peer = try->backfill && other->backfill == try->backfill;
 
@@ -333,7 +285,7 @@ runs_on_cursor(struct library *library, const struct txn *txn, const struct chan
 		struct known_task *try = find_try(library, live);
 
 		if (!try->is_live)
-			check_admission(library, try, &new);
+			check_admission(library, try);
 		try->is_live = true;
 	}
 	arena_free(&arena);

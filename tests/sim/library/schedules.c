@@ -138,9 +138,8 @@ schedules_start_change(struct library *library, struct program *program, struct 
 	/* A request with a task replaces all settings. */
 	if (sets && setting == SETTING_TASK)
 		json_object_update_new(request,
-		    make_json("{'zone':'UTC','task':{'argv':['work'],'name':'L%d'},'overlap':'%s','follows':'%s'}",
-			number, overlap_word(library->overlap),
-			schedule == 1 && library->second_follows_first ? "own0" : ""));
+		    make_json("{'zone':'UTC','task':{'argv':['work'],'name':'L%d'},'overlap':'%s'}", number,
+			overlap_word(library->overlap)));
 	if (sets && setting != SETTING_START_WITHIN)
 		put_format(request, "times", "@every %ds", INTERVAL_BASE_S + number);
 	if (sets && setting != SETTING_TIMES)
