@@ -135,7 +135,10 @@ choose_note(const json_t *schedule, char buffer[NOTE_SIZE])
 		return detail;
 
 	EACH_ITEM (failure, json_object_get(schedule, "open_failures")) {
-		if (get_time(failure, "at") != get_time(run, "at") && has_string(failure, "trigger", "dated")) {
+		const bool is_other_work = has_string(failure, "trigger", "dated") ||
+		    get_count(failure, "variant") != get_count(run, "variant");
+
+		if (is_other_work && get_time(failure, "at") != get_time(run, "at")) {
 			snprintf(buffer, NOTE_SIZE, "the run for %s has failed",
 			    cron_clock(get_string(failure, "at"), time));
 			return buffer;

@@ -75,7 +75,7 @@ static const struct option_row options[] = {
 	    .name = "env",
 	    .argument = "VARIABLE[=VALUE]",
 	    .kind = OPTION_LIST,
-	    .help = "set an environment variable for this run; not with --date" },
+	    .help = "set an environment variable; not with --date" },
 	TRUST_FILE_ROW,
 	CRON_QUEUE_ROW,
 	{ 0 },
@@ -481,7 +481,6 @@ const struct command command_cron_run = {
 	.usage = "zkq cron run [OPTIONS] SCHEDULE [-- ARG...]",
 	.examples = "zkq cron run --follow nightly\n"
 		    "zkq cron run -e REGION=eu report -- --draft\n"
-		    "zkq cron run --date 'last tue' report\n"
 		    "zkq cron run --date 2026-11-01..2026-11-30 -j 3 load",
 	.notes = "The task gets the date in $ZKQ_DATE, and the arguments after its own. "
 		 "Prints the id of the task. It waits for an unfinished run, unless the schedule allows "

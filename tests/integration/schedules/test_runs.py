@@ -239,6 +239,7 @@ class Runs(unittest.TestCase):
             run(*words, code=1)
         run("-e", "A=us")
         self.assertEqual(len(self.schedule("load")["open_failures"]), 3)
+        self.assertIn("has failed", self.zkq("cron", "list").stdout)
         for name in "ok-", "ok-eu", "ok-x":
             self.client.write(name, "")
         run()
