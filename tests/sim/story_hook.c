@@ -352,7 +352,8 @@ START_TEST(failing_schedule_is_reported_once_to_each_target)
 	person_schedule(cluster, "s", SCHEDULE(FAILS NOTIFY));
 	change_leader_at(has_hook_task);
 	story_run_ms(story, 900000); /* it becomes overdue too */
-	ck_assert_int_eq(count_tasks("mailto:a", "\"ended\"") + count_tasks("mailto:a", "\"problem\""), 1);
+	ck_assert_int_eq(count_tasks("mailto:a", "\"ended\""), 1);
+	ck_assert_int_eq(count_tasks("mailto:a", "\"problem\""), 1);
 	person_schedule(cluster, "s", SCHEDULE(FAILS "\"notify\":[\"mailto:a\",\"mailto:b\"]"));
 	story_run_ms(story, 60000);
 	ck_assert_int_eq(count_tasks("mailto:a", "\"ended\""), 2); /* the change has ended the silence */
@@ -618,11 +619,12 @@ START_TEST(new_cause_is_reported_once_an_hour)
 	cluster->conf.fails_variously = true;
 	person_schedule(cluster, "s", "{\"v\":1,\"times\":\"@every 60s\",\"task\":{\"argv\":[\"true\"]," NOTIFY "}}");
 	story_run_ms(story, 3000000);
-	ck_assert_int_eq(count_events("mailto:a"), 2);
-	change_leader();
-	ck_assert_int_eq(count_events("mailto:a"), 2);
-	story_run_ms(story, 3000000);
 	ck_assert_int_eq(count_events("mailto:a"), 3);
+	ck_assert_int_eq(count_tasks("mailto:a", "ScheduleOverdue"), 1);
+	change_leader();
+	ck_assert_int_eq(count_events("mailto:a"), 3);
+	story_run_ms(story, 3000000);
+	ck_assert_int_eq(count_events("mailto:a"), 4);
 	end_schedule();
 }
 END_TEST

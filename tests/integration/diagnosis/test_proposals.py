@@ -153,7 +153,8 @@ class Proposals(unittest.TestCase):
             zkq(cluster, "cron", "set", "prices", "--at=@yearly", "sh", "-c", "test $OK || { echo 'error: down' >&2; exit 2; }")
             tasks = [run_to_end(cluster, *fail_with("down"))]
             cluster.zkq("cron", "run", "--wait", "prices")
-            zkq(cluster, "cron", "run", "--wait", "-e", "OK=1", "prices")
+            zkq(cluster, "cron", "set", "prices", "-e", "OK=1")
+            zkq(cluster, "cron", "run", "--wait", "prices")
             tasks.append(run_to_end(cluster, *fail_with("down")))
             problem, = status_problems(cluster)
             run_to_end(cluster, *fail_with("down"))
