@@ -41,13 +41,14 @@ write_keys(struct text *text, const void *record)
 {
 	const struct rec_root *root = record;
 
-	if (!root->key_count && !root->limited_count)
+	if (!root->key_count && !root->limited_count && !root->unknown_keys)
 		return;
 	text_key(text, "keys");
 	text_append(text, "{");
 	text_strings(text, "admin", root->keys, root->key_count);
 	if (root->limited_count)
 		text_strings(text, "limited", root->limited, root->limited_count);
+	text_members(text, root->unknown_keys);
 	text_append(text, "}");
 }
 
@@ -75,15 +76,18 @@ static void
 read_keys(struct reader *reader, void *record)
 {
 	struct rec_root *root = record;
+	struct fields_read known = { 0 };
 	struct reader keys;
 
 	if (!read_object(reader, "keys", &keys))
 		return;
+	keys.fields_read = &known;
 	const char **limited = arena_alloc(reader->arena, LIMITED_KEYS_MAX * sizeof *limited);
 	root->key_count = read_key_list(reader, read_field(&keys, "admin"), root->keys, KEYS_MAX, KEY_ID_MAX);
 	root->limited_count =
 	    read_key_list(reader, read_field(&keys, "limited"), limited, LIMITED_KEYS_MAX, 2 * KEY_ID_MAX);
 	root->limited = limited;
+	root->unknown_keys = read_unknown(&keys);
 	read_object_end(reader, "keys", &keys);
 }
 
@@ -225,7 +229,7 @@ static const struct field history_fields[] = { LIST(rec_history, "steps", steps,
 static const struct field root_fields[] = { FIELD(rec_root, "format", format, .required = true, .always = true),
 	FIELD(rec_root, "cluster", cluster), FIELD(rec_root, "fence", fence, .most = INT64_MAX / 2),
 	OWN(write_keys, read_keys), FIELD(rec_root, "closing", closing), TIME(rec_root, "restored", restored_ms),
-	SECONDS(rec_root, "hold_off", hold_off_ms), END };
+	SECONDS(rec_root, "hold_off", hold_off_ms), UNKNOWN_MEMBERS(rec_root, unknown), END };
 
 static const struct field tail_fields[] = { FIELD(rec_tail, "tail", tail, .most = UINT32_MAX - 1, .required = true,
 						.always = true),
@@ -387,6 +391,7 @@ static bool
 decode_object(struct arena *arena, const char *data, size_t len, struct record *record, const char **why)
 {
 	struct reader reader;
+	struct fields_read known;
 	bool ok = false;
 	const char *text = arena_copy(arena, data, len); /* the copy is NUL-terminated */
 
@@ -395,6 +400,9 @@ decode_object(struct arena *arena, const char *data, size_t len, struct record *
 		len = 2;
 	}
 	if (reader_open(&reader, arena, text, len, version_of(record->kind))) {
+		known.count = 0;
+		if (record->kind == REC_ROOT || record->kind == REC_SCHEDULE)
+			reader.fields_read = &known; /* these keep their unknown members */
 		/* All kinds of records share a union, so the address of result is that of any of them. */
 		fields_read(&reader, fields_of[record->kind], &record->result);
 		ok = reader_close(&reader);
@@ -465,6 +473,11 @@ record_decode(struct arena *arena, enum record_kind kind, const char *data, size
 		return true;
 	case REC_BATCH:
 		return batch_decode(arena, data, len, 0, MULTI_TASKS_MAX, &record->batch, why);
+	case REC_QUEUE:
+		if (!decode_object(arena, data, len, record, why))
+			record->queue = decode_invalid_queue(arena, data, len, *why);
+		*why = NULL;
+		return true;
 	case REC_REQUEST:
 		return decode_request(arena, data, len, record, why);
 	case REC_STARTED:

@@ -25,11 +25,14 @@ const char *record_encode(struct arena *arena, const struct record *record, size
 
 /*
  * Decodes len bytes as a record of the given kind, allocating in arena. Unknown fields are ignored, but rec_queue and
- * rec_task preserve them in their text. Returns false if the data is invalid, with the reason in *why. REC_TASK and
- * REC_REQUEST never fail; their errors are stored in task.invalid and request.invalid.
+ * rec_task preserve them in their text, and rec_root and rec_schedule in their member unknown. Returns false if the
+ * data is invalid, with the reason in *why. REC_TASK, REC_REQUEST and REC_QUEUE never fail; their errors are stored in
+ * their member invalid.
  */
 bool record_decode(struct arena *arena, enum record_kind kind, const char *data, size_t len, struct record *record,
     const char **why);
+/* The reason that a decoder gives for a record with a later "v". Compare its address. */
+extern const char record_too_new[];
 
 /*
  * Decodes only the tasks at positions first to first + count - 1 of a REC_BATCH, which must be below MULTI_TASKS_MAX.
@@ -165,7 +168,7 @@ const char *task_encode(struct arena *arena, const struct task_spec *spec, size_
  * Decodes and validates a task (zkq-task(5)), allocating in arena. Returns false if invalid, with the reason in *why.
  */
 bool task_decode(struct arena *arena, const char *data, size_t len, struct task_spec *spec, const char **why);
-/* Like task_decode(), but also rejects unknown fields. Used for tasks from a user's file. */
+/* Like task_decode(), but also rejects unknown fields and policies. Used for tasks from a user's file. */
 bool task_decode_strict(struct arena *arena, const char *data, size_t len, struct task_spec *spec, const char **why);
 
 /*

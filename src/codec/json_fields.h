@@ -41,6 +41,8 @@ void text_string(struct text *text, const char *key, const char *value);
 void text_strings(struct text *text, const char *key, const char *const *strings, int count);
 /* Appends a field whose value is JSON text, unless that is NULL. */
 void text_json(struct text *text, const char *key, const char *json);
+/* Appends the members in a result of read_unknown() to an object that is not empty. */
+void text_members(struct text *text, const char *object);
 void text_id(struct text *text, const char *key, const struct task_id *id);
 void text_int(struct text *text, const char *key, int64_t value);
 void text_uint(struct text *text, const char *key, uint64_t value);
@@ -91,6 +93,8 @@ void reader_fail(struct reader *reader, const char *key, const char *phrase);
  * the name of a manual page.
  */
 void reader_reject_unknown(struct reader *reader, const char *page);
+/* Returns the fields that were not read as a JSON object, or NULL if there are none. Requires reader->fields_read. */
+const char *read_unknown(struct reader *reader);
 /* Returns the value of a field as a borrowed reference, or NULL if it is absent or null. */
 struct json_t *read_field(struct reader *reader, const char *key);
 /* Returns a copy of a string field in the reader's arena, or NULL if it is absent or invalid. */
@@ -172,7 +176,8 @@ enum field_type {
 	FIELD_ID,
 	FIELD_RANGES,
 	FIELD_OBJECT,
-	FIELD_LIST
+	FIELD_LIST,
+	FIELD_UNKNOWN
 };
 
 /* Describes how one field of a record is encoded and decoded. A record's table has one such row per field. */
@@ -240,6 +245,11 @@ struct field {
 	{ \
 		.key = name, .type = FIELD_OBJECT, .fields = rows \
 	}
+/* Defines the last row, which keeps the fields that no other row has read; see read_unknown(). */
+#define UNKNOWN_MEMBERS(record, member) \
+	{ \
+		ROW(record, NULL, FIELD_UNKNOWN, member) \
+	}
 #define OWN(writes, reads) \
 	{ \
 		.type = FIELD_CUSTOM, .write = writes, .read = reads \
@@ -300,6 +310,8 @@ void validate_placement_policy(struct reader *reader, struct placing *placing, c
 bool task_name_ok(const char *text);
 /* Returns whether text can be the label of a stage. A label needs no quotes in a proposed command. */
 bool stage_label_ok(const char *text);
+/* Returns what applies to a queue whose record cannot be decoded, for the reason why; see rec_queue.invalid. */
+struct rec_queue decode_invalid_queue(struct arena *arena, const char *data, size_t len, const char *why);
 /* Decodes a task into *task, allocating in arena. An invalid task sets task->invalid instead of failing. */
 void decode_task(struct arena *arena, const char *data, size_t len, struct rec_task *task);
 /*

@@ -218,7 +218,8 @@ decode_placing(struct reader *reader, struct placing *placing)
 		reader_fail(reader, "group", error);
 	read_each(reader, "limits", read_limit, placing);
 	read_mutexes(reader, placing);
-	if ((error = placing_policy(&placing->policy, read_string(reader, "policy"))))
+	/* A reader that ignores the fields of a later version also ignores its policies. */
+	if ((error = placing_policy(&placing->policy, read_string(reader, "policy"))) && reader->fields_read)
 		reader_fail(reader, "policy", error);
 	if (near && (error = placing_near(placing, near)))
 		reader_fail(reader, "near", error);

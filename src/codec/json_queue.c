@@ -70,16 +70,49 @@ const struct field pause_fields[] = { SECONDS(rec_pause, "for", for_ms),
 	FIELD(rec_pause, "by", by, .ok = remark_ok, .phrase = "is too long"),
 	FIELD(rec_pause, "reason", reason, .ok = remark_ok, .phrase = "is too long"), END };
 
+static const struct field deletion_fields[] = { FIELD(rec_queue, "deleting", deleting),
+	FIELD(rec_queue, "delete_force", delete_force), FIELD(rec_queue, "deleted", deleted),
+	FIELD(rec_queue, "next", next, .most = UINT32_MAX - 1), END };
+
+static void
+write_deletion(struct text *text, const void *record)
+{
+	fields_write(text, deletion_fields, record);
+}
+
+static void
+read_deletion(struct reader *reader, void *record)
+{
+	fields_read(reader, deletion_fields, record);
+}
+
 const struct field queue_fields[] = { SECONDS(rec_queue, "retain_age", retain_age_ms, .absent = RETAIN_AGE_MS),
 	FIELD(rec_queue, "retain_count", retain_count, .absent = RETAIN_ANY),
 	FIELD(rec_queue, "retain_bytes", retain_bytes, .absent = RETAIN_ANY),
 	FIELD(rec_queue, "waiting_max", waiting_max, .absent = WAITING_DEFAULT_MAX),
 	FIELD(rec_queue, "stored_max", stored_max), FIELD(rec_queue, "limit", limit),
 	FIELD(rec_queue, "weight", weight, .least = 1, .most = WEIGHT_MAX, .absent = 1),
-	WORD(rec_queue, "policy", policy, policy_word, POLICIES - 1, .phrase = POLICY_PHRASE),
-	OWN(write_hooks, read_hooks), FIELD(rec_queue, "deleting", deleting),
-	FIELD(rec_queue, "delete_force", delete_force), FIELD(rec_queue, "deleted", deleted),
-	FIELD(rec_queue, "next", next, .most = UINT32_MAX - 1), OWN(NULL, keep_queue_text), END };
+	WORD(rec_queue, "policy", policy, policy_word, POLICIES - 1, .lenient = true), OWN(write_hooks, read_hooks),
+	OWN(write_deletion, read_deletion), OWN(NULL, keep_queue_text), END };
+
+struct rec_queue
+decode_invalid_queue(struct arena *arena, const char *data, size_t len, const char *why)
+{
+	const struct rec_queue stopped = { .retain_age_ms = RETAIN_ANY_AGE_MS,
+		.retain_count = RETAIN_ANY,
+		.retain_bytes = RETAIN_ANY,
+		.waiting_max = WAITING_DEFAULT_MAX,
+		.weight = 1,
+		.hooks.unknown = true,
+		.invalid = why };
+	struct rec_queue with_deletion = stopped;
+	struct reader reader;
+
+	if (!reader_open(&reader, arena, arena_copy(arena, data, len), len, INT32_MAX))
+		return stopped;
+	read_deletion(&reader, &with_deletion);
+	return reader_close(&reader) ? with_deletion : stopped;
+}
 
 /* ---- classes ---- */
 

@@ -117,12 +117,16 @@ reader_open(struct reader *reader, struct arena *arena, const char *data, size_t
 	return parsed && reader_open_parsed(reader, arena, data, len, parsed, newest);
 }
 
+const char record_too_new[] = "v: written by a newer version of zkq";
+
 bool
 reader_open_parsed(struct reader *reader, struct arena *arena, const char *data, size_t len, json_t *parsed, int newest)
 {
 	*reader = (struct reader){ .arena = arena, .data = data, .len = len, .object = parsed };
 	if (!json_is_object(reader->object))
 		reader->why = "not a JSON object";
+	else if (json_integer_value(json_object_get(parsed, "v")) > newest)
+		reader->why = record_too_new;
 	else
 		read_int(reader, "v", 1, newest, 1);
 	if (!reader->why)
@@ -168,6 +172,22 @@ reader_reject_unknown(struct reader *reader, const char *page)
 	snprintf(phrase, sizeof phrase, "unknown field; see %s", page);
 	if (key)
 		reader_fail(reader, key, phrase);
+}
+
+const char *
+read_unknown(struct reader *reader)
+{
+	size_t len;
+
+	assert(reader->fields_read);
+	if (!find_unknown_field(reader))
+		return NULL;
+	json_auto_t *rest = xcheck(json_copy(reader->object));
+
+	json_object_del(rest, "v");
+	for (int i = 0; i < reader->fields_read->count; i++)
+		json_object_del(rest, reader->fields_read->keys[i]);
+	return jansson_format(reader->arena, rest, &len);
 }
 
 json_t *

@@ -80,7 +80,8 @@ const struct field candidate_fields[] = { FIELD(rec_candidate, "name", name), PR
 	FIELD(rec_candidate, "http", http), FIELD(rec_candidate, "console_url", console_url),
 	TIME(rec_candidate, "at", at_wall_ms), FIELD(rec_candidate, "importing", importing),
 	FIELD(rec_candidate, "keys", keys), FIELD(rec_candidate, "ready", ready),
-	FIELD(rec_candidate, "max_rate", max_rate), OWN(write_known, read_known), END };
+	FIELD(rec_candidate, "max_rate", max_rate), FIELD(rec_candidate, "version", version),
+	OWN(write_known, read_known), END };
 
 /* ---- workers ---- */
 

@@ -35,7 +35,8 @@ read_attempt_exit(struct reader *reader, void *record)
 
 static const struct field attempt_fields[] = { FIELD(rec_attempt, "attempt", number, .always = true),
 	FIELD(rec_attempt, "count", count), FIELD(rec_attempt, "worker", worker),
-	WORD(rec_attempt, "state", end, attempt_end_word, ATTEMPT_ENDS - 1, .required = true),
+	WORD(rec_attempt, "state", end, attempt_end_word, ATTEMPT_ENDS - 1, .required = true, .lenient = true,
+	    .absent = ATTEMPT_ENDS),
 	OWN(write_attempt_exit, read_attempt_exit), FIELD(rec_attempt, "signal", signal, .most = RECORDED_SIGNAL_MAX),
 	WORD(rec_attempt, "reason_code", reason_code, end_reason_code, END_REASONS - 1, .lenient = true),
 	FIELD(rec_attempt, "reason", reason), TIME(rec_attempt, "started", started_wall_ms),

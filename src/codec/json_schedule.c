@@ -134,7 +134,7 @@ const struct field schedule_fields[] = { FIELD(rec_schedule, "times", times, .re
 	FIELD(rec_schedule, "follows", follows, .ok = schedule_follows_ok, .phrase = FOLLOWS_PHRASE),
 	OWN(write_template, read_template), FIELD(rec_schedule, "removed", removed),
 	TIME(rec_schedule, "created", created_ms), FIELD(rec_schedule, "by", by), TIME(rec_schedule, "at", at_wall_ms),
-	END };
+	UNKNOWN_MEMBERS(rec_schedule, unknown), END };
 
 /* ---- cursors ---- */
 

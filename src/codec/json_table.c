@@ -90,6 +90,9 @@ write_field(struct text *text, const struct field *field, const char *record)
 	case FIELD_LIST:
 		write_list(text, field, *(const char *const *)at, count);
 		break;
+	case FIELD_UNKNOWN:
+		text_members(text, *(const char *const *)at);
+		break;
 	default:
 		write_number(text, field, at);
 	}
@@ -214,6 +217,9 @@ read_row(struct reader *reader, const struct field *field, char *record)
 		break;
 	case FIELD_LIST:
 		read_list(reader, field, at, count);
+		break;
+	case FIELD_UNKNOWN:
+		*(const char **)at = read_unknown(reader);
 		break;
 	default:
 		read_number(reader, field, at);

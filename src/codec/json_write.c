@@ -172,6 +172,15 @@ text_strings(struct text *text, const char *key, const char *const *strings, int
 }
 
 void
+text_members(struct text *text, const char *object)
+{
+	if (!object)
+		return;
+	text_append(text, ",");
+	text_raw(text, object + 1, strlen(object) - 2);
+}
+
+void
 text_id(struct text *text, const char *key, const struct task_id *id)
 {
 	char buffer[ID_MAX + 1];

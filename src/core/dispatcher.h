@@ -39,6 +39,7 @@ struct dispatcher_conf {
 	const char *http;        /* address of the HTTP process; may be NULL */
 	uint64_t seed;           /* seed of the random generator for tokens and placement */
 	const char *console_url; /* for links in notifications; may be NULL */
+	const char *version;     /* of zkq; may be NULL */
 	int max_rate;            /* maximum number of assignments per second; 0 = no limit */
 	int64_t tree_bytes;      /* memory budget of the tree on each ZooKeeper server; 0 = TREE_BYTES */
 	const char *keys;        /* fingerprints of the access keys, as in struct rec_candidate; may be NULL */

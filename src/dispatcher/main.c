@@ -433,6 +433,7 @@ dispatcher_serve(int argc, char **argv)
 		.former = parent_candidate(),
 		.seed = random_number(),
 		.console_url = settings.console_url,
+		.version = PACKAGE_VERSION,
 		.max_rate = settings.max_rate,
 		.tree_bytes = (int64_t)settings.tree_memory,
 		.no_tree = missing_tree_message(no_tree, sizeof no_tree),

@@ -55,7 +55,7 @@ Task("NUL behind it", VALID.encode() + b"\0", "contains a NUL byte", inbox_why="
 Task("\\u0000 in a string", '{"argv":["a\\u0000b"]}', "a string contains \\u0000 (line 1, column 19); use a ..._base64 field")
 Task("64 zeros", b"\0" * 64, "a NUL byte", inbox_why="not JSON: a NUL byte")
 Task("lines end with CR alone", '{"argv":["true"]}\r{"argv":["true"]}\r', "not JSON: end of file expected")
-Task("a version to come", '{"v":2,"argv":["true"]}', "v: must be 1")
+Task("a version to come", '{"v":2,"argv":["true"]}', "v: written by a newer version of zkq")
 Task("a version in words", '{"v":"1","argv":["true"]}', "v: must be 1")
 
 section("task text: the type of each field")

@@ -9,6 +9,7 @@ EXTRA_DIST += \
 	%D%/admin/test_config.py \
 	%D%/admin/test_export_and_fsck.py \
 	%D%/admin/test_formats.py \
+	%D%/admin/test_later_version.py \
 	%D%/admin/test_retention.py \
 	%D%/check-guarantees \
 	%D%/cli/__init__.py \

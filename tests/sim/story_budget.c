@@ -559,6 +559,51 @@ START_TEST(scheduled_runs_share_their_excess)
 }
 END_TEST
 
+static const char *const invalid_settings[] = { "{\"v\":2}", "{\"v\":1,\"limit\":\"10%\"}", "not JSON" };
+
+START_TEST(invalid_settings_start_and_expire_nothing)
+{
+	struct task_id id;
+
+	configure(_i, TREE_BYTES);
+	keep_days = 90;
+	begin();
+	const uint64_t old = submit_to("default", NULL, NULL);
+
+	ck_assert_str_eq(await_outcome(old), "done");
+	person_configure(cluster, "default", invalid_settings[_i]);
+	story_run_ms(story, 1000);
+	const uint64_t waiting = submit_to("default", NULL, NULL), cancelled = submit_to("default", NULL, NULL);
+
+	pass_time(SETTLE_MS);
+	replace_leader();
+	pass_time(9 * SHORT_DAY_MS);
+	ck_assert(find_id(old, &id) && find_result(&id));
+	ck_assert(user_cancel(user, cancelled));
+	ck_assert_str_eq(await_outcome(cancelled), "cancelled");
+	ck_assert_str_eq(user_knows(user, waiting), "accepted");
+	person_configure(cluster, "default", "{\"v\":1,\"retain_age\":1000000,\"policy\":\"cheapest\"}");
+	ck_assert_str_eq(await_outcome(waiting), "done");
+	end();
+}
+END_TEST
+
+/* The results of the invalid queue must give way to the tasks of another. */
+START_TEST(invalid_settings_leave_the_budget_in_force)
+{
+	configure(0, SMALL_BUDGET);
+	begin_with_several_queues();
+	for (int i = 0; i < 12; i++)
+		await_outcome(user_submit(user, 60, true, PRIORITY_DEFAULT, CLASS_EXCLUSIVE));
+	pass_time(SETTLE_MS);
+	person_configure(cluster, "default", invalid_settings[0]);
+	fill_queue("second");
+	pass_time(SETTLE_MS);
+	ck_assert(has_problem(PROBLEM_QUEUE_INVALID, "default", "--replace"));
+	end();
+}
+END_TEST
+
 /* History has filled the budget before the first job. */
 START_TEST(largest_jobs_are_complete_one_after_another)
 {
@@ -647,6 +692,8 @@ story_budget(void)
 	tcase_add_test(tcase, burst_of_random_keys_warns_and_passes);
 	tcase_add_loop_test(tcase, backlog_stops_only_the_schedules_of_its_queue, 0, 2);
 	tcase_add_test(tcase, scheduled_runs_share_their_excess);
+	tcase_add_loop_test(tcase, invalid_settings_start_and_expire_nothing, 0, 3);
+	tcase_add_test(tcase, invalid_settings_leave_the_budget_in_force);
 	tcase_add_loop_test(tcase, largest_jobs_are_complete_one_after_another, 0, 2);
 	tcase_add_test(tcase, failures_of_an_unfinished_job_are_bounded);
 	suite_add_tcase(suite, tcase);

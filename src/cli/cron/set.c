@@ -320,6 +320,7 @@ make_request(struct change *change, char **command)
 	if (change->has_input || task_options_used() || job_options_used())
 		put_value(request, "options", definition_omit_stored(definition, definition->options));
 	put_bool(request, "keep", change->record != NULL);
+	put_bool(request, "discard_unknown", replace);
 	json_object_update_new(request, cron_request(change->name));
 	put_bool(request, "dry_run", dry_run);
 	put_bool(request, "check_workers", true);

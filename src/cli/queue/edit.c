@@ -19,7 +19,7 @@
 static const char *reason, *policy, *group;
 static int64_t pause_ms, keep_ms, max_stored;
 static int weight, max_running;
-static bool force, yes;
+static bool force, yes, replace;
 static const char *on_fail, *on_done, *on_end;
 static struct option_list targets;
 
@@ -102,6 +102,7 @@ static const struct option_row set_options[] = {
 	    .max = 3660LL * 86400000,
 	    .last_wins = true,
 	    .help = "keep results, output and returned files: 30d, 12h" },
+	{ .name = "replace", .kind = OPTION_FLAG, .into = &replace, .help = "reset all settings that are not given" },
 	HOOK_OPTIONS,
 	{ 0 },
 };
@@ -219,7 +220,7 @@ cmd_queue_set(int argc, char **argv)
 	char time[DURATION_SIZE];
 
 	if (!weight && !options_given("max-running") && !keep_ms && !max_stored && !policy && !on_fail && !on_done &&
-	    !on_end && !targets.count)
+	    !on_end && !targets.count && !replace)
 		return cli_usage("nothing to change: use --weight, --max-running, --policy, --keep, "
 				 "--max-stored, --notify or an --on option");
 	json_t *request = new_request_with_hooks(argv[0]);
@@ -228,6 +229,8 @@ cmd_queue_set(int argc, char **argv)
 	if (options_given("max-running"))
 		put_int(request, "max_running", max_running);
 	put_string(request, "policy", policy);
+	if (replace)
+		put_bool(request, "replace", true);
 	if (max_stored)
 		put_int(request, "max_stored_bytes", max_stored);
 	if (keep_ms)

@@ -42,6 +42,8 @@ state_of(const json_t *queue)
 {
 	if (get_bool(queue, "deleting"))
 		return "deleting";
+	if (get_string(queue, "invalid_reason"))
+		return "invalid";
 	if (get_bool(queue, "paused"))
 		return "paused";
 	return get_string(queue, "unreadable") ? "unknown" : "active";
@@ -96,6 +98,8 @@ format_queue(const json_t *queue, json_t *cells)
 	const bool has_waiting = get_count(queue, "waiting") + get_count(queue, "inbox") > 0;
 	if (get_string(queue, "unreadable"))
 		put_format(cells, "note", "not allowed to read %s", get_string(queue, "unreadable"));
+	else if (get_string(queue, "invalid_reason"))
+		put_format(cells, "note", "%s", get_string(queue, "invalid_reason"));
 	else if (!get_bool(queue, "paused") && reason && has_waiting)
 		put_format(cells, "note", "%s", reason);
 	else
@@ -162,6 +166,7 @@ print_queue(const json_t *queue)
 	char time[DURATION_SIZE], until[32], size[2][SIZE_TEXT];
 
 	print_out("%-10s%s\n%-10s%s", "Queue", get_string(queue, "name"), "State", state_of(queue));
+	print_between(" (", get_string(queue, "invalid_reason"), ")");
 	print_between("  \"", get_string(queue, "paused_reason"), "\"");
 	print_between("  by ", get_string(queue, "paused_by"), "");
 	if (get_time(queue, "paused_until"))
@@ -189,10 +194,12 @@ print_queue(const json_t *queue)
 		print_out("%-10s%s of %s\n", "Stored", size_short(get_count(queue, "stored_bytes"), size[0]),
 		    size_short(get_count(queue, "max_stored_bytes"), size[1]));
 
-	print_out("%-10sweight %lld, ", "Shares", get_count(queue, "weight"));
-	if (get_count(queue, "max_running"))
-		print_out("at most %lld at once, ", get_count(queue, "max_running"));
-	print_out("%s\n", get_string(queue, "policy"));
+	if (!get_string(queue, "invalid_reason")) {
+		print_out("%-10sweight %lld, ", "Shares", get_count(queue, "weight"));
+		if (get_count(queue, "max_running"))
+			print_out("at most %lld at once, ", get_count(queue, "max_running"));
+		print_out("%s\n", get_string(queue, "policy"));
+	}
 	if (get_string(queue, "config")) /* a string if it is not valid JSON */
 		print_out("Settings  %s\n", get_string(queue, "config"));
 	print_settings(json_object_get(queue, "config"));

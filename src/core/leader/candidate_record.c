@@ -40,6 +40,7 @@ candidate_record_own(const struct dispatcher *d)
 		.pid = d->pid,
 		.http = d->http,
 		.console_url = d->console_url,
+		.version = d->version,
 		.at_wall_ms = d->wall_ms,
 		.boot = d->boot,
 		.start = d->start,

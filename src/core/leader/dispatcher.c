@@ -33,6 +33,7 @@ dispatcher_new(const struct dispatcher_conf *conf)
 	d->former = xstrdup(conf->former);
 	d->http = xstrdup(conf->http);
 	d->console_url = xstrdup(conf->console_url);
+	d->version = xstrdup(conf->version);
 	dispatcher_set_keys(d, conf->keys);
 	d->tree->record_due = false; /* the candidate znode is created with the key fingerprints */
 	d->no_tree = xstrdup(conf->no_tree);
@@ -66,6 +67,7 @@ dispatcher_free(struct dispatcher *d)
 	free(d->boot);
 	free(d->http);
 	free(d->console_url);
+	free(d->version);
 	free(d->no_tree);
 	free(d->by);
 	free(d);

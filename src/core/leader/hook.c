@@ -796,8 +796,7 @@ fire_hooks(struct dispatcher *d, struct pending_hooks *hooks)
 	assert(!hooks->sending && !hooks->reading);
 	txn_check(txn, node_of_segment(NODE_SEGMENT, queue->name, queue->tail_seg), 0);
 	/* A worker may have seen a new hook of the queue before this leader has. */
-	if (queue->ours)
-		txn_check(txn, node_of_queue(NODE_QUEUE, queue->name), queue->config_version);
+	txn_check(txn, node_of_queue(NODE_QUEUE, queue->name), queue->config_version);
 	for (int i = 0; i < HOOK_CLASSES && hooks->classes[i].text; i++)
 		txn_check(txn, node_of_hash(NODE_CLASS, queue->name, hooks->classes[i].hash), 0);
 	DL_SORT(hooks->page, compare_by_age);

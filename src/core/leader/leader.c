@@ -127,8 +127,10 @@ run_queue(struct dispatcher *d, struct queue *queue)
 	request_apply_run(d, queue);
 	if (queue->deleting)
 		return;
-	alert_run(d, queue);
-	hook_run(d, queue);
+	if (!queue->invalid) { /* otherwise, hook records wait until the hooks of the queue are known */
+		alert_run(d, queue);
+		hook_run(d, queue);
+	}
 	schedule_run(d, queue);
 	retention_run(d, queue);
 	alias_run(d, queue);

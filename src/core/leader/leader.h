@@ -101,7 +101,7 @@ enum candidacy {
 #define SUSPECTS_MAX 8 /* earlier candidates whose processes are checked at a time; the rest wait for the next pass */
 
 struct dispatcher {
-	char *name, *host, *boot, *http, *by, *no_tree, *console_url;
+	char *name, *host, *boot, *http, *by, *no_tree, *console_url, *version;
 	char keys[KEY_FINGERPRINTS_MAX];
 	int64_t pid;
 	uint64_t start;

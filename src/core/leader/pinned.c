@@ -301,8 +301,8 @@ drain_for_task(struct dispatcher *d, struct worker *worker, struct task *task, c
 		return true;
 	const bool takes_over = drain->failed && strcmp(drain->tag, tag) == 0 && has_same_key(worker);
 	if (authorize_drain(d, worker, task) && may_begin && task->segment->queue->ready &&
-	    !task->segment->queue->paused && !class_lacks_store(d->tree, task->class) &&
-	    (!drain->drained || takes_over))
+	    !task->segment->queue->paused && !task->segment->queue->invalid &&
+	    !class_lacks_store(d->tree, task->class) && (!drain->drained || takes_over))
 		create_drain(d, worker, task, tag);
 	return false;
 }

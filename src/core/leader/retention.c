@@ -299,6 +299,7 @@ start_sweep(struct dispatcher *d, struct retention *retention, struct result_set
 	struct sweep_conf conf = { .parent_znode = node_of_segment(NODE_DONE_SEG, retention->queue->name, set->seg),
 		.end = on_swept,
 		.owner = retention,
+		.keeps_old_failures = set->queue->invalid != NULL,
 		.keeps_failures = !set->evicted,
 		.keep_parent = set->state != SET_COMPLETE };
 
@@ -501,13 +502,15 @@ find_displaced_set(const struct dispatcher *d, const struct retention *retention
 static void
 limit_failures(struct dispatcher *d, struct retention *retention)
 {
+	const bool has_limits = !retention->queue->invalid;
 	struct result_set *oldest = NULL;
 	int64_t count = 0;
 
 	for (struct result_set *set = retention->sets; set; set = set->hh.next) {
 		if (set->failures.count == 0)
 			continue;
-		if (clock_is_old(d->tree, set->failures.zxid, set->failures.time_ms, RETAIN_FAILURE_AGE_MS)) {
+		if (has_limits &&
+		    clock_is_old(d->tree, set->failures.zxid, set->failures.time_ms, RETAIN_FAILURE_AGE_MS)) {
 			result_set_forget_failures(set);
 			continue;
 		}
@@ -515,7 +518,9 @@ limit_failures(struct dispatcher *d, struct retention *retention)
 		if (!oldest || set->seg < oldest->seg)
 			oldest = set;
 	}
-	if (!oldest || (count <= RETAIN_FAILURE_COUNT && !memory_share_exceeded_by_failures(d, retention->queue)))
+	const bool too_many = has_limits && count > RETAIN_FAILURE_COUNT;
+
+	if (!oldest || (!too_many && !memory_share_exceeded_by_failures(d, retention->queue)))
 		return;
 	plan_note(d->plan, NOTICE, "queue %s: too many open failures; no longer keeping the %d of segment %u",
 	    retention->queue->name, oldest->failures.count, oldest->seg);

@@ -263,7 +263,8 @@ spare_failure(struct dispatcher *d, struct sweep *sweep, const struct znode_stat
 {
 	struct swept_failures *failures = &sweep->failures;
 
-	if (clock_is_old(d->tree, stat->mzxid, stat->mtime_ms, RETAIN_FAILURE_AGE_MS))
+	if (!sweep->conf.keeps_old_failures &&
+	    clock_is_old(d->tree, stat->mzxid, stat->mtime_ms, RETAIN_FAILURE_AGE_MS))
 		return false;
 	if (!failures->count++ || stat->mzxid < failures->zxid) {
 		failures->zxid = stat->mzxid;

@@ -30,7 +30,8 @@ struct sweep_conf {
 	sweep_end *end;
 	void *owner;
 	bool keep_parent;
-	bool keeps_failures; /* spare the open failures that are younger than RETAIN_FAILURE_AGE_MS */
+	bool keeps_failures;     /* spare the open failures that are younger than RETAIN_FAILURE_AGE_MS */
+	bool keeps_old_failures; /* with keeps_failures: spare the older ones too */
 };
 
 /* The open failures that a sweep has spared although it has selected them. */

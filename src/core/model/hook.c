@@ -13,7 +13,7 @@ bool
 hooks_any(const struct hooks *hooks)
 {
 	return hooks->on_fail || hooks->on_done || hooks->on_end || hooks->notify_count || hooks->schedule ||
-	    hooks->scheduled_time || hooks->date || hooks->description || hooks->hook_of;
+	    hooks->scheduled_time || hooks->date || hooks->description || hooks->hook_of || hooks->unknown;
 }
 
 const struct hooks *

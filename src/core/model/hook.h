@@ -19,6 +19,7 @@ struct hooks {
 	const char *on_fail, *on_done, *on_end; /* shell commands; NULL = none */
 	const char *notify[NOTIFY_MAX];         /* targets: "mailto:ADDRESS" or a URL */
 	int notify_count;
+	bool unknown; /* only for a queue: its settings are invalid, so it may have any hooks */
 	/* Only for a task: */
 	const char *schedule;           /* the schedule that created it, or NULL */
 	const char *scheduled_time;     /* the time of its run, such as "2026-12-24T01:30:00Z", or NULL */

@@ -158,7 +158,8 @@
 
 /* Retention of results, per queue. */
 #define RETAIN_AGE_MS (7LL * 24 * 3600 * 1000)
-#define RETAIN_ANY 1000000000000LL /* the default limit on count and bytes: the memory budget is reached first */
+#define RETAIN_ANY_AGE_MS 1000000000000LL /* 31 years; applies while the settings of a queue are invalid */
+#define RETAIN_ANY 1000000000000LL        /* the default limit on count and bytes: the memory budget is reached first */
 /* Open failures, which have been neither retried nor dismissed, outlast the limits above within these bounds. */
 #ifndef RETAIN_FAILURE_COUNT /* tests/sim uses lower values */
 #define RETAIN_FAILURE_AGE_MS (30LL * 24 * 3600 * 1000)

@@ -13,6 +13,8 @@ const struct problem_type problem_types[PROBLEM_CODES] = {
 	[PROBLEM_LEADER_CANNOT_READ] = { "LeaderCannotRead", "error", "cluster", "The leader cannot read ", "",
 	    SEEN_BY_CLIENTS },
 	[PROBLEM_QUEUE_UNREADABLE] = { "QueueUnreadable", "error", "queue", "Cannot read queue ", "", SEEN_BY_ALL },
+	[PROBLEM_QUEUE_INVALID] = { "QueueInvalid", "error", "queue", "The settings of queue ", " cannot be read",
+	    SEEN_BY_ALL },
 	[PROBLEM_STORE_DOWN] = { "StoreDown", "error", "cluster", "The file ", " is down", SEEN_BY_ALL },
 	[PROBLEM_STORE_FAILING] = { "StoreFailing", "error", "cluster", "The file store at ", " is failing",
 	    SEEN_BY_CLIENTS },

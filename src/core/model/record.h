@@ -216,7 +216,7 @@ enum attempt_end {
 	ATTEMPT_RETURNED, /* stopped by its worker and queued again, because of a drain, an expired lease or an order */
 	ATTEMPT_LOST,     /* the worker was lost */
 	ATTEMPT_DONE,     /* a service exited with 0 */
-	ATTEMPT_ENDS
+	ATTEMPT_ENDS      /* in a decoded record: an end that only a later version knows */
 };
 
 const char *attempt_end_word(enum attempt_end end);
@@ -343,6 +343,7 @@ struct rec_candidate {
 	int64_t pid;
 	const char *http;        /* address of its HTTP process, may be NULL */
 	const char *console_url; /* address of the web console, may be NULL */
+	const char *version;     /* of zkq; may be NULL */
 	int64_t at_wall_ms;
 	/* identifies the process together with host, pid and start (struct process_id); NULL = unknown */
 	const char *boot;
@@ -552,7 +553,15 @@ struct rec_queue {
 	bool deleted;       /* the queue no longer exists; its remaining znodes are being removed */
 	uint32_t next;      /* with deleted: the first segment number for a later queue of this name */
 	const char *text;   /* the JSON as read, so that a rewrite keeps unknown fields; may be NULL */
+	/*
+	 * Decoded only: why the settings cannot be decoded, or NULL. The queue must then start nothing. The members about
+	 * deletion remain valid, hooks.unknown is set, retention has no limits, and the rest has its defaults.
+	 */
+	const char *invalid;
 };
+
+/* The remedy for rec_queue.invalid, as a format for the name of the queue. */
+#define INVALID_QUEUE_ADVICE "upgrade zkq, or reset all settings of the queue with 'zkq queue set %s --replace'"
 
 /* The details of a queue's pause. Any data in the znode pauses the queue, even if it is not a valid record. */
 struct rec_pause {
@@ -802,6 +811,8 @@ struct rec_root {
 	bool closing;        /* "zkq admin secure" is in progress; the tree counts as unprotected until it finishes */
 	int64_t restored_ms; /* when a dispatcher last noticed a restore of ZooKeeper; 0 = never */
 	int64_t hold_off_ms; /* not 0: the leader must wait at least this long before it assigns tasks */
+	/* JSON objects with the members that a later version has added to the record and to its "keys"; NULL = none */
+	const char *unknown, *unknown_keys;
 };
 
 /* A period during which a time zone deviates from its rule (core/time/zone.h). */
@@ -848,8 +859,9 @@ struct rec_schedule {
 	const struct job_plan *job; /* decoded only: job_text, compiled */
 	/* JSON of the task or job and of the options as they were given, which only clients read; NULL = none */
 	const char *given;
-	bool removed;       /* a user has removed the schedule, and the leader will delete it */
-	int64_t created_ms; /* if its znode has been replaced: the ctime of the first one; otherwise 0 */
+	bool removed;        /* a user has removed the schedule, and the leader will delete it */
+	int64_t created_ms;  /* if its znode has been replaced: the ctime of the first one; otherwise 0 */
+	const char *unknown; /* a JSON object with the members that a later version has added; NULL = none */
 	const char *by;
 	int64_t at_wall_ms;
 };

@@ -84,7 +84,9 @@ add_hook_record(struct plan *plan, struct zk_request *multi, const struct task_e
 		hook->queue_targets = !member;
 	}
 	const struct rec_hook all = hooks_with_queue(arena, hook, end->queue_hooks);
-	if (!all.command_count && !all.target_count)
+	const bool may_have_more = !member && end->queue_hooks && end->queue_hooks->unknown;
+
+	if (!all.command_count && !all.target_count && !may_have_more)
 		return;
 	hook->signature = end->task_hooks ? arena_string(arena, end->task_hooks->signature) : NULL;
 	hook->result = (const struct rec_result *)arena_copy(arena, result, sizeof *result);

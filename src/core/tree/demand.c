@@ -81,7 +81,7 @@ static bool
 may_start(const struct tree *tree, const struct class *class)
 {
 	return class->round.known && match_queue_open(class->queue) && !class_lacks_store(tree, class) &&
-	    (!class->queue->paused || class->round.place.placing.hook);
+	    !class->queue->invalid && (!class->queue->paused || class->round.place.placing.hook);
 }
 
 /*

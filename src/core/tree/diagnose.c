@@ -412,14 +412,19 @@ diagnose_queue(struct problem_list *list, const struct tree *tree, const struct 
 	if (unreadable)
 		report_queue(list, PROBLEM_QUEUE_UNREADABLE, queue, "some of its tasks may not be shown")->cause =
 		    arena_printf(list->arena, "not allowed to read %s", unreadable);
+	if (queue->invalid)
+		report_queue(list, PROBLEM_QUEUE_INVALID, queue,
+		    arena_printf(list->arena, "this version starts none of its tasks; " INVALID_QUEUE_ADVICE,
+			queue->name))
+		    ->cause = arena_string(list->arena, queue->invalid);
 	check_room(list, tree, queue, waiting);
 	if (queue->paused && queue->pause_end_ms == NEVER &&
 	    (waiting > 0 || list->now_ms > queue->paused_ms + PAUSE_FORGOTTEN_MS))
 		report_queue(list, PROBLEM_QUEUE_PAUSED, queue,
 		    arena_printf(list->arena, "no resume time, and %s waiting", tasks))
 		    ->since_ms = queue->paused_ms;
-	/* A pause, or the lack of all workers, is reported instead of the tasks that wait because of it. */
-	if (queue->waiting && !queue->paused && has_workers(tree))
+	/* A pause, invalid settings or the lack of all workers is reported instead of the tasks that wait for it. */
+	if (queue->waiting && !queue->paused && !queue->invalid && has_workers(tree))
 		check_ready_tasks(list, tree, queue);
 	if (has_special_tasks(queue))
 		check_each_task(list, tree, queue);

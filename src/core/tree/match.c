@@ -256,7 +256,8 @@ gather_bound(struct tree *tree)
 bool
 match_queue_open(const struct queue *queue)
 {
-	return queue->ready && queue->requests.read && !queue->gone && !queue->marking_deleted && !queue->delete_force;
+	return queue->ready && queue->requests.read && !queue->gone && !queue->marking_deleted &&
+	    !queue->delete_force && !queue->invalid;
 }
 
 bool

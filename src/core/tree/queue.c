@@ -106,6 +106,7 @@ queue_free(struct tree *tree, struct queue *queue)
 	read_free(tree, queue->config);
 	round_queue_remove(&tree->round, &queue->round);
 	arena_free(&queue->hooks_arena);
+	free(queue->invalid);
 	HASH_DEL(tree->queues, queue);
 	free(queue);
 }
@@ -167,6 +168,19 @@ handle_denied(struct tree *tree, struct read *read, const char *part, bool *know
 	read_want_at(tree, read, tree->now_ms + REREAD_DELAY_MS);
 }
 
+/* why is NULL if the settings are valid. */
+static void
+set_invalid(struct tree *tree, struct queue *queue, const char *why)
+{
+	if (why && !queue->invalid)
+		plan_note(tree->plan, NOTE_WARNING,
+		    "queue %s: its settings cannot be read: %s; none of its tasks is assigned", queue->name, why);
+	else if (!why && queue->invalid)
+		plan_note(tree->plan, NOTICE, "queue %s: its settings are valid again", queue->name);
+	free(queue->invalid);
+	queue->invalid = xstrdup(why);
+}
+
 static void
 on_config_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
@@ -181,35 +195,30 @@ on_config_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 		handle_denied(tree, read, "record", &queue->config_read, reply->rc);
 		return;
 	}
-	set_defaults(queue);
-	if (reply->rc == RC_OK && !reply->bad) {
-		const struct rec_queue *record = &reply->record.queue;
-
-		queue->ours = true;
-		queue->records_read++;
-		queue->config_version = reply->stat.version;
-		queue->needs_reload = queue->deleted && !record->deleted;
-		if (queue->needs_reload || !read_same(tree, read, reply) || apply_deletion(queue, record))
-			return;
-		queue->waiting_max = record->waiting_max;
-		queue->round.limit = record->limit;
-		queue->round.policy = record->policy;
-		queue->round.weight = record->weight > 0 ? record->weight : 1;
-		queue->retain_age_ms = record->retain_age_ms;
-		queue->retain_count = record->retain_count;
-		queue->retain_bytes = record->retain_bytes;
-		queue->hooks = hooks_copy(&queue->hooks_arena, &record->hooks);
-	} else {
-		if (queue->ours || !queue->config_read)
-			plan_note(tree->plan, NOTE_WARNING,
-			    "queue %s: its configuration cannot be read: %s; defaults apply", queue->name,
-			    reply->rc == RC_OK ? "not a configuration record" : rc_word(reply->rc));
-		queue->ours = false;
-		if (reply->rc != RC_OK)
-			read_want_at(tree, read, tree->now_ms + REREAD_DELAY_MS);
+	if (reply->rc != RC_OK) { /* the last settings remain; without any, the queue does not become ready */
+		read_want_at(tree, read, tree->now_ms + REREAD_DELAY_MS);
+		return;
 	}
+	const struct rec_queue *record = &reply->record.queue;
+
+	set_defaults(queue);
+	set_invalid(tree, queue, record->invalid);
+	queue->ours = !record->invalid || record->deleting;
+	queue->records_read++;
+	queue->config_version = reply->stat.version;
+	queue->needs_reload = queue->deleted && !record->deleted;
+	if (queue->needs_reload || !read_same(tree, read, reply) || apply_deletion(queue, record))
+		return;
+	queue->waiting_max = record->waiting_max;
+	queue->round.limit = record->limit;
+	queue->round.policy = record->policy;
+	queue->round.weight = record->weight > 0 ? record->weight : 1;
+	queue->retain_age_ms = record->retain_age_ms;
+	queue->retain_count = record->retain_count;
+	queue->retain_bytes = record->retain_bytes;
+	queue->hooks = hooks_copy(&queue->hooks_arena, &record->hooks);
 	/* a complete queue has QUEUE_PARTS children, plus tasks/ */
-	if (reply->rc == RC_OK && reply->stat.children <= QUEUE_PARTS)
+	if (reply->stat.children <= QUEUE_PARTS)
 		queue_incomplete(queue, false);
 	queue->config_read = true;
 	tree->place_due = true;

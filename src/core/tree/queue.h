@@ -23,7 +23,8 @@ struct queue {
 	/* Configuration: */
 	struct read *config;
 	bool config_read;
-	bool ours;             /* the znode holds a valid queue record; otherwise zkq did not create it */
+	bool ours;             /* the znode holds a valid queue record; otherwise it is not repaired */
+	char *invalid;         /* why the settings are unknown, so that no task may start; NULL = they are known */
 	uint32_t records_read; /* number of successful reads of the record; a change shows that it was read again */
 	int32_t config_version;
 	int64_t waiting_max, retain_age_ms, retain_count, retain_bytes;

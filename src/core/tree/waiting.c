@@ -371,7 +371,7 @@ waiting_reason(struct tree *tree, const struct task *task)
 	if (task->phase == TASK_DELAYED)
 		return task->lacks_input ? REASON_INPUT : REASON_DELAYED;
 	/* No task of a queue is assigned until the queue has been read completely. */
-	if (task->phase == TASK_QUARANTINED || !queue->ready)
+	if (task->phase == TASK_QUARANTINED || !queue->ready || (queue->invalid && task->phase != TASK_CLAIMED))
 		return REASON_UNREADABLE;
 	if (queue->paused && !task->class->round.place.placing.hook)
 		return REASON_QUEUE_PAUSED;

@@ -240,6 +240,12 @@ check_enforcement(const struct checker *checker)
 void
 check_release(const struct checker *checker)
 {
+	EACH_ITEM (dispatcher, checker->facts->dispatchers)
+		if (get_string(dispatcher, "version") && !has_string(dispatcher, "version", checker->facts->version))
+			REPORT(checker, LEVEL_NOTE, "DispatcherVersionDiffers", "dispatcher {name}",
+			    "runs zkq {version}, but this client is {own_version}",
+			    "fine while upgrading; afterwards, use one version", dispatcher,
+			    { TEXT("own_version", checker->facts->version) });
 	EACH_ITEM (worker, checker->facts->workers)
 		if (get_string(worker, "version") && !has_string(worker, "version", checker->facts->version))
 			REPORT(checker, LEVEL_NOTE, "WorkerVersionDiffers", "worker {name}",

@@ -65,7 +65,7 @@ keep_queue(struct tree_snapshot *snapshot, const struct zk_reply *reply, const c
 
 	queue->json = json;
 	queue->mtime_ms = reply->stat.mtime_ms;
-	queue->conf = reply->bad ? (struct rec_queue){ 0 } : reply->record.queue;
+	queue->conf = reply->record.queue;
 }
 
 static void

@@ -106,25 +106,34 @@ describe_spread(struct arena *arena, const struct place_worker *worker, const st
 	    worker->spread_count == 1 ? "task" : "tasks", placing->spread_max);
 }
 
-/* Returns the name of the secret that is the first feature of the list, or NULL if that is FEATURE_IMAGE. */
+static const char *
+first_feature(struct arena *arena, const char *features)
+{
+	return arena_copy(arena, features, strcspn(features, ","));
+}
+
+/* Returns the name of the secret that is the first feature of the list, or NULL if that is no secret. */
 static const char *
 first_secret(struct arena *arena, const char *features)
 {
 	const size_t len = strlen(FEATURE_SECRET);
 
 	if (strncmp(features, FEATURE_SECRET, len) == 0)
-		return arena_copy(arena, features + len, strcspn(features + len, ","));
+		return first_feature(arena, features) + len;
 	return NULL;
 }
 
 static const char *
 describe_feature(struct arena *arena, const char *queue, const char *features)
 {
+	const char *feature = first_feature(arena, features);
 	const char *secret = first_secret(arena, features);
 
 	if (secret)
 		return arena_printf(arena, "has no secret %s for queue %s", secret, queue);
-	return "cannot run containers: it has no image-command";
+	if (strcmp(feature, FEATURE_IMAGE) == 0)
+		return "cannot run containers: it has no image-command";
+	return arena_printf(arena, "lacks the feature %s of a newer version of zkq", feature);
 }
 
 const char *
@@ -251,10 +260,14 @@ where_remedy(struct arena *arena, const struct place_worker *workers, int count,
 static const char *
 feature_remedy(struct arena *arena, const char *queue, const char *features)
 {
+	const char *feature = first_feature(arena, features);
 	const char *secret = first_secret(arena, features);
 
-	if (!secret)
+	if (strcmp(feature, FEATURE_IMAGE) == 0)
 		return "a worker must be able to run containers: set image-command in its zkq.conf; see zkq-worker(8)";
+	if (!secret)
+		return arena_printf(arena, "a worker must have the feature %s, which needs a newer version of zkq",
+		    feature);
 	return arena_printf(arena,
 	    "a worker must have the secret %s: set 'secrets = %s=FILE' under [queue %s] in its zkq.conf", secret,
 	    secret, queue);

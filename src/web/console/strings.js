@@ -362,9 +362,10 @@ export const T = {
 	},
 
 	queuePage: {
-		state: ({ deleting, paused, paused_by, paused_at, paused_reason, paused_until }) =>
+		state: ({ deleting, invalid_reason, paused, paused_by, paused_at, paused_reason, paused_until }) =>
 			sentences([
 				deleting && 'being deleted',
+				invalid_reason && `stopped, because its settings cannot be read (${invalid_reason})`,
 				paused && intervention('paused', paused_by, paused_at, paused_reason),
 				paused_until && `resumes at ${when(paused_until)}`,
 			]) || 'Active.',

@@ -104,6 +104,30 @@ class Keys(unittest.TestCase):
         except AssertionError:
             return 0
 
+    def test_root_keeps_members_of_a_later_version(self):
+        def add_members():
+            record = cluster.record(ROOT)
+            record["later"] = record.setdefault("keys", {})["later"] = [1]
+            cluster.client.set(ROOT, json.dumps(record).encode())
+
+        with self.begin(1) as cluster:
+            first = cluster.dispatcher("d1")
+            cluster.ready(0)
+            first.terminate()
+            add_members()
+            self.admin(cluster, "init", "--keep-tree")
+            self.admin(cluster, "secure")
+            self.assertNotIn("later", json.dumps(cluster.record(ROOT)))     # any client could have written them
+
+            cluster.client.add_auth("digest", self.keys()[0])
+            add_members()
+            self.admin(cluster, "secure")
+            self.admin(cluster, "key", "default", "--new")
+            fence = cluster.record(ROOT)["fence"]
+            cluster.dispatcher("d2")
+            cluster.wait(lambda: cluster.record(ROOT)["fence"] > fence, 20, "the new leader writes the root")
+            self.assertEqual((cluster.record(ROOT)["later"], cluster.record(ROOT)["keys"]["later"]), ([1], [1]))
+
     @stories.short
     def test_open_tree_closes_under_load(self):
         with self.begin(1) as cluster:

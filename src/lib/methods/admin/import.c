@@ -485,6 +485,7 @@ disable_keys(struct rec_root *root, struct arena *arena)
 	root->limited = list;
 	root->limited_count = count;
 	root->key_count = 0;
+	root->unknown_keys = NULL;
 }
 
 /* The root gets the record of the export. */

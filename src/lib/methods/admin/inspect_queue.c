@@ -191,7 +191,9 @@ inspect_queue(const struct inspection *state, const struct tree_node *tasks)
 	bool known = violation_decode(&arena, tasks, REC_TAIL, &record, &why);
 	uint32_t tail = known ? record.tail.tail : UINT32_MAX;
 
-	if (!known && !tasks->denied)
+	if (why == record_too_new)
+		violation_add_too_new(state, tasks);
+	else if (!known && !tasks->denied)
 		check_lost_tail(state, tasks, why);
 	arena_free(&arena);
 	if (!known)

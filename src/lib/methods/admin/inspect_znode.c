@@ -188,7 +188,6 @@ static void
 report_record(const struct inspection *state, enum violation_code code, const struct tree_node *node, const char *text)
 {
 	static const char retry[] = "{\"v\":1,\"runs\":1}";
-	static const char queue[] = "{\"v\":1}";
 	struct violation *one = violation_add(state, code, node->path, text, "");
 
 	switch (node->node.kind) {
@@ -204,10 +203,7 @@ report_record(const struct inspection *state, enum violation_code code, const st
 		one->advice = "no action needed: its worker rewrites it";
 		break;
 	case NODE_QUEUE:
-		one->advice =
-		    "write an empty record (the defaults already apply); then restore the settings with zkq queue "
-		    "set";
-		violation_set(one, node, queue, strlen(queue));
+		one->advice = arena_printf(&state->broken->arena, INVALID_QUEUE_ADVICE, node->node.queue);
 		break;
 	case NODE_CLASS:
 		repair_class(state, one, node);
@@ -280,7 +276,14 @@ check_record(const struct inspection *state, const struct tree_node *node)
 		return; /* the job is being submitted */
 	if (kind == REC_BYTES || kind == REC_TAIL || node->denied)
 		return; /* inspect_queue() checks tails */
-	if (!violation_decode(&arena, node, kind, &record, &why))
+
+	const bool is_decoded = violation_decode(&arena, node, kind, &record, &why);
+	if (why == record_too_new)
+		violation_add_too_new(state, node);
+	else if (kind == REC_QUEUE && record.queue.invalid)
+		report_record(state, VIOLATION_INVALID_RECORD, node,
+		    arena_printf(&state->broken->arena, "cannot be read: %s", record.queue.invalid));
+	else if (!is_decoded)
 		report_record(state, VIOLATION_INVALID_RECORD, node,
 		    arena_printf(&state->broken->arena, "cannot be read: %s", why));
 	else if (is_being_imported(node, &record))

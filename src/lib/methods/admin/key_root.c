@@ -93,6 +93,8 @@ key_root_write(struct sweep *sweep, bool closing)
 		if (error != ZKQ_OK)
 			return error;
 		record.root.closing = closing;
+		if (sweep->adopt) /* any client may have written them */
+			record.root.unknown = record.root.unknown_keys = NULL;
 		op.version = sweep->reply.stat.version;
 		op.data = record_encode(&sweep->call->arena, &record, &op.len);
 		error = send_request(sweep, &request);

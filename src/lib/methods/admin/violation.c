@@ -145,3 +145,10 @@ violation_encode(const struct inspection *state, const struct record *record)
 
 	return record_encode(&state->broken->arena, record, &len);
 }
+
+void
+violation_add_too_new(const struct inspection *state, const struct tree_node *node)
+{
+	violation_add(state, VIOLATION_INVALID_RECORD, node->path, "was written by a newer version of zkq",
+	    "leave it, and check the tree with that version");
+}

@@ -122,3 +122,5 @@ void inspect_taskless(const struct inspection *state, const struct tree_node *cl
 
 /* inspect_queue.c: checks the segments of a queue. tasks is the queue's znode "tasks". */
 void inspect_queue(const struct inspection *state, const struct tree_node *tasks);
+/* Reports a record of a later version, which must not be repaired. */
+void violation_add_too_new(const struct inspection *state, const struct tree_node *node);

@@ -201,6 +201,7 @@ describe_queue(const struct tree *tree, const struct queue_summary *counts)
 	if (counts->record->conf.deleting)
 		put_bool(item, "deleting", true);
 	put_string(item, "unreadable", unreadable_part(tree, queue));
+	put_string(item, "invalid_reason", queue->invalid);
 	put_string_or_null(item, "reason", reason == REASON_READY ? NULL : reason_word(reason));
 
 	put_int(item, "waiting", counts->live - counts->running - counts->held);

@@ -71,8 +71,7 @@ requested_hooks(const json_t *request)
 struct config {
 	const struct zk_reply *znode; /* as bytes */
 	const char *text;
-	bool valid;
-	struct rec_queue record; /* zero unless valid */
+	struct rec_queue record; /* zero if the queue does not exist */
 };
 
 /* Returns ZKQ_ENOQUEUE if the queue does not exist. */
@@ -90,9 +89,8 @@ read_config(struct zkq_call *call, const char *name, struct config *config)
 		return error;
 	if (znode->rc == RC_NONODE)
 		return root->rc == RC_OK ? ZKQ_ENOQUEUE : ZKQ_ENOTREE;
-	config->valid = record_decode(&call->arena, REC_QUEUE, config->text, znode->record.bytes.len, &record, &why);
-	if (config->valid)
-		config->record = record.queue;
+	record_decode(&call->arena, REC_QUEUE, config->text, znode->record.bytes.len, &record, &why);
+	config->record = record.queue;
 	return ZKQ_OK;
 }
 
@@ -169,8 +167,7 @@ read_remains(struct zkq_call *call, const char *name, const struct config *confi
 	if (error != ZKQ_OK)
 		return error;
 
-	const bool has_invalid_record = config->znode->record.bytes.len > 0 && !config->valid;
-	if (has_invalid_record)
+	if (config->record.invalid)
 		return ZKQ_EEXIST;
 	if (tasks) {
 		if (tasks->rc != RC_NONODE)
@@ -276,7 +273,7 @@ create_queue(struct zkq_call *call, const json_t *request)
 
 /* ---- configuring ---- */
 
-/* Returns the new text of the record, config->text if there is nothing to change, or NULL if it is not an object. */
+/* Returns the new text of the record, config->text if there is nothing to change, or NULL if it would be invalid. */
 typedef const char *edit_fn(struct zkq_call *call, const struct config *config);
 
 /* Edits the record of the requested queue, and adds its "name" to the reply. */
@@ -295,8 +292,9 @@ edit_config(struct zkq_call *call, edit_fn *edit)
 
 		const char *text = edit(call, &config);
 		if (!text)
-			return call_fail(call, ZKQ_EINVAL, "%s: its record is not a JSON object; see 'zkq admin fsck'",
-			    name);
+			return call_fail(call, ZKQ_EINVAL,
+			    "%s: not changed, because its settings cannot be read (%s); " INVALID_QUEUE_ADVICE, name,
+			    config.record.invalid, name);
 		if (text == config.text)
 			return ZKQ_OK;
 
@@ -319,8 +317,20 @@ edit_settings(struct zkq_call *call, const struct config *config)
 		.retain_age_ms = get_ms(call->request, "keep_seconds", 0),
 		.hooks = requested_hooks(call->request) };
 
+	/* A deletion that has begun must not be undone. */
+	const bool replaces = get_bool(call->request, "replace") && !config->record.deleting && !config->record.deleted;
+	struct record record;
+	const char *why;
+
 	policy_parse(get_string(call->request, "policy"), &settings.policy);
-	return queue_text_set(&call->arena, config->text, &settings, call->by, link_wall_ms());
+	const char *text =
+	    queue_text_set(&call->arena, replaces ? NULL : config->text, &settings, call->by, link_wall_ms());
+	if (!text || !config->record.invalid)
+		return text;
+
+	/* The request may have replaced the very setting that was invalid. */
+	record_decode(&call->arena, REC_QUEUE, text, strlen(text), &record, &why);
+	return record.queue.invalid ? NULL : text;
 }
 
 static int
@@ -331,7 +341,7 @@ set_queue(struct zkq_call *call, const json_t *request)
 
 	copy_members(call->reply, request,
 	    "weight max_running policy max_stored_bytes keep_seconds on_fail on_done on_end notify");
-	if (json_object_size(call->reply) == before)
+	if (json_object_size(call->reply) == before && !get_bool(request, "replace"))
 		return call_fail(call, ZKQ_EREQUEST,
 		    "nothing to change: set the weight, policy, retention, hooks or maximum of running tasks");
 	return edit_config(call, edit_settings);
@@ -473,7 +483,8 @@ edit_deleting(struct zkq_call *call, const struct config *config)
 
 	if (config->record.deleted || is_requested)
 		return config->text;
-	return queue_text_deleting(&call->arena, config->text, force, call->by, link_wall_ms());
+	return queue_text_deleting(&call->arena, config->record.invalid ? NULL : config->text, force, call->by,
+	    link_wall_ms());
 }
 
 /* Returns ZKQ_ENOQUEUE when the leader has deleted the queue. */
@@ -497,7 +508,7 @@ wait_for_deletion(struct zkq_call *call)
 		arena_release(&call->arena, mark);
 		error = read_config(call, get_string(call->request, "queue"), &config);
 		/* A new queue has taken the name. */
-		if (error == ZKQ_OK && config.valid && !config.record.deleting && !config.record.deleted)
+		if (error == ZKQ_OK && !config.record.deleting && !config.record.deleted)
 			return ZKQ_ENOQUEUE;
 	}
 	return error;
@@ -583,6 +594,7 @@ const struct method method_queue_set = {
 		{ "policy", PARAM_STRING, .words = "random round-robin weighted least-loaded nearest hash pack" },
 		{ "max_stored_bytes", PARAM_INTEGER, .min = 1 << 20, .max = 1LL << 50 },
 		{ "keep_seconds", PARAM_SECONDS, .min = KEEP_MIN_MS, .max = KEEP_MAX_MS },
+		{ .name = "replace", .type = PARAM_BOOLEAN },
 		HOOK_PARAMS,
 		{ 0 },
 	    },

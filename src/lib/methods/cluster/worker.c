@@ -391,6 +391,7 @@ describe_candidate(const struct zk_reply *reply, bool is_leader)
 	put_string(item, "host", record.host);
 	put_string(item, "http", record.http);
 	put_string(item, "console_url", record.console_url);
+	put_string(item, "version", record.version);
 	put_time(item, "since", reply->stat.ctime_ms);
 	put_words(item, "keys", record.keys);
 	for (int i = record.known_count - 1; i >= 0; i--)

@@ -393,18 +393,52 @@ write_record(struct edit *edit, const char *text, bool is_new)
 	return write_znode(edit, is_new ? "created" : "changed", op, NODE_SCHEDULE, edit->version, &record);
 }
 
-/* Writes the record unless an equivalent one exists. *changed is false if the schedule runs the same as before. */
 static int
-store_record(struct edit *edit, const char *text, bool *changed)
+refuse_newer(const struct edit *edit, const char *why)
+{
+	return call_fail(edit->call, ZKQ_EINVAL,
+	    "%s: not changed, because this version cannot read all of the schedule (%s); upgrade zkq, or give the "
+	    "whole definition to 'zkq cron set --replace'",
+	    edit->name, why);
+}
+
+/* Adds the members that only a later version knows from the record just read to *text, a valid record. */
+static int
+keep_unknown_members(const struct edit *edit, const char **text)
 {
 	struct arena *arena = &edit->call->arena;
-	const char *wanted = comparable_record(arena, text, strlen(text), true);
+	struct record old, new;
+	const char *why;
+	size_t len;
+
+	if (!edit->text || get_bool(edit->call->request, "discard_unknown"))
+		return ZKQ_OK;
+	if (!record_decode(arena, REC_SCHEDULE, edit->text, edit->len, &old, &why) && why == record_too_new)
+		return refuse_newer(edit, why);
+	if (!old.schedule.unknown || old.schedule.removed)
+		return ZKQ_OK;
+
+	record_decode(arena, REC_SCHEDULE, *text, strlen(*text), &new, &why);
+	new.schedule.unknown = old.schedule.unknown;
+	*text = record_encode(arena, &new, &len);
+	return ZKQ_OK;
+}
+
+/* Writes the record unless an equivalent one exists. *changed is false if the schedule runs the same as before. */
+static int
+store_record(struct edit *edit, const char *encoded, bool *changed)
+{
+	struct arena *arena = &edit->call->arena;
 
 	do {
+		const char *text = encoded;
 		int error = read_schedule(edit);
+		if (error == ZKQ_OK)
+			error = keep_unknown_members(edit, &text);
 		if (error != ZKQ_OK)
 			return error;
 
+		const char *wanted = comparable_record(arena, text, strlen(text), true);
 		const char *old = NULL;
 		if (edit->text)
 			old = comparable_record(arena, edit->text, edit->len, true);
@@ -432,6 +466,36 @@ has_command(const json_t *request)
 	return json_object_get(request, "task") || json_object_get(request, "job");
 }
 
+static const char *
+check_known(struct arena *arena, const json_t *task)
+{
+	char *text = xcheck(json_dumps(task, JSON_COMPACT));
+	struct task_spec spec;
+	const char *why;
+
+	task_decode_strict(arena, text, strlen(text), &spec, &why);
+	free(text);
+	return why;
+}
+
+/* Returns NULL, or a message in arena if the task or job of a valid record has a field of a later version. */
+static const char *
+find_unknown_field(struct arena *arena, const json_t *record)
+{
+	const json_t *job = json_object_get(record, "job");
+
+	if (!job)
+		return check_known(arena, json_object_get(record, "task"));
+
+	json_auto_t *entry = job_entry_of(job);
+	const char *why = check_known(arena, entry);
+
+	EACH_ITEM (stage, json_object_get(job, "stages"))
+		if (!why)
+			why = check_known(arena, json_object_get(stage, "task"));
+	return why;
+}
+
 /* Completes a request without a task, or with "keep", from the existing schedule. */
 static int
 inherit_settings(struct edit *edit)
@@ -449,7 +513,7 @@ inherit_settings(struct edit *edit)
 	if (error != ZKQ_OK)
 		return error;
 	if (!record_decode(&call->arena, REC_SCHEDULE, edit->text, edit->len, &record, &why))
-		return call_fail(call, ZKQ_EINVAL, "%s: invalid schedule (%s); set it with a command", edit->name, why);
+		return refuse_newer(edit, why);
 	if (record.schedule.removed)
 		return ZKQ_ENOENT;
 
@@ -462,6 +526,10 @@ inherit_settings(struct edit *edit)
 
 	json_auto_t *stored = xcheck(parse_json(edit->base, JSON_ALLOW_NUL, NULL));
 	if (has_command(call->request) || json_object_size(json_object_get(call->request, "options"))) {
+		/* The rules by which such a field is merged are unknown too. */
+		why = find_unknown_field(&call->arena, stored);
+		if (why)
+			return refuse_newer(edit, why);
 		merge_definition(call, stored);
 		return ZKQ_OK;
 	}
@@ -808,6 +876,7 @@ const struct method method_schedule_set = {
 		{ "dry_run", .type = PARAM_BOOLEAN },
 		{ "ignore_followers", .type = PARAM_BOOLEAN },
 		{ "keep", .type = PARAM_BOOLEAN },
+		{ "discard_unknown", .type = PARAM_BOOLEAN },
 		{ "paused", .type = PARAM_BOOLEAN },
 		{ "queue", PARAM_STRING, .check = check_queue_name },
 		{ "reason", PARAM_STRING, .check = check_remark },

@@ -356,13 +356,29 @@ collect_layers(struct zkq_call *call, const json_t *request)
 	return json_incref(holder);
 }
 
+/* Validates the job, and sets *numbered to its numbered form, which the caller releases even after an error. */
+static int
+number_job(struct zkq_call *call, const json_t *request, const json_t *job, json_t **numbered)
+{
+	const char *queue = get_string_or(request, "queue", "default");
+	struct job_plan plan;
+	int error = job_prepare(call, queue, job, TASK_TEMPLATE, &plan, numbered);
+
+	if (error == ZKQ_OK)
+		error = prepare_stages(call, get_string(request, "name"), *numbered);
+	if (error == ZKQ_OK)
+		error = job_prepare(call, queue, *numbered, TASK_TEMPLATE, &plan, NULL);
+	if (error == ZKQ_OK)
+		error = check_job(call, &plan);
+	return error;
+}
+
 static int
 encode_job(struct zkq_call *call, const json_t *request, struct rec_schedule *record)
 {
-	const char *queue = get_string_or(request, "queue", "default");
 	json_auto_t *job = collect_layers(call, request);
 	json_t *numbered;
-	struct job_plan plan;
+	int error = ZKQ_OK;
 
 	if (!job)
 		return ZKQ_EINVAL;
@@ -375,13 +391,11 @@ encode_job(struct zkq_call *call, const json_t *request, struct rec_schedule *re
 	if (!json_object_get(job, "name"))
 		put_string(job, "name", get_string(request, "name"));
 
-	int error = job_prepare(call, queue, job, TASK_TEMPLATE, &plan, &numbered);
-	if (error == ZKQ_OK)
-		error = prepare_stages(call, get_string(request, "name"), numbered);
-	if (error == ZKQ_OK)
-		error = job_prepare(call, queue, numbered, TASK_TEMPLATE, &plan, NULL);
-	if (error == ZKQ_OK)
-		error = check_job(call, &plan);
+	/* A request that changes only settings has the stored job, which may have fields of a later version. */
+	if (json_object_get(request, "given"))
+		numbered = json_incref(job);
+	else
+		error = number_job(call, request, job, &numbered);
 
 	const json_t *stages = json_object_get(numbered, "stages");
 	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(stages); i++) {

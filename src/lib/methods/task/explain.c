@@ -456,6 +456,9 @@ find_remedy(struct arena *arena, const struct found_task *found)
 		return arena_printf(arena, "%s %s", reason_remedy(reason), get_string(found->object, "queue"));
 	if (reason == REASON_DEPENDENCY)
 		return dependency_remedy(arena, found);
+	if (reason == REASON_UNREADABLE && task->segment->queue->invalid)
+		return arena_printf(arena, "the settings of its queue cannot be read (%s); " INVALID_QUEUE_ADVICE,
+		    task->segment->queue->invalid, task->segment->queue->name);
 	if (reason == REASON_UNREADABLE && unreadable_of_task(tree, task))
 		return arena_printf(arena, "the leader must be able to read %s; see its log",
 		    unreadable_of_task(tree, task));
