@@ -322,7 +322,7 @@ START_TEST(records_list_earlier_attempts)
 	    again.retry.attempt_count == 2);
 
 	static const char *const bad[] = { "{\"attempts\":{}}", "{\"attempts\":[1]}", "{\"attempts\":[{}]}",
-		"{\"attempts\":[{\"state\":\"running\"}]}", "{\"attempts\":[{\"state\":\"lost\",\"exit\":\"x\"}]}",
+		"{\"attempts\":[{\"state\":7}]}", "{\"attempts\":[{\"state\":\"lost\",\"exit\":\"x\"}]}",
 		"{\"attempts\":[{\"state\":\"lost\",\"ended\":7}]}", "{\"failures\":-1}", "{\"delay\":-1}",
 		"{\"delay\":1e12}" };
 	for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
@@ -614,7 +614,7 @@ START_TEST(other_records)
 		"{\"v\":1,\"max\":0}",
 		"{\"v\":1,\"name\":\"d1\",\"host\":\"h\",\"boot\":\"b00t\",\"pid\":7,\"start\":12345,"
 		"\"http\":\"127.0.0.1:80\","
-		"\"console_url\":\"http://c\",\"at\":\"2026-11-20T08:31:02.114Z\"}",
+		"\"console_url\":\"http://c\",\"at\":\"2026-11-20T08:31:02.114Z\",\"version\":\"1.0.0\"}",
 		NULL,
 		"{\"v\":2,\"tail\":4}",
 		"{\"v\":1,\"count\":500,\"bytes\":150000}",
@@ -1219,8 +1219,11 @@ START_TEST(invalid_placement_options)
 	for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
 		struct task_spec spec;
 		const char *why = "", *text = arena_printf(&arena, "{\"argv\":[\"a\"],%s}", bad[i].field);
+		/* A stored task may have the policy of a later version. */
+		const bool may_be_stored = strncmp(bad[i].why, "policy:", strlen("policy:")) == 0;
 
-		ck_assert_msg(!task_decode(&arena, text, strlen(text), &spec, &why), "%s", text);
+		ck_assert_msg(task_decode(&arena, text, strlen(text), &spec, &why) == may_be_stored, "%s", text);
+		ck_assert_msg(!task_decode_strict(&arena, text, strlen(text), &spec, &why), "%s", text);
 		ck_assert_msg(strncmp(why, bad[i].why, strlen(bad[i].why)) == 0, "%s: %s", text, why);
 	}
 	static const struct {
@@ -1235,7 +1238,7 @@ START_TEST(invalid_placement_options)
 		{ REC_QUEUE, "{\"weight\":0}" },
 		{ REC_QUEUE, "{\"weight\":1001}" },
 		{ REC_QUEUE, "{\"limit\":-1}" },
-		{ REC_QUEUE, "{\"policy\":\"best\"}" },
+		{ REC_QUEUE, "{\"policy\":7}" },
 		{ REC_WORKER, "{\"inc\":\"abcdefgh\",\"labels\":{\"a\":7}}" },
 		{ REC_WORKER, "{\"inc\":\"abcdefgh\",\"labels\":{\"A\":\"\"}}" },
 		{ REC_WORKER, "{\"inc\":\"abcdefgh\",\"weight\":0}" },
@@ -1244,10 +1247,11 @@ START_TEST(invalid_placement_options)
 	for (size_t i = 0; i < sizeof records / sizeof records[0]; i++) {
 		struct record record;
 		const char *why;
+		const bool decoded =
+		    record_decode(&arena, records[i].kind, records[i].text, strlen(records[i].text), &record, &why);
 
-		ck_assert_msg(!record_decode(&arena, records[i].kind, records[i].text, strlen(records[i].text), &record,
-				  &why),
-		    "%s", records[i].text);
+		ck_assert_msg(record.kind == REC_QUEUE ? record.queue.invalid != NULL : !decoded, "%s",
+		    records[i].text);
 	}
 }
 END_TEST
@@ -1504,7 +1508,9 @@ START_TEST(garbage)
 			bool ok = record_decode(&arena, (enum record_kind)kind, data, size, &record, &why);
 
 			ck_assert(ok ==
-			    (kind == REC_NONE || kind == REC_BYTES || kind == REC_TASK || kind == REC_REQUEST));
+			    (kind == REC_NONE || kind == REC_BYTES || kind == REC_TASK || kind == REC_REQUEST ||
+				kind == REC_QUEUE));
+			ck_assert(kind != REC_QUEUE || record.queue.invalid);
 			ck_assert(ok || why);
 			if (kind == REC_TASK)
 				ck_assert_ptr_nonnull(record.task.invalid);

@@ -324,7 +324,7 @@ class Damage(unittest.TestCase):
                 ("moved and in the inbox", lambda: (make(QUEUE + "/inbox/t-0000000000", PLAIN.encode()), client.ensure_path(
                     QUEUE + "/moved/0"), make(QUEUE + "/moved/0/t-0000000000", b'{"v":1,"id":"%s"}' % two[0].encode())), "place",
                  "still in the inbox", True, True),
-                ("queue unreadable", lambda: client.set(QUEUE, b"nonsense"), "record", "cannot be read", True, True),
+                ("queue unreadable", lambda: client.set(QUEUE, b"nonsense"), "record", "cannot be read", True, False),
             ]
             export = cluster.zkq("admin", "export", "-q").stdout
             out = cluster.zkq("admin", "fsck")

@@ -118,6 +118,17 @@ class LaterVersion(unittest.TestCase):
                 moved = cluster.wait(lambda entry=entry: cluster.record(entry.replace("/inbox/", "/moved/0/")), 20, "it is moved")
                 self.assertIn("invalid: " + member, cluster.result(moved["id"])["reason"])
 
+    def test_feature(self):
+        with Cluster() as cluster:
+            client = start(cluster)
+            text = '{"v":1,"features":"enclave"}'
+            class_hash = clitree.text_hash(text)
+            cluster.client.create(QUEUE + "/classes/" + class_hash, text.encode())
+            cluster.client.create(QUEUE + "/tasks/0/5.%s.-.aaaaaaaaaaaa-" % class_hash, b'{"argv":["true"]}', sequence=True)
+            explanation = client.zkq("explain", "default.0.aaaaaaaaaaaa").stdout
+            self.assertIn("feature enclave", explanation)
+            self.assertNotIn("container", explanation)
+
     def test_dispatcher(self):
         with Cluster() as cluster:
             start(cluster)
