@@ -251,14 +251,26 @@ set_trust(struct zk *zk, enum tree_trust trust)
 		close_soon(zk, "the tree is no longer trusted"); /* lets another dispatcher take over */
 }
 
+/* Sets the ACL in the successful reply to REQ_ACL. ClickHouse Keeper returns an empty list for the open ACL. */
+static void
+take_acl(struct raw_reply *reply, const struct flight *flight)
+{
+	static const struct raw_acl open_acl = { PERM_READ | PERM_WRITE | PERM_CREATE | PERM_DELETE | PERM_ADMIN,
+		"world", "anyone" };
+
+	reply->acl = flight->acl_count > 0 ? flight->acl : &open_acl;
+	reply->acl_count = flight->acl_count > 0 ? flight->acl_count : 1;
+}
+
 static void
 on_root_acl(struct zk *zk, const struct flight *flight)
 {
-	const struct raw_reply reply = { .stat = flight->stat, .acl = flight->acl, .acl_count = flight->acl_count };
+	struct raw_reply reply = { .stat = flight->stat };
 
 	if (flight->stat.czxid != zk->keys.root_czxid)
 		return; /* the record belongs to an earlier root: read both again */
-	zk->keys.open = acl_is_open(flight->acl, flight->acl_count);
+	take_acl(&reply, flight);
+	zk->keys.open = acl_is_open(reply.acl, reply.acl_count);
 	set_trust(zk, *zk->auth ? trust_tree(&zk->keys, zk->auth, &reply) : TREE_UNCHECKED);
 }
 
@@ -340,8 +352,8 @@ report_reply(struct zk *zk, struct flight *flight)
 		raw.len = flight->len;
 		raw.children = (const char *const *)flight->children;
 		raw.child_count = flight->child_count;
-		raw.acl = flight->acl;
-		raw.acl_count = flight->acl_count;
+		if (flight->kind == REQ_ACL)
+			take_acl(&raw, flight);
 	}
 	if (answered && flight->raw_results) {
 		raw.results = flight->raw_results;

@@ -182,6 +182,7 @@ copy_znode(struct tree *to, struct znode *parent, const struct znode *from)
 	node->acl = blob_keep(from->acl);
 	node->sequence = from->sequence;
 	node->stat = from->stat;
+	node->keeper_pzxid = from->keeper_pzxid;
 }
 
 static void

@@ -44,6 +44,11 @@ struct ensemble_conf {
 	/* Fills in the ACL for a create operation that is being sent, and returns its length. NULL or 0 = open. */
 	int (*choose_acl)(void *context, const struct client *client, const struct raw_op *op, struct raw_acl *acl);
 	void *acl_context;
+	/*
+	 * Requests are answered as by ClickHouse Keeper: deleting a child does not change the pzxid of its parent, and an open
+	 * ACL is an empty list.
+	 */
+	bool like_keeper;
 	/* Bugs injected into the ensemble to test the checker: probabilities in parts per million. */
 	uint32_t drop_watch_ppm;
 };

@@ -47,6 +47,12 @@ ensemble_read_acl(const struct znode *node, struct arena *arena, const struct ra
 	return count;
 }
 
+bool
+has_open_acl(const struct znode *node)
+{
+	return !node->acl || strcmp(node->acl->data, OPEN_ACL) == 0;
+}
+
 int
 ensemble_permissions(const struct znode *node, const char *ids)
 {

@@ -89,20 +89,32 @@ is_stale(const struct conn *conn, const char *path, const struct znode *node)
 	    (node && (node->stat.mzxid != newest->stat.mzxid || node->stat.pzxid != newest->stat.pzxid));
 }
 
+struct znode_stat
+reported_stat(const struct ensemble *ensemble, const struct znode *node)
+{
+	struct znode_stat stat = node->stat;
+
+	if (ensemble->conf.like_keeper)
+		stat.pzxid = node->keeper_pzxid;
+	return stat;
+}
+
 /* turn: no order of children is promised. */
 static void
-answer_read(const struct znode *node, const struct raw_request *request, int turn, struct arena *arena,
-    struct raw_reply *reply)
+answer_read(const struct ensemble *ensemble, const struct znode *node, const struct raw_request *request, int turn,
+    struct arena *arena, struct raw_reply *reply)
 {
 	reply->rc = node ? RC_OK : RC_NONODE;
 	if (!node)
 		return;
-	reply->stat = node->stat;
+	reply->stat = reported_stat(ensemble, node);
 	if (request->kind == REQ_GET) {
 		reply->len = node->blob ? node->blob->len : 0;
 		reply->data = arena_copy(arena, node->blob ? node->blob->data : "", reply->len);
 	} else if (request->kind == REQ_ACL) {
 		reply->acl_count = ensemble_read_acl(node, arena, &reply->acl);
+		if (ensemble->conf.like_keeper && has_open_acl(node))
+			reply->acl_count = 0;
 	} else if (request->kind == REQ_LIST) {
 		int count = node->stat.children, at = 0;
 		const char **names = arena_alloc(arena, (size_t)count * sizeof *names + 1);
@@ -120,7 +132,7 @@ ensemble_peek(const struct ensemble *ensemble, const struct raw_request *request
 {
 	*reply = (struct raw_reply){ .rc = RC_OK, .failed_op = -1 };
 	if (request->kind != REQ_SYNC)
-		answer_read(tree_find(&ensemble->tree, request->path), request, 0, arena, reply);
+		answer_read(ensemble, tree_find(&ensemble->tree, request->path), request, 0, arena, reply);
 }
 
 static void
@@ -145,8 +157,9 @@ do_read(struct conn *conn, struct call *call)
 	if (request->watch && (node || request->kind == REQ_EXISTS))
 		watch_add(conn, request->kind == REQ_LIST ? WATCH_CHILD : WATCH_DATA, path);
 	const bool turns = request->kind == REQ_LIST && node && node->stat.children;
-	answer_read(node, request, turns ? (int)rng_below(&ensemble->agenda->rng, (uint64_t)node->stat.children) : 0,
-	    &call->arena, &call->reply);
+	answer_read(ensemble, node, request,
+	    turns ? (int)rng_below(&ensemble->agenda->rng, (uint64_t)node->stat.children) : 0, &call->arena,
+	    &call->reply);
 }
 
 static void

@@ -157,6 +157,7 @@ struct undo {
 	} kind;
 	struct znode *node;
 	struct znode_stat parent, stat;
+	int64_t keeper_pzxid;
 	int32_t sequence;
 	struct blob *blob;
 };
@@ -175,6 +176,7 @@ undo_all(struct ensemble *ensemble, struct undo *undos, int count)
 			tree_unlink(&ensemble->tree, node, 0);
 			parent->stat = undo->parent;
 			parent->sequence = undo->sequence;
+			parent->keeper_pzxid = undo->keeper_pzxid;
 			znode_free(node);
 			break;
 		case UNDO_DELETE:
@@ -234,7 +236,10 @@ do_op(struct ensemble *ensemble, struct call *call, const struct raw_op *op, int
 			return RC_OTHER;
 		struct session *session = call->conn->session;
 		int64_t owner = op->flags & CREATE_EPHEMERAL ? session->id : 0;
-		*undo = (struct undo){ .kind = UNDO_CREATE, .parent = parent->stat, .sequence = parent->sequence };
+		*undo = (struct undo){ .kind = UNDO_CREATE,
+			.parent = parent->stat,
+			.sequence = parent->sequence,
+			.keeper_pzxid = parent->keeper_pzxid };
 		struct blob *blob = blob_new(op->data, op->len);
 		undo->node = tree_create(tree, parent, path, blob, owner, ensemble->zxid, time_ms);
 		if (owner)
@@ -269,7 +274,7 @@ do_op(struct ensemble *ensemble, struct call *call, const struct raw_op *op, int
 		    (struct undo){ .kind = UNDO_SET, .node = node, .stat = node->stat, .blob = blob_keep(node->blob) };
 		struct blob *blob = blob_new(op->data, op->len);
 		tree_set(node, blob, ensemble->zxid, time_ms);
-		call->reply.stat = node->stat;
+		call->reply.stat = reported_stat(ensemble, node);
 		*change = (struct change){ .kind = CHANGE_SET,
 			.path = sim_need(strdup(op->path)),
 			.blob = blob,

@@ -193,6 +193,10 @@ bool loses(struct ensemble *ensemble, uint32_t ppm);
 const char *acl_format(struct arena *arena, const struct client *client, const struct raw_acl *acl, int count);
 /* Returns whether the sender of the call has one of these permissions on the znode. */
 bool call_may(const struct call *call, const struct znode *node, int perms);
+/* Returns whether the ACL is exactly world:anyone:cdrwa. */
+bool has_open_acl(const struct znode *node);
+/* Returns the stat that clients see; see like_keeper. */
+struct znode_stat reported_stat(const struct ensemble *ensemble, const struct znode *node);
 
 /* ---- ensemble_watch.c ---- */
 

@@ -45,6 +45,7 @@ configure(int run, int64_t tree_bytes)
 	conf.day_ms = SHORT_DAY_MS;
 	conf.tree_bytes = tree_bytes;
 	conf.slots = 8;
+	conf.ensemble.like_keeper = run % 2 == 1;
 	conf.segment_size = between(5, 40);
 	keep_days = between(2, 12);
 	failed_job = 0;
@@ -604,6 +605,23 @@ START_TEST(invalid_settings_leave_the_budget_in_force)
 }
 END_TEST
 
+/* A sweep that spares a failure only deletes children, which does not change the pzxid on ClickHouse Keeper. */
+START_TEST(swept_results_free_their_memory)
+{
+	configure(0, SMALL_BUDGET / 2);
+	conf.ensemble.like_keeper = true;
+	conf.segment_size = 60;
+	begin();
+	for (int i = 0; i < 15; i++) {
+		user_submit_fields(user, 1, false, FAILS);
+		user_submit(user, 60, true, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
+		pass_time(SETTLE_MS);
+	}
+	ck_assert_int_gt(ledger_measure_tree(cluster), conf.tree_bytes * 2 / 3);
+	end();
+}
+END_TEST
+
 /* History has filled the budget before the first job. */
 START_TEST(largest_jobs_are_complete_one_after_another)
 {
@@ -692,6 +710,7 @@ story_budget(void)
 	tcase_add_test(tcase, burst_of_random_keys_warns_and_passes);
 	tcase_add_loop_test(tcase, backlog_stops_only_the_schedules_of_its_queue, 0, 2);
 	tcase_add_test(tcase, scheduled_runs_share_their_excess);
+	tcase_add_test(tcase, swept_results_free_their_memory);
 	tcase_add_loop_test(tcase, invalid_settings_start_and_expire_nothing, 0, 3);
 	tcase_add_test(tcase, invalid_settings_leave_the_budget_in_force);
 	tcase_add_loop_test(tcase, largest_jobs_are_complete_one_after_another, 0, 2);

@@ -196,6 +196,7 @@ draw_cluster(struct cluster_conf *conf, enum swarm_mode mode)
 	conf->lost_after_ms = session[1];
 	conf->segment_size = (int)(one_in(2) ? 500 : draw(2, 20));
 	conf->with_queue_key = conf->seed % 4 == 3 ? "w1 w3" : NULL; /* no draw, so that recorded seeds stay valid */
+	conf->ensemble.like_keeper = conf->seed % 3 == 2;
 	conf->failure_count = one_in(2) ? 10000 : draw(0, 3);
 	conf->task_min_us = time[0];
 	conf->task_max_us = time[1];

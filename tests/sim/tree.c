@@ -166,12 +166,12 @@ tree_create(struct tree *tree, struct znode *parent, const char *path, struct bl
 	assert(parent);
 	node->parent = parent;
 	node->blob = blob_keep(blob);
-	node->stat.czxid = node->stat.mzxid = node->stat.pzxid = zxid;
+	node->stat.czxid = node->stat.mzxid = node->stat.pzxid = node->keeper_pzxid = zxid;
 	node->stat.ctime_ms = node->stat.mtime_ms = time_ms;
 	node->stat.length = blob ? (int32_t)blob->len : 0;
 	node->stat.owner = owner;
 	parent->sequence++;
-	parent->stat.pzxid = zxid;
+	parent->stat.pzxid = parent->keeper_pzxid = zxid;
 	put(tree, node);
 	return node;
 }

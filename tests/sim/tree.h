@@ -31,6 +31,7 @@ struct znode {
 	struct blob *blob;                             /* NULL = empty */
 	struct blob *acl;                              /* NULL = open; see ensemble_acl.c */
 	int32_t sequence;                      /* stored cversion: bumped by each create of a child, never by deletes */
+	int64_t keeper_pzxid;                  /* like stat.pzxid, but never changed by deletes */
 	struct znode_stat stat;                /* stat.owner: session of an ephemeral */
 	struct znode *next_owned, *prev_owned; /* for the owner of the tree: ephemerals of one session, oldest first */
 };

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "zk/acl.h"
 #include "zk/request.h"
 #include "zk/resolve.h"
 #include "zk/session.h"
@@ -226,7 +227,8 @@ answer(enum rc rc)
 static struct zk *zk;
 static char trace[65536];
 static int sent, answered;
-static bool send_again; /* from within each callback of a reply, once */
+static bool acl_was_open; /* in the last reply */
+static bool send_again;   /* from within each callback of a reply, once */
 
 static void
 note(const char *text)
@@ -254,6 +256,7 @@ on_reply(void *context, uint64_t cookie, const struct raw_reply *raw)
 	(void)context;
 	(void)cookie;
 	answered++;
+	acl_was_open = acl_is_open(raw->acl, raw->acl_count);
 	note(text);
 	if (send_again) {
 		send_again = false;
@@ -369,6 +372,17 @@ START_TEST(disconnect_and_reconnect)
 	expect("n");
 	say_state(SESSION_CONNECTED, 1);
 	expect("c");
+	end("");
+}
+END_TEST
+
+START_TEST(empty_acl_is_open)
+{
+	begin();
+	zk_send(zk, (uint64_t)sent++, &(struct raw_request){ .kind = REQ_ACL, .path = "/x" });
+	answer(RC_OK);
+	expect("o");
+	ck_assert(acl_was_open);
 	end("");
 }
 END_TEST
@@ -930,6 +944,7 @@ main(void)
 	tcase_set_timeout(cases, 60);
 	tcase_add_test(cases, disconnect_and_reconnect);
 	tcase_add_test(cases, unannounced_loss);
+	tcase_add_test(cases, empty_acl_is_open);
 	tcase_add_test(cases, expiry);
 	tcase_add_test(cases, short_sessions);
 	tcase_add_test(cases, sessions_never_restored);

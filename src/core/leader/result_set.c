@@ -422,6 +422,7 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	const struct listed_result *results = sweep_list_results(&tree->plan->arena, reply, &set->count);
 
 	set->listed_pzxid = reply->stat.pzxid;
+	set->listed_children = reply->stat.children;
 	set->label_count = reply_count_children(reply, NODE_LABEL);
 	count_results(set, results);
 	if (!reuse_stamp_size(set))
@@ -462,7 +463,8 @@ on_stamp_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 	take_stamp(set, reply);
 	if (reply->stat.children == 0 && set->count + set->label_count == 0)
 		set->listed_pzxid = reply->stat.pzxid;
-	if (reply->stat.pzxid == set->listed_pzxid) {
+	/* ClickHouse Keeper does not change the pzxid when a child is deleted. */
+	if (reply->stat.pzxid == set->listed_pzxid && reply->stat.children == set->listed_children) {
 		finish_measurement(tree, set, true);
 		return;
 	}

@@ -53,8 +53,9 @@ struct result_set {
 	enum set_state state; /* when it began */
 	uint32_t tasks_gone;  /* segment.tasks_gone when it began */
 	struct znode_stat stat;
-	struct rec_stamp stamp; /* the data of done/<seg>; since_ms is set unless the segment is open */
-	int64_t listed_pzxid;   /* stat.pzxid of the listing that the following members describe */
+	struct rec_stamp stamp;  /* the data of done/<seg>; since_ms is set unless the segment is open */
+	int64_t listed_pzxid;    /* stat.pzxid of the listing that the following members describe */
+	int32_t listed_children; /* its stat.children */
 	int count, label_count;
 	struct group_size {
 		int count;
