@@ -43,6 +43,7 @@ libcore_a_SOURCES = \
 	%D%/leader/revoke.c %D%/leader/revoke.h \
 	%D%/leader/roster.c %D%/leader/roster.h \
 	%D%/leader/rule.h \
+	%D%/leader/run_budget.c %D%/leader/run_budget.h \
 	%D%/leader/schedule.c \
 	%D%/leader/segment_close.c %D%/leader/segment_close.h \
 	%D%/leader/segment_roll.c %D%/leader/segment_roll.h \

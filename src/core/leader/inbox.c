@@ -259,16 +259,18 @@ on_read_done(struct tree *tree, struct read *read, const struct zk_reply *reply)
 static bool
 lacks_key_room(const struct inbox_task *task)
 {
-	const struct budget *budget = &task->queue->rules->memory_budget.budget;
+	const struct budget budget = task->queue->rules->memory_budget.budget;
 
-	return budget->limit > 0 && budget_room(budget, budget_key_account(task->key)) <= 0;
+	return budget.limit > 0 && budget_room(&budget, budget_key_account(task->key)) <= 0;
 }
 
 /* Marks the task for rejection, because this account of the memory budget has no room for it. */
 static void
 refuse_for_budget(struct arena *arena, struct inbox_task *task, enum account account)
 {
-	task->invalid = xstrdup(budget_explain_refusal(arena, &task->queue->rules->memory_budget.budget, account));
+	const struct budget budget = task->queue->rules->memory_budget.budget;
+
+	task->invalid = xstrdup(budget_explain_refusal(arena, &budget, account));
 	task->refused = true;
 }
 

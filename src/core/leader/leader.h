@@ -30,6 +30,7 @@
 #include "core/leader/retention.h"
 #include "core/leader/revoke.h"
 #include "core/leader/roster.h"
+#include "core/leader/run_budget.h"
 #include "core/leader/segment_close.h"
 #include "core/leader/segment_roll.h"
 #include "core/model/restore_check.h"
@@ -50,6 +51,7 @@ struct rules {
 	struct hold_off_rule hold_off;
 	struct job_rule job;
 	struct memory_budget_rule memory_budget;
+	struct run_budget_rule run_budget;
 	struct migrate_rule migrate;
 	struct pinned_rule pinned;
 	struct preempt_rule preempt;

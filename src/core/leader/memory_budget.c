@@ -22,8 +22,7 @@
 
 #define ESTIMATE_INTERVAL_MS 50 /* the minimum interval between two estimates */
 #define QUEUE_ZNODES (QUEUE_PARTS + 2)
-#define CHANGE_SHARE 128                      /* changes of less than this fraction of the budget are not published */
-#define RUN_PERIOD_MS (2 * LIST_PAUSE_MAX_MS) /* within this time, a new task is listed and measured */
+#define CHANGE_SHARE 128 /* changes of less than this fraction of the budget are not published */
 
 /* ---- estimates ---- */
 
@@ -143,50 +142,6 @@ is_full(const struct queue *queue)
 	if (queue->rules->memory_budget.full)
 		budget.limit -= budget.limit / 16;
 	return budget_room(&budget, ACCOUNT_TASKS) <= 0;
-}
-
-/* ---- scheduled runs ---- */
-
-static int64_t
-count_run_bytes(const struct rec_schedule *schedule)
-{
-	return schedule->job ? budget_job_bytes(schedule->job) : ZNODE_BYTES + (int64_t)schedule->task.len;
-}
-
-static void
-forget_measured_runs(struct memory_budget_rule *rule, int64_t now_ms)
-{
-	const int64_t period = now_ms / RUN_PERIOD_MS;
-
-	if (period == rule->run_period)
-		return;
-	rule->earlier_run_bytes = period == rule->run_period + 1 ? rule->run_bytes : 0;
-	rule->run_bytes = 0;
-	rule->run_period = period;
-}
-
-/* Many schedules are due at the same moment, and must not all be given the same room. */
-enum run_room
-memory_budget_check_run(struct dispatcher *d, const struct queue *queue, const struct rec_schedule *schedule)
-{
-	struct memory_budget_rule *rule = &d->rules.memory_budget;
-	struct budget budget = queue->rules->memory_budget.budget;
-
-	if (budget.limit == 0) /* a new leader has no estimate yet */
-		budget = budget_of_queue(&d->tree->budget, queue->name);
-	const int64_t spare_bytes = budget_run_room(&budget) - count_run_bytes(schedule);
-
-	if (spare_bytes < 0)
-		return RUN_DOES_NOT_FIT;
-	forget_measured_runs(rule, d->now_ms);
-	return rule->run_bytes + rule->earlier_run_bytes <= spare_bytes ? RUN_FITS : RUN_MAY_FIT;
-}
-
-void
-memory_budget_add_run(struct dispatcher *d, const struct rec_schedule *schedule)
-{
-	forget_measured_runs(&d->rules.memory_budget, d->now_ms);
-	d->rules.memory_budget.run_bytes += count_run_bytes(schedule);
 }
 
 /* ---- publishing the estimates ---- */

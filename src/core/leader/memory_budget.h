@@ -17,8 +17,6 @@ struct memory_budget_rule {
 		BUDGET_UNWRITTEN, /* the write has failed, and is repeated at retry_ms */
 	} record;
 	int64_t retry_ms;
-	/* Scheduled runs that the estimates may not include yet: those of one period, and of the period before it. */
-	int64_t run_period, run_bytes, earlier_run_bytes;
 };
 
 struct memory_budget_queue {
@@ -27,15 +25,4 @@ struct memory_budget_queue {
 	bool publishing;      /* the transaction that publishes the value of "full" is pending */
 };
 
-enum run_room {
-	RUN_FITS,
-	RUN_MAY_FIT, /* that depends on runs that are not measured yet; ask again shortly */
-	RUN_DOES_NOT_FIT,
-};
-
 void memory_budget_run(struct dispatcher *d);
-/* Returns whether the budget has room for a regular run of a schedule of this queue. */
-enum run_room memory_budget_check_run(struct dispatcher *d, const struct queue *queue,
-    const struct rec_schedule *schedule);
-/* Reports that such a run is being created. */
-void memory_budget_add_run(struct dispatcher *d, const struct rec_schedule *schedule);

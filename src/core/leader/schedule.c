@@ -372,7 +372,7 @@ add_run(struct dispatcher *d, struct txn *txn, const struct schedule *schedule, 
 		wait_for_users(d, &decided->cursor, &task.when);
 	if (decided->after)
 		add_overlap_condition(d, txn, schedule, record, decided->after, &task);
-	memory_budget_add_run(d, record);
+	run_budget_add(d, record);
 	if (record->job)
 		create_job(txn, queue, id->token, record->job, &task, decided->created_run_ms);
 	else
@@ -474,14 +474,15 @@ static bool
 check_room(struct dispatcher *d, const struct queue *queue, struct schedule_run_input *input)
 {
 	const struct job_plan *job = input->schedule->job;
-	const enum run_room room = memory_budget_check_run(d, queue, input->schedule);
+	const struct budget budget = queue->rules->memory_budget.budget;
+	const enum run_room room = run_budget_check(d, queue, input->schedule);
 	struct arena *arena = &d->plan->arena;
 
 	if ((int64_t)queue->waiting + (job ? job->size : 1) > queue->waiting_max)
 		input->error = "the queue was full";
 	else if (room == RUN_DOES_NOT_FIT)
-		input->error = arena_printf(arena, "the queue was full: %s",
-		    budget_describe_use(arena, &queue->rules->memory_budget.budget, ACCOUNT_TASKS));
+		input->error =
+		    arena_printf(arena, "the queue was full: %s", budget_describe_use(arena, &budget, ACCOUNT_TASKS));
 	else
 		return room == RUN_FITS;
 	input->queue_full = true;

@@ -120,10 +120,10 @@ dispatcher_each_queue(const struct dispatcher *d, int64_t now_ms,
 			.oldest_ms = oldest_ms(queue, now_ms),
 			.counts = queue->counts,
 		};
-		const struct budget *budget = &queue->rules->memory_budget.budget;
+		const struct budget budget = queue->rules->memory_budget.budget;
 
-		for (int account = 0; account < ACCOUNTS && budget->limit > 0; account++)
-			view.used_percent[account] = budget_used_percent(budget, account);
+		for (int account = 0; account < ACCOUNTS && budget.limit > 0; account++)
+			view.used_percent[account] = budget_used_percent(&budget, account);
 		if (!queue->gone)
 			each(context, &view);
 	}
