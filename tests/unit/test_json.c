@@ -65,6 +65,8 @@ round_trip(const struct record *record, struct record *again, const char *want)
 		memcpy(copy, text, len);
 		if (record_decode(&arena, record->kind, copy, len, &cut, &why))
 			why = record->kind == REC_REQUEST ? cut.request.invalid : NULL;
+		if (record->kind == REC_QUEUE)
+			why = cut.queue.invalid;
 		ck_assert_ptr_nonnull(why);
 		free(copy);
 	}

@@ -561,7 +561,7 @@ struct rec_queue {
 };
 
 /* The remedy for rec_queue.invalid, as a format for the name of the queue. */
-#define INVALID_QUEUE_ADVICE "upgrade zkq, or reset all settings of the queue with 'zkq queue set %s --replace'"
+#define INVALID_QUEUE_ADVICE "upgrade zkq, or give all of its settings, such as --keep, to 'zkq queue set %s --replace'"
 
 /* The details of a queue's pause. Any data in the znode pauses the queue, even if it is not a valid record. */
 struct rec_pause {

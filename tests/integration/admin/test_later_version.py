@@ -121,9 +121,9 @@ class LaterVersion(unittest.TestCase):
     def test_feature(self):
         with Cluster() as cluster:
             client = start(cluster)
-            text = '{"v":1,"features":"enclave"}'
-            class_hash = clitree.text_hash(text)
-            cluster.client.create(QUEUE + "/classes/" + class_hash, text.encode())
+            text = b'{"v":1,"features":"enclave"}'
+            class_hash = clitree.class_hash(text)
+            cluster.client.create(QUEUE + "/classes/" + class_hash, text)
             cluster.client.create(QUEUE + "/tasks/0/5.%s.-.aaaaaaaaaaaa-" % class_hash, b'{"argv":["true"]}', sequence=True)
             explanation = client.zkq("explain", "default.0.aaaaaaaaaaaa").stdout
             self.assertIn("feature enclave", explanation)
