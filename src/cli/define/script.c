@@ -261,7 +261,7 @@ static const char *
 peek_file(const char *path, size_t len)
 {
 	static char text[PEEK_BYTES + 1];
-	FILE *in = is_regular(path) ? local_fopen(path) : NULL;
+	FILE *in = is_regular(path) ? local_inspect(path) : NULL;
 
 	if (!in)
 		return "";

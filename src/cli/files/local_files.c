@@ -86,6 +86,14 @@ local_fopen(const char *path)
 	return stdin;
 }
 
+FILE *
+local_inspect(const char *path)
+{
+	const int fd = confine_open(confined ? roots : NULL, path, O_RDONLY);
+
+	return fd >= 0 ? xcheck(fdopen(fd, "r")) : NULL;
+}
+
 const char *
 local_strerror(void)
 {

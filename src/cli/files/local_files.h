@@ -32,7 +32,9 @@ bool local_is_permitted(const char *path);
 int local_open(const char *path, int flags);
 /* Like local_open(), but returns a stream for reading, which is stdin for a NULL path. */
 FILE *local_fopen(const char *path);
-/* Describes errno after one of these two functions has failed. */
+/* Like local_fopen(), for a file that is only inspected, and so does not become an input (local_inputs.h). */
+FILE *local_inspect(const char *path);
+/* Describes errno after one of these functions has failed. */
 const char *local_strerror(void);
 /* Prints the error of one of them, and returns the exit code. */
 int local_fail(const char *name);

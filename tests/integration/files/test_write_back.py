@@ -203,6 +203,11 @@ class WriteBack(unittest.TestCase):
                        env=self.cluster.environment, check=True)
         self.assertEqual((client.read("1"), client.read("2")), ("1more\n", "2"))
 
+    def test_output_that_the_command_names_is_no_input(self):
+        client = self.new_client("out/a")
+        client.zkq("run", "--array=1-2", "--return=out", "--shell", "test {} = 1; mkdir out; echo new | tee out/a", code=1)
+        self.assertEqual(client.read("out/a"), "new\n")
+
     def test_get_deletes_nothing(self):
         client = self.new_client("a")
         client.submit("-w", "--send=.", "--return=.", "mv", "a", "b")
