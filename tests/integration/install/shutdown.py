@@ -50,10 +50,10 @@ def check_power_off(case, machine, prepare=lambda: None):
     tasks = [machine.submit("sh /srv/session"), machine.submit("sh /srv/service"),
              machine.run("zkq submit --at-most-once --shell 'touch /tmp/ready-once; sleep infinity'").strip()]
     machine.run("until [ -s /run/scope ] && [ $(ls /tmp/ready-* | wc -l) = 3 ]; do sleep 0.1; done")
-    # This unit stops after the worker and before ZooKeeper.
+    prepare()
+    # This unit stops after the worker and before ZooKeeper. A daemon-reload in prepare() would double its command.
     machine.run("systemd-run -q -r -p After=zookeeper.service -p Before=zkq-runner.service -p 'ExecStop=/bin/sh -c "
                 "\"(zkq results %s; ls /tmp/had-*) 2>&1 | cat > /dev/console\"' true" % " ".join(tasks))
-    prepare()
     machine.run("systemctl poweroff", check=False)
     wait_until(lambda: machine.process.poll() is not None, 120, "the machine is down")
 
