@@ -62,6 +62,8 @@ class JobIds(unittest.TestCase):
         zkq("cancel", job)
         self.assertEqual(self.items("show", job)[0]["job"]["members"], {"cancelled": "3-8"})
         again = zkq("retry", job).stdout.strip()
+        self.assertIn("HELD", zkq("show", again).stdout)
+        zkq("release", again)
         zkq("wait", again)
         self.assertEqual(sorted(int(line[1]) for line in ledger.lines() if line[0] == "start"), list(range(1, 9)))
 
