@@ -366,6 +366,23 @@ START_TEST(failing_schedule_is_reported_once_to_each_target)
 }
 END_TEST
 
+/* The failures have made the schedule overdue long before a run hangs. */
+START_TEST(hang_after_failures_is_reported)
+{
+	begin();
+	person_schedule(cluster, "s", "{\"times\":\"@every 60s\",\"task\":{\"argv\":[\"true\"]," FAILS NOTIFY "}}");
+	story_run_ms(story, 900000);
+	ck_assert_int_eq(count_tasks("mailto:a", "ScheduleOverdue"), 1);
+	set_run_time(1000000);
+	story_run_ms(story, 61000);
+	set_run_time(100);
+	story_run_ms(story, 900000);
+	ck_assert_int_eq(count_tasks("mailto:a", "ScheduleOverdue"), 2);
+	story_run_ms(story, 100000);
+	end_schedule();
+}
+END_TEST
+
 /* A run hangs. The leader changes when the record has been written, or when it has become a task. */
 START_TEST(hanging_run_is_reported_once)
 {
@@ -848,6 +865,7 @@ story_hook(void)
 	tcase_add_test(tcase, schedule_reports_recovery);
 	tcase_add_test(tcase, schedule_reports_missed_runs);
 	tcase_add_test(tcase, failing_schedule_is_reported_once_to_each_target);
+	tcase_add_test(tcase, hang_after_failures_is_reported);
 	tcase_add_loop_test(tcase, hanging_run_is_reported_once, 0, 2);
 	tcase_add_test(tcase, hanging_run_is_reported_after_missed_ones);
 	tcase_add_loop_test(tcase, crash_loop_and_its_end_are_reported_once, 0, 2);

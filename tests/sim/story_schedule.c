@@ -371,6 +371,25 @@ follower(void)
 	return instants_cursor(ensemble_tree(story_cluster(story)->ensemble), SIM_ROOT, "f");
 }
 
+/* Today's run of the source precedes its creation. The follower's runs wait until tomorrow's overtake them. */
+START_TEST(follower_waits_and_leaves_gaps)
+{
+	begin("{\"v\":1,\"times\":\"@daily\",\"task\":{\"argv\":[\"true\"]}}");
+	struct cluster *cluster = story_cluster(story);
+
+	person_schedule(cluster, "f",
+	    "{\"v\":1,\"times\":\"@every 600s\",\"follows\":\"s\","
+	    "\"task\":{\"argv\":[\"true\"],\"notify\":[\"mailto:a\"]}}");
+	story_run_ms(story, 610000);
+	ck_assert(follower().runs[0].reason == NO_TASK_WAITING && follower().created == 0);
+	invariant_jumped(cluster->invariant);
+	ensemble_jump(cluster->ensemble, 24 * 3600 * 1000);
+	story_run_ms(story, 150000);
+	ck_assert(follower().runs[0].reason == NO_TASK_LATE && follower().created > 0 && follower().skipped == 0);
+	story_leave(story);
+}
+END_TEST
+
 /* The table has no room for all waiting runs. instants.c checks that none is lost without a report. */
 START_TEST(follower_misses_runs_that_leave_the_table)
 {
@@ -745,6 +764,7 @@ story_schedule(void)
 	tcase_add_test(tcase, replace_task_with_pending_request);
 	tcase_add_test(tcase, replacement_does_not_expire_during_kill_grace);
 	tcase_add_test(tcase, pause_discards_missed_runs);
+	tcase_add_test(tcase, follower_waits_and_leaves_gaps);
 	tcase_add_test(tcase, follower_misses_runs_that_leave_the_table);
 	tcase_add_test(tcase, follower_misses_its_start_deadline);
 	tcase_add_test(tcase, new_leader_wakes_followers);

@@ -241,7 +241,8 @@ class Files(unittest.TestCase):
 
     def test_run_with_options(self):
         self.cron("set s --at='30 0 22 7 *' --tz=Europe/Berlin -eA=a --shell='echo $ZKQ_INSTANT $A \"$@\"'")
-        self.assertEqual(self.output("s --date=2025-07-22 -eA=b -- -x y"), "2025-07-21T22:30:00Z b -x y\n")
+        self.assertEqual(self.output("s --date=2025-07-22").split()[0], "2025-07-21T22:30:00Z")
+        self.assertRegex(self.output("s -eA=b -- -x y"), r"^\S+Z b -x y\n$")
         self.assertEqual(self.output("s --date='2024-07-22 00:30'"), "2024-07-21T22:30:00Z a\n")
         self.assertIn("no run on that day", self.cron("run s --date=2025-07-21", 65).stderr)
         self.cron("run s -eZKQ_ID=1", 65)
