@@ -302,7 +302,7 @@ def submitting():
     expect("unknown with a key", run(["submit", "--idempotency-key=k", "true"], "task.submit.each=EUNKNOWN"), 75,
            err_has="again with the same --idempotency-key")
     expect("full", run(["submit", "true"], more={QUEUE + "/tasks": {"v": 2, "tail": 1, "full": True}}), 75, out="",
-           err_has="queue default is full; try again later")
+           err_has="queue default is full: no room for more unfinished tasks")
     expect("not allowed", run(["submit", "true"], locked=[QUEUE]), 77, out="")
     expect("quota", run(["submit", "--json", "true"], "task.submit.each=EQUOTA"), 75,
            out_has=['"code":"Quota"', '"exit":75'])
