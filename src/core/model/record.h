@@ -554,8 +554,8 @@ struct rec_queue {
 	uint32_t next;      /* with deleted: the first segment number for a later queue of this name */
 	const char *text;   /* the JSON as read, so that a rewrite keeps unknown fields; may be NULL */
 	/*
-	 * Decoded only: why the settings cannot be decoded, or NULL. The queue must then start nothing. The members about
-	 * deletion remain valid, hooks.unknown is set, retention has no limits, and the rest has its defaults.
+	 * Decoded only: why the settings cannot be decoded, or NULL. The queue must then start nothing. The members
+	 * about deletion remain valid, hooks.unknown is set, retention has no limits, and the rest has its defaults.
 	 */
 	const char *invalid;
 };

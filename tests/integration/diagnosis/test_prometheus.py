@@ -155,11 +155,11 @@ class Monitoring(unittest.TestCase):
 
             expect_alerts(lambda: cluster.submit("--where=absent", "true"), "ZkqNothingDispatched")
             expect_alerts(create_undeletable_task, "ZkqQuarantined")
-            expect_alerts(submit_many_keys, "ZkqQueueNearlyFull")
             cluster.submit("--pause-limit=0", "sleep", "600")
             prometheus.wait("sum(zkq_worker_slots_used) == 2")
             expect_alerts(proxy.cut, "ZkqZooKeeperLost", "ZkqWorkerLost", "ZkqNoWorker", "ZkqWorkerFenced")
             expect_alerts(worker.kill, "ZkqDaemonDown")
+            expect_alerts(submit_many_keys, "ZkqQueueNearlyFull")
             expect_alerts(crash_leader_repeatedly, "ZkqLeaderChanges")
             expect_alerts(dispatcher.terminate, "ZkqNoLeader")
         self.assertEqual(alert_names() - fired - STORE_ALERTS, {"ZkqDiskLow", "ZkqScheduleOverdue"})     # see the tests below
