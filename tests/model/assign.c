@@ -8,11 +8,12 @@
 enum assign_outcome
 assign_outcome(const struct state *state, int task, struct claim claim)
 {
-	int folder = claim_folder(claim);
+	int assignment = claim_assignment(claim);
 
-	if (!tree_has(state, folder, FOLDER_THERE) || (setup.live && !tree_has(state, folder, FOLDER_LIVE)))
+	if (!tree_has(state, assignment, ASSIGNMENT_EXISTS) ||
+	    (setup.check_live && !tree_has(state, assignment, ASSIGNMENT_LIVE)))
 		return ASSIGN_NO_WORKER;
-	if (setup.checktask &&
+	if (setup.check_task &&
 	    (state->task[task].place != PLACE_TASKS || !tree_named(state, task, state->memory[task].name)))
 		return ASSIGN_NO_TASK;
 	return ASSIGN_APPLIED;
@@ -21,20 +22,20 @@ assign_outcome(const struct state *state, int task, struct claim claim)
 void
 assign_apply(struct state *next, struct steps *steps, int task, struct claim claim)
 {
-	if (next->task[task].claim.folder)
-		steps->broken = "two claims for one task";
+	if (next->task[task].claim.assignment)
+		steps->violation = "two claims for one task";
 	else if (next->task[task].place != PLACE_TASKS)
-		steps->broken = "a claim for a task that is not live";
-	else if (!tree_has(next, claim_folder(claim), FOLDER_LIVE))
-		steps->broken = "a claim in the folder of an incarnation that is not alive";
+		steps->violation = "a claim for a task that is not live";
+	else if (!tree_has(next, claim_assignment(claim), ASSIGNMENT_LIVE))
+		steps->violation = "a claim in the assignment znode of an incarnation that is not alive";
 	else if (next->task[task].delayed)
-		steps->broken = "a delayed task is assigned before its delay is over";
+		steps->violation = "a delayed task is assigned before its delay is over";
 	else if (next->task[task].hold)
-		steps->broken = next->task[task].hold & HOLD_CONDITION ? "a held task is assigned"
-								       : "a task that is to be held is assigned";
+		steps->violation = next->task[task].hold & HOLD_CONDITION ? "a held task is assigned"
+									  : "a task that is to be held is assigned";
 	else if (next->task[task].move & MOVE_TO &&
-	    (next->task[task].move & MOVE_TO) != tree_worker(claim_folder(claim)) + 1)
-		steps->broken = "a task is given to another worker than was asked for";
+	    (next->task[task].move & MOVE_TO) != tree_worker(claim_assignment(claim)) + 1)
+		steps->violation = "a task is assigned to another worker than was requested";
 	next->task[task].claim = claim;
 	if (next->memory[task].name)
 		next->task[task].change |= CHANGE_CLAIM;
@@ -43,7 +44,7 @@ assign_apply(struct state *next, struct steps *steps, int task, struct claim cla
 }
 
 void
-assign_over(struct state *next)
+assign_clear(struct state *next)
 {
 	next->assign = ASSIGN_NONE;
 	next->assign_task = 0;
@@ -51,66 +52,66 @@ assign_over(struct state *next)
 }
 
 static void
-send_assign(const struct state *state, struct steps *steps, int folder, int task, int n)
+send_assign(const struct state *state, struct steps *steps, int assignment, int task, int n)
 {
 	struct state next = *state;
 
 	next.assign = ASSIGN_SENT;
 	next.assign_task = (uint8_t)task;
-	next.assign_claim = claim_of(folder, n);
-	next.given[folder] = (uint8_t)n;
+	next.assign_claim = claim_of(assignment, n);
+	next.highest_claim[assignment] = (uint8_t)n;
 	if (request_waits(state, task, REQUEST_OLD))
-		steps->broken = "a task is assigned, and a request was made about it while nobody led";
-	steps_take(steps, &next, false, "leader: assigns t%d to %d.%d, claim %d", task, tree_worker(folder),
-	    tree_life(folder), n);
+		steps->violation = "a task is assigned, and a request was made about it while there was no leader";
+	steps_take(steps, &next, false, "leader: assigns t%d to %d.%d, claim %d", task, tree_worker(assignment),
+	    tree_incarnation(assignment), n);
 }
 
-/* The number of the folder's next claim; 0: the model has no more of them. */
+/* The number of the assignment znode's next claim; 0: the model has no more of them. */
 static int
-next_number(const struct state *state, int folder)
+next_number(const struct state *state, int assignment)
 {
-	int from = setup.leadernum ? state->term * setup_numbers() : 0;
-	int to = setup.leadernum ? from + setup_numbers() : NUMBER_MAX;
-	int n = (state->given[folder] > from ? state->given[folder] : from) + 1;
+	int from = setup.numbers_per_leader ? state->term * setup_numbers() : 0;
+	int to = setup.numbers_per_leader ? from + setup_numbers() : NUMBER_MAX;
+	int n = (state->highest_claim[assignment] > from ? state->highest_claim[assignment] : from) + 1;
 
 	return n <= to ? n : 0;
 }
 
-/* Its delay ends by the servers' clock; the leader waits for that, and never shorter. */
+/* A retry delay ends by the server clock, and the leader never assigns the task earlier. */
 static bool
-may_be_given(const struct state *state, int task)
+may_assign(const struct state *state, int task)
 {
 	const struct memory *memory = &state->memory[task];
 	bool delayed = memory->record & RECORD_DELAYS && state->task[task].delayed;
 
-	return memory->knows == KNOWS_WAITING && !request_waits(state, task, REQUEST_READ) &&
-	    !(memory->held && setup.holdstands) && !memory->doubt &&
+	return memory->status == STATUS_WAITING && !request_waits(state, task, REQUEST_READ) &&
+	    !(memory->held && setup.honor_hold) && !memory->conditions_unknown &&
 	    !(memory->record & (RECORD_UNREAD | RECORD_HOLDS)) && !(delayed && setup.delay);
 }
 
 static void
-give_to(const struct state *state, struct steps *steps, int worker)
+assign_to_worker(const struct state *state, struct steps *steps, int worker)
 {
-	int folder = tree_folder(worker, state->worker[worker]), held = 0;
-	int n = next_number(state, folder);
+	int assignment = tree_assignment(worker, state->worker[worker]), held = 0;
+	int n = next_number(state, assignment);
 
 	for (int task = 0; task < setup.tasks; task++)
-		held += knows_claim_in(state, task, folder);
-	if (held >= AHEAD || is_unsettled(state, folder))
+		held += has_known_claim(state, task, assignment);
+	if (held >= CLAIMS_MAX || has_unknown_revoke(state, assignment))
 		return;
 	if (!n) {
 		steps->bounds = true;
 		return;
 	}
 	for (int task = 0; task < setup.tasks; task++)
-		if (may_be_given(state, task) &&
-		    (!state->memory[task].to || state->memory[task].to == worker + 1 || !setup.movebound))
-			send_assign(state, steps, folder, task, n);
+		if (may_assign(state, task) &&
+		    (!state->memory[task].to || state->memory[task].to == worker + 1 || !setup.honor_target))
+			send_assign(state, steps, assignment, task, n);
 }
 
-/* The assign is carried out, and answered. */
+/* ZooKeeper processes the assign transaction, and replies. */
 static void
-answer(const struct state *state, struct steps *steps, enum loss loss)
+deliver_assign(const struct state *state, struct steps *steps, enum loss loss)
 {
 	struct state next = *state;
 	int task = state->assign_task;
@@ -123,45 +124,45 @@ answer(const struct state *state, struct steps *steps, enum loss loss)
 		assign_apply(&next, steps, task, claim);
 	if (loss) {
 		next.assign = ASSIGN_UNKNOWN;
-		if (!setup.freeze) {
-			assign_over(&next);
-			learn(&next, task, KNOWS_WAITING);
+		if (!setup.await_assign_outcome) {
+			assign_clear(&next);
+			set_status(&next, task, STATUS_WAITING);
 		}
 	} else {
-		assign_over(&next);
+		assign_clear(&next);
 		if (outcome == ASSIGN_APPLIED)
-			learn_claim(&next, task, claim);
+			note_claim(&next, task, claim);
 		else if (outcome == ASSIGN_NO_TASK)
-			learn(&next, task, KNOWS_OVER);
+			set_status(&next, task, STATUS_ENDED);
 		else
-			next.worker[tree_worker(claim_folder(claim))] = 0;
+			next.worker[tree_worker(claim_assignment(claim))] = 0;
 	}
 	steps_take(steps, &next, loss, "leader: the assign of t%d is %s%s", task,
-	    outcome == ASSIGN_APPLIED ? "applied" : "refused", loss_words(loss));
+	    outcome == ASSIGN_APPLIED ? "applied" : "refused", loss_text(loss));
 }
 
-/* After an unknown outcome its task is frozen until listing and report have been read. */
+/* After an unknown outcome its task is not reassigned until listing and report have been read. */
 static void
-find_out(const struct state *state, struct steps *steps)
+resolve_unknown_assign(const struct state *state, struct steps *steps)
 {
 	struct state next = *state;
 	int task = state->assign_task;
 	struct claim claim = state->assign_claim;
-	int folder = claim_folder(claim);
+	int assignment = claim_assignment(claim);
 	const char *what = "not applied";
 
-	assign_over(&next);
+	assign_clear(&next);
 	if (claim_same(state->task[task].claim, claim)) {
-		learn_claim(&next, task, claim);
+		note_claim(&next, task, claim);
 		what = "applied";
-	} else if (setup.unkreport && tree_resolved(state, folder, claim.n)) {
-		if (tree_returned(state, folder, claim.n))
-			learn_returned(&next, task);
+	} else if (setup.assign_reads_report && tree_resolved(state, assignment, claim.n)) {
+		if (tree_returned(state, assignment, claim.n))
+			note_returned(&next, task);
 		else
-			learn(&next, task, KNOWS_OVER);
+			set_status(&next, task, STATUS_ENDED);
 		what = "applied and resolved";
 	} else {
-		learn(&next, task, KNOWS_WAITING);
+		set_status(&next, task, STATUS_WAITING);
 	}
 	steps_take(steps, &next, false, "leader: the unknown assign of t%d was %s", task, what);
 }
@@ -173,17 +174,17 @@ assign_step(const struct state *state, struct steps *steps)
 	case ASSIGN_NONE:
 		for (int worker = 0; worker < WORKERS; worker++)
 			if (state->worker[worker])
-				give_to(state, steps, worker);
+				assign_to_worker(state, steps, worker);
 		break;
 	case ASSIGN_SENT:
-		answer(state, steps, LOSS_NONE);
+		deliver_assign(state, steps, LOSS_NONE);
 		if (state->budget[FAULT_LOST_LEADER]) {
-			answer(state, steps, LOSS_ANSWER);
-			answer(state, steps, LOSS_REQUEST);
+			deliver_assign(state, steps, LOSS_REPLY);
+			deliver_assign(state, steps, LOSS_REQUEST);
 		}
 		break;
 	case ASSIGN_UNKNOWN:
-		find_out(state, steps);
+		resolve_unknown_assign(state, steps);
 		break;
 	}
 }

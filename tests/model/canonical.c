@@ -19,14 +19,14 @@ swap(void *a, void *b, size_t size)
 	}
 }
 
-/* The same life of the other worker. */
+/* The same incarnation of the other worker. */
 static void
 swap_claim(struct claim *claim)
 {
-	int folder = claim_folder(*claim);
+	int assignment = claim_assignment(*claim);
 
-	if (folder >= 0)
-		*claim = claim_of((folder + setup.lives) % setup_folders(), claim->n);
+	if (assignment >= 0)
+		*claim = claim_of((assignment + setup.incarnations) % setup_assignments(), claim->n);
 }
 
 /* The other worker is to have it. */
@@ -40,12 +40,13 @@ swap_to(uint8_t *move)
 static void
 swap_workers(struct state *state)
 {
-	swap(&state->folder[0], &state->folder[setup.lives], sizeof state->folder[0] * (size_t)setup.lives);
-	swap(&state->given[0], &state->given[setup.lives], (size_t)setup.lives);
-	swap(&state->missing[0], &state->missing[setup.lives], (size_t)setup.lives);
-	swap(&state->sight[0], &state->sight[setup.lives], (size_t)setup.lives);
+	swap(&state->assignment[0], &state->assignment[setup.incarnations],
+	    sizeof state->assignment[0] * (size_t)setup.incarnations);
+	swap(&state->highest_claim[0], &state->highest_claim[setup.incarnations], (size_t)setup.incarnations);
+	swap(&state->missing[0], &state->missing[setup.incarnations], (size_t)setup.incarnations);
+	swap(&state->loss_version[0], &state->loss_version[setup.incarnations], (size_t)setup.incarnations);
 	swap(&state->worker[0], &state->worker[1], 1);
-	swap(&state->life[0], &state->life[1], 1);
+	swap(&state->incarnation[0], &state->incarnation[1], 1);
 	swap(&state->process[0], &state->process[1], 1);
 	swap(state->attempt[0], state->attempt[1], sizeof state->attempt[0]);
 	swap(state->held[0], state->held[1], sizeof state->held[0]);
@@ -61,8 +62,9 @@ swap_workers(struct state *state)
 		swap_to(&state->request[r].to);
 	if (state->phase == PHASE_CLAIMS_0 || state->phase == PHASE_CLAIMS_1)
 		state->phase = PHASE_CLAIMS_0 + PHASE_CLAIMS_1 - state->phase;
-	if (state->unsettled)
-		state->unsettled = (uint8_t)((state->unsettled - 1 + setup.lives) % setup_folders() + 1);
+	if (state->unknown_revoke)
+		state->unknown_revoke =
+		    (uint8_t)((state->unknown_revoke - 1 + setup.incarnations) % setup_assignments() + 1);
 	swap_claim(&state->assign_claim);
 	swap_claim(&state->late_claim);
 }
@@ -83,11 +85,11 @@ merge_symmetric(struct state *state)
 		*state = other;
 }
 
-/* Versions are only compared with those of sights. */
+/* Versions are only compared with loss versions. */
 static uint8_t
-freshness(uint8_t version_plus_1, const struct folder *folder)
+freshness(uint8_t version_plus_1, const struct assignment *assignment)
 {
-	return !version_plus_1 ? 0 : version_plus_1 == folder->version + 1 ? 3 : 1;
+	return !version_plus_1 ? 0 : version_plus_1 == assignment->version + 1 ? 3 : 1;
 }
 
 static void
@@ -96,15 +98,15 @@ merge_task(struct state *state, int index)
 	struct task *task = &state->task[index];
 	struct memory *memory = &state->memory[index];
 
-	if (index != setup.atmostonce)
+	if (index != setup.at_most_once)
 		task->starts = 0;
 	if (!setup.runs || task->place != PLACE_TASKS)
 		task->run = task->runs = task->ran = 0;
 	if (!task->delayed)
 		memory->record &= (uint8_t)~RECORD_DELAYS;
-	if (memory->knows == KNOWS_OVER && task->place != PLACE_TASKS)
-		memory->knows = KNOWS_NOTHING;
-	if (memory->knows != KNOWS_WAITING && memory->knows != KNOWS_CLAIMED)
+	if (memory->status == STATUS_ENDED && task->place != PLACE_TASKS)
+		memory->status = STATUS_UNLISTED;
+	if (memory->status != STATUS_WAITING && memory->status != STATUS_CLAIMED)
 		memory->name = 0;
 }
 
@@ -113,19 +115,19 @@ canonical(struct state *state)
 {
 	for (int task = 0; task < setup.tasks; task++)
 		merge_task(state, task);
-	for (int index = 0; index < setup_folders(); index++) {
-		struct folder *folder = &state->folder[index];
+	for (int index = 0; index < setup_assignments(); index++) {
+		struct assignment *assignment = &state->assignment[index];
 
-		if (!folder->version)
+		if (!assignment->version)
 			continue;
-		state->sight[index] = freshness(state->sight[index], folder);
-		state->missing[index] = freshness(state->missing[index], folder);
-		folder->version = 2;
+		state->loss_version[index] = freshness(state->loss_version[index], assignment);
+		state->missing[index] = freshness(state->missing[index], assignment);
+		assignment->version = 2;
 	}
 	for (int submitter = 0; submitter < SUBMITTERS; submitter++) {
 		struct flight *flight = &state->flight[submitter];
 
-		if (flight->task && state->segment[flight->segment] != SEGMENT_OPEN && setup.segcheck)
+		if (flight->task && state->segment[flight->segment] != SEGMENT_OPEN && setup.check_segment)
 			memset(flight, 0, sizeof *flight); /* it will be refused, now and for ever */
 	}
 	if (setup.symmetry)

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Models two dispatchers, of which the one with the lowest candidate leads; see "Leader" in PROTOCOL.md. A new leader
- * reads the tree in separate steps. Its regular work is in segments.c, folders.c, assign.c and requests.c.
+ * reads the tree in separate steps. Its regular work is in segments.c, incarnations.c, assign.c and requests.c.
  */
 #include "dispatchers.h"
 
 #include <string.h>
 
-#define TOLD(...) steps_take(steps, &next, false, __VA_ARGS__)
+#define TAKE_STEP(...) steps_take(steps, &next, false, __VA_ARGS__)
 
 /* ---- the election ---- */
 
@@ -15,17 +15,17 @@ static void
 forget_all(struct state *next)
 {
 	next->leader = 0;
-	next->phase = PHASE_NOBODY;
+	next->phase = PHASE_NO_LEADER;
 	memset(next->memory, 0, sizeof next->memory);
 	memset(next->reading, 0, sizeof next->reading);
-	memset(next->given, 0, sizeof next->given);
+	memset(next->highest_claim, 0, sizeof next->highest_claim);
 	memset(next->missing, 0, sizeof next->missing);
-	memset(next->sight, 0, sizeof next->sight);
+	memset(next->loss_version, 0, sizeof next->loss_version);
 	memset(next->worker, 0, sizeof next->worker);
-	next->unsettled = next->inbox_read = 0;
+	next->unknown_revoke = next->inbox_read = 0;
 	for (int r = 0; r < REQUESTS_MAX; r++)
 		next->request[r].read = 0;
-	assign_over(next);
+	assign_clear(next);
 }
 
 static void
@@ -60,7 +60,7 @@ expire(const struct state *state, struct steps *steps, int dispatcher)
 	next.candidate[dispatcher] = 0;
 	if (next.candidate[!dispatcher])
 		next.candidate[!dispatcher] = 1;
-	if (!setup.leadercheck && state->assign == ASSIGN_SENT) {
+	if (!setup.check_candidate && state->assign == ASSIGN_SENT) {
 		next.late = 1;
 		next.late_task = state->assign_task;
 		next.late_claim = state->assign_claim;
@@ -82,7 +82,7 @@ election_step(const struct state *state, struct steps *steps, int dispatcher)
 		expire(state, steps, dispatcher);
 }
 
-/* What a leader sent whose session is over comes late. */
+/* A transaction arrives after the session of its leader has expired. */
 static void
 late_assign(const struct state *state, struct steps *steps)
 {
@@ -98,8 +98,9 @@ late_assign(const struct state *state, struct steps *steps)
 /* ---- taking over ---- */
 
 /*
- * Claims before segments, and each folder's listing before its report; requests last, but before anything is assigned.
- * (The model sees no harm in another order of the first four: an assign checks its task, and no number is used twice.)
+ * Claims before segments, and each assignment znode's listing before its report; requests last, but before anything is
+ * assigned. (The model sees no harm in another order of the first four: an assign checks its task, and no number is
+ * used twice.)
  */
 
 static void
@@ -110,7 +111,7 @@ read_workers(const struct state *state, struct steps *steps)
 	for (int worker = 0; worker < WORKERS; worker++)
 		next.worker[worker] = (uint8_t)tree_registered(state, worker);
 	next.phase = PHASE_WORKERS;
-	TOLD("leader: taking over, reads the workers");
+	TAKE_STEP("leader: taking over, reads the workers");
 }
 
 /* phase: what has been read when this worker's claims have been. */
@@ -119,10 +120,10 @@ read_claims(const struct state *state, struct steps *steps, int worker, enum pha
 {
 	struct state next = *state;
 
-	for (int life = 1; life <= setup.lives; life++)
-		list_folder(&next, tree_folder(worker, life));
+	for (int incarnation = 1; incarnation <= setup.incarnations; incarnation++)
+		list_claims(&next, tree_assignment(worker, incarnation));
 	next.phase = (uint8_t)phase;
-	TOLD("leader: taking over, lists the claims of worker %d", worker);
+	TAKE_STEP("leader: taking over, lists the claims of worker %d", worker);
 }
 
 static void
@@ -130,10 +131,10 @@ read_reports(const struct state *state, struct steps *steps)
 {
 	struct state next = *state;
 
-	for (int folder = 0; folder < setup_folders(); folder++)
-		read_report(&next, folder);
+	for (int assignment = 0; assignment < setup_assignments(); assignment++)
+		read_report(&next, assignment);
 	next.phase = PHASE_REPORTS;
-	TOLD("leader: taking over, reads the reports");
+	TAKE_STEP("leader: taking over, reads the reports");
 }
 
 static void
@@ -144,11 +145,11 @@ read_segments(const struct state *state, struct steps *steps)
 
 	if (unread < setup.segments) {
 		list_segment(&next, unread);
-		TOLD("leader: taking over, lists segment %d", unread);
+		TAKE_STEP("leader: taking over, lists segment %d", unread);
 		return;
 	}
-	next.phase = setup.requestsfirst ? PHASE_SEGMENTS : PHASE_LEADS;
-	TOLD("leader: taking over, there are no more segments");
+	next.phase = setup.requests_first ? PHASE_SEGMENTS : PHASE_LEADS;
+	TAKE_STEP("leader: taking over, there are no more segments");
 }
 
 static void
@@ -160,7 +161,7 @@ read_all_requests(const struct state *state, struct steps *steps)
 		if (next.request[r].tasks)
 			read_request(&next, r);
 	next.phase = PHASE_LEADS;
-	TOLD("leader: taking over, reads the requests of people, and leads");
+	TAKE_STEP("leader: taking over, reads the requests of users, and leads");
 }
 
 static void
@@ -207,10 +208,10 @@ dispatchers_step(const struct state *state, struct steps *steps)
 		take_over(state, steps);
 		return;
 	}
-	/* One session: what it sends later is applied later, so nothing is between an assign and its answer. */
+	/* One session: what it sends later is applied later, so nothing is between an assign and its reply. */
 	if (!state->assign) {
 		segments_step(state, steps);
-		folders_step(state, steps);
+		incarnations_step(state, steps);
 		requests_step(state, steps);
 		inbox_step(state, steps);
 	}

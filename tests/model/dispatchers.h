@@ -7,48 +7,49 @@
 #include "tree.h"
 
 static inline void
-learn(struct state *next, int task, enum knowledge knows)
+set_status(struct state *next, int task, enum known_status status)
 {
-	next->memory[task].knows = (uint8_t)knows;
+	next->memory[task].status = (uint8_t)status;
 	next->memory[task].claim = (struct claim){ 0, 0 };
 	next->memory[task].record = 0;
 }
 
 static inline void
-learn_claim(struct state *next, int task, struct claim claim)
+note_claim(struct state *next, int task, struct claim claim)
 {
-	next->memory[task].knows = KNOWS_CLAIMED;
+	next->memory[task].status = STATUS_CLAIMED;
 	next->memory[task].claim = claim;
 	next->memory[task].record = 0;
 	next->memory[task].name = next->task[task].change & CHANGE_CLAIM ? CHANGE_NAME : 0;
 }
 
-/* It waits, and its retry record may tell what is not known yet. */
+/* The task waits again, and its retry record has yet to be read. */
 static inline void
-learn_returned(struct state *next, int task)
+note_returned(struct state *next, int task)
 {
-	learn(next, task, KNOWS_WAITING);
-	next->memory[task].record = setup.retryread && (setup.delays || setup.onhold != NO_TASK) ? RECORD_UNREAD : 0;
+	set_status(next, task, STATUS_WAITING);
+	next->memory[task].record =
+	    setup.read_retry_record && (setup.delays || setup.hold_on_lost != NO_TASK) ? RECORD_UNREAD : 0;
 }
 
-/* Whether the leader takes the task as claimed in that folder. */
+/* Whether the leader takes the task as claimed in that assignment znode. */
 static inline bool
-knows_claim_in(const struct state *state, int task, int folder)
+has_known_claim(const struct state *state, int task, int assignment)
 {
-	return state->memory[task].knows == KNOWS_CLAIMED && claim_in(state->memory[task].claim, folder);
+	return state->memory[task].status == STATUS_CLAIMED && claim_in(state->memory[task].claim, assignment);
 }
 
-/* Whether nothing may be decided about that folder's claims until listing and report of it have been read. */
+/* Whether nothing may be decided about that assignment znode's claims until listing and report of it have been read. */
 static inline bool
-is_unsettled(const struct state *state, int folder)
+has_unknown_revoke(const struct state *state, int assignment)
 {
-	return state->unsettled == folder + 1;
+	return state->unknown_revoke == assignment + 1;
 }
 
 /* ---- segments.c ---- */
 /* True: it found a task that the leader thought to be over. That heals what was forgotten, but must not be needed. */
 bool list_segment(struct state *next, int segment);
-/* The first segment that is there and has not been listed; setup.segments: none. */
+/* The first segment that exists and has not been listed; setup.segments: none. */
 int segment_unread(const struct state *state);
 void segments_step(const struct state *state, struct steps *steps);
 /* ---- requests.c ---- */
@@ -59,13 +60,13 @@ void read_request(struct state *next, int r);
 void requests_step(const struct state *state, struct steps *steps);
 
 /* ---- inbox.c ---- */
-void inbox_people_step(const struct state *state, struct steps *steps);
+void inbox_users_step(const struct state *state, struct steps *steps);
 void inbox_step(const struct state *state, struct steps *steps);
 
-/* ---- folders.c ---- */
-void list_folder(struct state *next, int folder);
-void read_report(struct state *next, int folder);
-void folders_step(const struct state *state, struct steps *steps);
+/* ---- incarnations.c ---- */
+void list_claims(struct state *next, int assignment);
+void read_report(struct state *next, int assignment);
+void incarnations_step(const struct state *state, struct steps *steps);
 
 /* ---- assign.c ---- */
 enum assign_outcome {
@@ -75,7 +76,7 @@ enum assign_outcome {
 };
 enum assign_outcome assign_outcome(const struct state *state, int task, struct claim claim);
 void assign_apply(struct state *next, struct steps *steps, int task, struct claim claim);
-void assign_over(struct state *next);
+void assign_clear(struct state *next);
 void assign_step(const struct state *state, struct steps *steps);
 
 #endif

@@ -11,37 +11,37 @@ put(const struct state *state, struct steps *steps)
 	struct state next = *state;
 
 	next.inbox = INBOX_CREATED;
-	steps_take(steps, &next, false, "somebody creates t%d in the inbox", setup.boxed);
+	steps_take(steps, &next, false, "a user creates t%d in the inbox", setup.inbox_task);
 }
 
 static void
-spoil(const struct state *state, struct steps *steps)
+modify_inbox(const struct state *state, struct steps *steps)
 {
 	struct state next = *state;
 
-	next.budget[FAULT_SPOIL]--;
+	next.budget[FAULT_MODIFY_INBOX]--;
 	next.inbox = INBOX_CHANGED;
-	steps_take(steps, &next, true, "a stranger writes another task into t%d in the inbox", setup.boxed);
+	steps_take(steps, &next, true, "another client writes another task into t%d in the inbox", setup.inbox_task);
 }
 
 void
-inbox_people_step(const struct state *state, struct steps *steps)
+inbox_users_step(const struct state *state, struct steps *steps)
 {
-	if (setup.boxed == NO_TASK)
+	if (setup.inbox_task == NO_TASK)
 		return;
 	if (state->inbox == INBOX_NEVER)
 		put(state, steps);
-	if (state->inbox == INBOX_CREATED && state->budget[FAULT_SPOIL])
-		spoil(state, steps);
+	if (state->inbox == INBOX_CREATED && state->budget[FAULT_MODIFY_INBOX])
+		modify_inbox(state, steps);
 }
 
 static void
-read_it(const struct state *state, struct steps *steps)
+read_inbox(const struct state *state, struct steps *steps)
 {
 	struct state next = *state;
 
 	next.inbox_read = state->inbox;
-	steps_take(steps, &next, false, "leader: reads t%d in the inbox", setup.boxed);
+	steps_take(steps, &next, false, "leader: reads t%d in the inbox", setup.inbox_task);
 }
 
 /*
@@ -53,23 +53,23 @@ move(const struct state *state, struct steps *steps)
 {
 	struct state next = *state;
 	int tail = tree_tail(state);
-	bool changed = state->inbox_read == INBOX_CHANGED && setup.created;
+	bool changed = state->inbox_read == INBOX_CHANGED && setup.inbox_unmodified;
 
 	next.inbox_read = 0;
-	if (state->inbox != state->inbox_read && setup.stillcreated) {
-		steps_take(steps, &next, false, "leader: t%d was changed since it was read", setup.boxed);
+	if (state->inbox != state->inbox_read && setup.move_checks_version) {
+		steps_take(steps, &next, false, "leader: t%d was changed since it was read", setup.inbox_task);
 		return;
 	}
 	if (state->inbox_read == INBOX_CHANGED && !changed)
-		steps->broken = "a task is run as a stranger has written it";
+		steps->violation = "a task is run as another client has written it";
 	else if (state->inbox != state->inbox_read)
-		steps->broken = "a task was changed in the inbox, and nobody is told";
-	task_create(&next, steps, setup.boxed, tail);
-	next.task[setup.boxed].flags |= TASK_ACCEPTED;
+		steps->violation = "a task was changed in the inbox, and that is not reported";
+	task_create(&next, steps, setup.inbox_task, tail);
+	next.task[setup.inbox_task].flags |= TASK_ACCEPTED;
 	next.inbox = INBOX_LEFT;
 	if (changed)
-		next.task[setup.boxed].place = PLACE_FAILED;
-	steps_take(steps, &next, false, "leader: moves t%d from the inbox to %s/%d", setup.boxed,
+		next.task[setup.inbox_task].place = PLACE_FAILED;
+	steps_take(steps, &next, false, "leader: moves t%d from the inbox to %s/%d", setup.inbox_task,
 	    changed ? "done" : "tasks", tail);
 }
 
@@ -81,7 +81,7 @@ inbox_step(const struct state *state, struct steps *steps)
 	if (state->inbox != INBOX_CREATED && state->inbox != INBOX_CHANGED)
 		return;
 	if (!state->inbox_read)
-		read_it(state, steps);
+		read_inbox(state, steps);
 	else if (tail >= 0 && state->segment[tail] == SEGMENT_OPEN)
 		move(state, steps);
 }

@@ -120,7 +120,7 @@ claim_violation(const struct state *state, int member)
 		return "J1: a member of a held job is assigned";
 	if (limit && claimed >= limit)
 		return "J3: more members have a claim than max-running allows";
-	if (limit && !is_final(member) && failed + claimed >= setup.maxfails + limit)
+	if (limit && !is_final(member) && failed + claimed >= setup.max_fails + limit)
 		return "J3: a member is assigned after too many failures";
 	if (state->cancel_confirmed && !is_final(member))
 		return "a member is assigned after the cancel was confirmed";
@@ -128,7 +128,7 @@ claim_violation(const struct state *state, int member)
 }
 
 const char *
-invariant_broken(const struct state *state)
+invariant_violation(const struct state *state)
 {
 	bool expired = false, ran = false;
 
@@ -139,7 +139,7 @@ invariant_broken(const struct state *state)
 			return "J2: an accepted job lacks a member";
 		if (state->entry == PLACE_ENDED && is_live(state, member))
 			return "J5: a job has ended before a member";
-		/* Without markatomic the search goes on, to show the harm that a missing mark does. */
+		/* Without atomic_end_mark the search goes on, to show the harm that a missing mark does. */
 		if (state->entry == PLACE_WAITING && state->mark[member] != state->outcome[member] &&
 		    !state->mark_due[member])
 			return "J6: a mark is gone before its job has ended";

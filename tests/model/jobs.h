@@ -14,51 +14,52 @@
 /* The rules that the model can leave out. "exhaust" shows for each what goes wrong without it. */
 #define PROTECTIONS(X) \
 	X(ephemeral, "Submit: jobs/<job> is ephemeral until the job is accepted") \
-	X(commitcheck, "Submit: the commit deletes the ephemeral jobs/<job>") \
-	X(newtoken, "Submit: jobs/<job> is never created again with the same token") \
-	X(look, "Submit: after an unknown outcome the submitter looks before it repeats a step") \
+	X(commit_checks_job, "Submit: the commit deletes the ephemeral jobs/<job>") \
+	X(new_token, "Submit: jobs/<job> is never created again with the same token") \
+	X(search_before_resend, "Submit: after an unknown outcome the submitter searches before it repeats a step") \
 	X(version, "Submit: the commit sets jobs/<job> to version 1, and an abort requires version 0") \
-	X(markatomic, "End: a mark is created together with the result") \
+	X(atomic_end_mark, "End: a mark is created together with the result") \
 	X(accepted, "Leader: members wait until the entry is listed") \
-	X(finallist, "Leader: members wait until the earlier segments are listed as closed") \
-	X(recordafter, "Leader: jobs/<job> is read after something of the job was listed") \
+	X(list_closed_segments, "Leader: members wait until the earlier segments are listed as closed") \
+	X(record_after_listing, "Leader: jobs/<job> is read after something of the job was listed") \
 	X(reread, "Leader: a watch event does not prove that jobs/<job> is gone") \
-	X(claimsfirst, "Leader: claims are read first at takeover") \
-	X(doubtcounts, "Leader: an assign with an unknown outcome counts towards max-running") \
-	X(marksafter, "Leader: at takeover, marks are listed after the tasks") \
-	X(marklist, "Leader: marks are listed after a member has disappeared") \
-	X(keepplace, "Leader: a member counts towards max-running until its outcome is known") \
-	X(endingcounts, "Leader: an admitted member counts towards max-running while it is being ended") \
-	X(keepmarks, "Leader: marks are deleted only when jobs/<job> is known to be gone") \
-	X(changewaits, "Leader: nothing is assigned while a change of the entry is under way") \
-	X(cancelstands, "Leader: a cancel request stands until the job has ended") \
-	X(finalheld, "Leader: final members of a cancelled job are cancelled too if it is held and has not started") \
+	X(claims_first, "Leader: claims are read first at takeover") \
+	X(unknown_assign_counts, "Leader: an assign with an unknown outcome counts towards max-running") \
+	X(marks_after_tasks, "Leader: at takeover, marks are listed after the tasks") \
+	X(list_end_marks, "Leader: marks are listed after a member has disappeared") \
+	X(count_until_known, "Leader: a member counts towards max-running until its outcome is known") \
+	X(ending_counts, "Leader: an admitted member counts towards max-running while it is being ended") \
+	X(keep_end_marks, "Leader: marks are deleted only when jobs/<job> is known to be gone") \
+	X(wait_for_change, "Leader: nothing is assigned while a change of the entry is under way") \
+	X(keep_cancel, "Leader: a cancel request stands until the job has ended") \
+	X(cancel_held_final, \
+	    "Leader: final members of a cancelled job are cancelled too if it is held and has not started") \
 	X(started, "Leader: whether a job has started is derived from its members")
 
 /* X(name, default, text) */
 #define NUMBERS(X) \
 	X(limit, 0, "max-running; 0 = none") \
-	X(maxfails, NEVER, "max-fails") \
+	X(max_fails, NEVER, "max-fails") \
 	X(needs, 0, "this member needs member 0; 0 = none does") \
 	X(any, 0, "1 = that condition is needs-any") \
 	X(final, 0, "1 = member 2 is final") \
-	X(bornheld, 0, "1 = the job is submitted held")
+	X(submitted_held, 0, "1 = the job is submitted held")
 
 /* X(constant, name, text); each has a budget, which is 0 by default. */
 #define FAULTS(X) \
-	X(FAULT_NEW_LEADER, "expl", "another dispatcher takes over") \
-	X(FAULT_LOST_LEADER, "lostl", "a transaction of the leader, or its reply, is lost") \
-	X(FAULT_EXPIRE_SUBMITTER, "exps", "the session of the submitter expires") \
+	X(FAULT_NEW_LEADER, "expire_leader", "another dispatcher takes over") \
+	X(FAULT_LOST_LEADER, "lost_leader_write", "a transaction of the leader, or its reply, is lost") \
+	X(FAULT_EXPIRE_SUBMITTER, "expire_submitter", "the session of the submitter expires") \
 	X(FAULT_KILL_SUBMITTER, "kills", "the submitter is killed") \
-	X(FAULT_LOST_SUBMIT, "losts", "a transaction of the submitter, or its reply, is lost") \
+	X(FAULT_LOST_SUBMIT, "lost_submit", "a transaction of the submitter, or its reply, is lost") \
 	X(FAULT_ABORT, "abort", "the submitter gives up") \
 	X(FAULT_FAIL, "fail", "a member fails, or is lost with its worker") \
 	X(FAULT_WORKER_DOWN, "down", "the only worker that may run a member is down when its turn has come") \
-	X(FAULT_RETURN, "rel", "a claim is returned or revoked") \
+	X(FAULT_RETURN, "return", "a claim is returned or revoked") \
 	X(FAULT_CANCEL, "cancel", "a user cancels the job") \
 	X(FAULT_HOLD, "hold", "a user holds the job, and releases it later") \
 	X(FAULT_LOWER, "lower", "a user sets max-running to 1") \
-	X(FAULT_FINALLINE, "late", "the start-by time of the job passes")
+	X(FAULT_START_BY, "late", "the start-by time of the job passes")
 
 enum fault {
 #define X(constant, name, text) constant,
@@ -151,7 +152,7 @@ struct state {
 	struct conditions conditions;
 	/* The processes. */
 	uint8_t submit_step, submit_unknown; /* the latter: the outcome of that step is unknown */
-	uint8_t mark_due[MEMBERS];           /* without markatomic */
+	uint8_t mark_due[MEMBERS];           /* without atomic_end_mark */
 	struct leader leader;
 	/* The past, for the invariants. */
 	uint8_t deadline_passed, cancel_confirmed;

@@ -11,7 +11,7 @@ is_refused(const struct state *state)
 {
 	if (state->submit_step == SUBMIT_BEGIN)
 		return state->record != RECORD_NONE;
-	return state->record != RECORD_EPHEMERAL && (state->submit_step != SUBMIT_COMMIT || setup.commitcheck);
+	return state->record != RECORD_EPHEMERAL && (state->submit_step != SUBMIT_COMMIT || setup.commit_checks_job);
 }
 
 static void
@@ -24,13 +24,13 @@ apply_submit(struct state *next, struct steps *steps)
 	} else if (next->submit_step == SUBMIT_COMMIT) {
 		next->record = RECORD_ACCEPTED;
 		next->entry = PLACE_WAITING;
-		next->conditions = (struct conditions){ (uint8_t)setup.bornheld, (uint8_t)setup.limit };
+		next->conditions = (struct conditions){ (uint8_t)setup.submitted_held, (uint8_t)setup.limit };
 	}
 	for (int member = 0; member < MEMBERS; member++) {
 		if (segment_of(member) != segment)
 			continue;
 		if (next->place[member] != PLACE_NONE)
-			steps->broken = "J2: a member is created twice";
+			steps->violation = "J2: a member is created twice";
 		next->place[member] = PLACE_WAITING;
 		next->closed |= segment > 0;
 	}
@@ -50,7 +50,7 @@ submit(const struct state *state, struct steps *steps, enum loss loss)
 		next.submit_step = is_refused(state) ? SUBMIT_REFUSED : state->submit_step + 1;
 	next.submit_unknown = loss != LOSS_NONE;
 	steps_take(steps, &next, loss != LOSS_NONE, "the submitter sends %s%s", step_words[state->submit_step],
-	    loss_words(loss));
+	    loss_text(loss));
 }
 
 /* Looks for the first member of the part, or for the entry, among tasks and results. */
@@ -62,8 +62,8 @@ look_up_outcome(const struct state *state, struct steps *steps)
 	struct state next = *state;
 
 	next.submit_unknown = false;
-	next.submit_step += setup.look && place != PLACE_NONE;
-	steps_take(steps, &next, false, "the submitter looks for %s", step_words[state->submit_step]);
+	next.submit_step += setup.search_before_resend && place != PLACE_NONE;
+	steps_take(steps, &next, false, "the submitter searches for %s", step_words[state->submit_step]);
 }
 
 static void
@@ -113,7 +113,7 @@ submitter_step(const struct state *state, struct steps *steps)
 	abort_job(state, steps);
 	end_session(state, steps, FAULT_EXPIRE_SUBMITTER);
 	end_session(state, steps, FAULT_KILL_SUBMITTER);
-	if (!setup.newtoken && state->record == RECORD_NONE && state->submit_step > SUBMIT_BEGIN) {
+	if (!setup.new_token && state->record == RECORD_NONE && state->submit_step > SUBMIT_BEGIN) {
 		next.record = RECORD_EPHEMERAL;
 		steps_take(steps, &next, false, "the submitter creates jobs/<job> again");
 	}
@@ -129,7 +129,7 @@ finish(const struct state *state, struct steps *steps, int member, enum outcome 
 	if (outcome == OUTCOME_FAILED && !spend(&next, FAULT_FAIL))
 		return;
 	member_end(&next, member, outcome);
-	if (!setup.markatomic && outcome != OUTCOME_DONE) {
+	if (!setup.atomic_end_mark && outcome != OUTCOME_DONE) {
 		next.mark[member] = OUTCOME_DONE;
 		next.mark_due[member] = true;
 	}
@@ -198,6 +198,6 @@ clients_step(const struct state *state, struct steps *steps)
 		worker_step(state, steps, member);
 	user_step(state, steps);
 	next.deadline_passed = true;
-	if (state->entry == PLACE_WAITING && spend(&next, FAULT_FINALLINE))
+	if (state->entry == PLACE_WAITING && spend(&next, FAULT_START_BY))
 		steps_take(steps, &next, true, "the start-by time passes");
 }

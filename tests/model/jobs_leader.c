@@ -29,7 +29,7 @@ read_claims(const struct state *state, struct steps *steps)
 static void
 note_gone(struct leader *leader, int member)
 {
-	leader->view[member] = setup.marklist ? VIEW_GONE : VIEW_ENDED;
+	leader->view[member] = setup.list_end_marks ? VIEW_GONE : VIEW_ENDED;
 }
 
 static void
@@ -75,7 +75,7 @@ list_marks(const struct state *state, struct steps *steps, int segment)
 {
 	struct state next = *state;
 
-	if (setup.marksafter && !state->leader.listed[segment])
+	if (setup.marks_after_tasks && !state->leader.listed[segment])
 		return;
 	next.leader.marks_listed[segment] = true;
 	for (int member = 0; member < MEMBERS; member++) {
@@ -103,7 +103,7 @@ read_record(const struct state *state, struct steps *steps)
 	const struct leader *leader = &state->leader;
 	struct state next = *state;
 
-	if (setup.recordafter && !has_seen_job(leader))
+	if (setup.record_after_listing && !has_seen_job(leader))
 		return;
 	/* The commit deletes the znode and creates it again, so its watch reports a deletion. */
 	if (!setup.reread && leader->record == RECORD_EPHEMERAL && state->record == RECORD_ACCEPTED)
@@ -119,7 +119,7 @@ static bool
 is_known(const struct leader *leader)
 {
 	return leader->entry_listed && leader->record == RECORD_ACCEPTED &&
-	    (setup.finallist ? leader->listed_closed : leader->listed[0]) && leader->marks_listed[0] &&
+	    (setup.list_closed_segments ? leader->listed_closed : leader->listed[0]) && leader->marks_listed[0] &&
 	    leader->marks_listed[1];
 }
 
@@ -136,7 +136,7 @@ has_too_many_failures(const struct leader *leader)
 
 	for (int member = 0; member < MEMBERS; member++)
 		failed += leader->mark[member] == OUTCOME_FAILED;
-	return failed > setup.maxfails;
+	return failed > setup.max_fails;
 }
 
 static bool
@@ -163,7 +163,7 @@ outcome_without_run(const struct state *state, int member)
 {
 	const struct leader *leader = &state->leader;
 
-	if (leader->cancelled && (!is_final(member) || (setup.finalheld && is_held(leader))))
+	if (leader->cancelled && (!is_final(member) || (setup.cancel_held_final && is_held(leader))))
 		return OUTCOME_CANCELLED;
 	if (state->deadline_passed && !has_started(leader))
 		return OUTCOME_EXPIRED;
@@ -185,11 +185,11 @@ may_start(const struct leader *leader, int member)
 		if (other != member && (is_final(member) || (needs_first(member) && other == 0)) &&
 		    !has_ended(leader, other))
 			return false;
-		admitted += view == VIEW_CLAIMED || (view == VIEW_DOUBT && setup.doubtcounts) ||
-		    (view == VIEW_ENDING && setup.endingcounts) || (view == VIEW_GONE && setup.keepplace);
+		admitted += view == VIEW_CLAIMED || (view == VIEW_DOUBT && setup.unknown_assign_counts) ||
+		    (view == VIEW_ENDING && setup.ending_counts) || (view == VIEW_GONE && setup.count_until_known);
 	}
 	return !is_held(leader) && (!leader->conditions.limit || admitted < leader->conditions.limit) &&
-	    (!leader->changing || !setup.changewaits);
+	    (!leader->changing || !setup.wait_for_change);
 }
 
 /* ---- transactions ---- */
@@ -202,12 +202,12 @@ assign(const struct state *state, struct steps *steps, int member, enum loss los
 	if (state->place[member] != PLACE_WAITING || (loss != LOSS_NONE && !spend(&next, FAULT_LOST_LEADER)))
 		return;
 	if (loss != LOSS_REQUEST) {
-		steps->broken = claim_violation(state, member);
+		steps->violation = claim_violation(state, member);
 		next.place[member] = PLACE_CLAIMED;
 	}
 	next.leader.view[member] = loss == LOSS_NONE ? VIEW_CLAIMED : VIEW_DOUBT;
-	next.leader.has_assigned = setup.budget[FAULT_FINALLINE] > 0;
-	steps_take(steps, &next, loss != LOSS_NONE, "the leader assigns member %d%s", member, loss_words(loss));
+	next.leader.has_assigned = setup.budget[FAULT_START_BY] > 0;
+	steps_take(steps, &next, loss != LOSS_NONE, "the leader assigns member %d%s", member, loss_text(loss));
 }
 
 static void
@@ -240,7 +240,7 @@ give_up(const struct state *state, struct steps *steps, int member)
 	struct state next = *state;
 
 	next.leader.view[member] = VIEW_ENDING;
-	next.leader.has_assigned = setup.budget[FAULT_FINALLINE] > 0;
+	next.leader.has_assigned = setup.budget[FAULT_START_BY] > 0;
 	if (spend(&next, FAULT_WORKER_DOWN))
 		steps_take(steps, &next, true, "the leader finds that the worker of member %d is down", member);
 }
@@ -284,7 +284,7 @@ end_job(const struct state *state, struct steps *steps)
 		if (!has_ended(&state->leader, member))
 			return;
 	if (memcmp(state->leader.mark, state->outcome, MEMBERS) != 0)
-		steps->broken = "J5: the result of a job has wrong counts";
+		steps->violation = "J5: the result of a job has wrong counts";
 	next.entry = PLACE_ENDED;
 	next.record = RECORD_NONE;
 	steps_take(steps, &next, false, "the leader ends the job");
@@ -301,7 +301,7 @@ delete_marks(const struct state *state, struct steps *steps, int member)
 		if (segment_of(other) == segment_of(member) && is_live(state, other))
 			return;
 	if (!leader->mark[member] || !state->mark[member] ||
-	    (setup.keepmarks ? leader->record != RECORD_NONE : leader->record == RECORD_ACCEPTED))
+	    (setup.keep_end_marks ? leader->record != RECORD_NONE : leader->record == RECORD_ACCEPTED))
 		return;
 	next.mark[member] = OUTCOME_DONE;
 	steps_take(steps, &next, false, "the leader deletes the mark of member %d", member);
@@ -314,7 +314,7 @@ apply_request(const struct state *state, struct steps *steps)
 {
 	struct state next = *state;
 
-	if (state->entry == PLACE_ENDED || (state->leader.cancelled && !setup.cancelstands)) {
+	if (state->entry == PLACE_ENDED || (state->leader.cancelled && !setup.keep_cancel)) {
 		next.cancel_confirmed |= state->request == REQUEST_CANCEL;
 		next.request = REQUEST_NONE;
 		steps_take(steps, &next, false, "the leader drops the request");
@@ -334,7 +334,7 @@ apply_request(const struct state *state, struct steps *steps)
 
 /* The reply tells the outcome, or a listing does if the reply was lost. */
 static void
-learn_change(const struct state *state, struct steps *steps)
+note_change(const struct state *state, struct steps *steps)
 {
 	struct state next = *state;
 
@@ -354,7 +354,7 @@ leader_step(const struct state *state, struct steps *steps)
 		steps_take(steps, &next, true, "another dispatcher takes over");
 	if (!leader->claims_read)
 		read_claims(state, steps);
-	if (!leader->claims_read && setup.claimsfirst)
+	if (!leader->claims_read && setup.claims_first)
 		return;
 	for (int segment = 0; segment < SEGMENTS; segment++) {
 		list_tasks(state, steps, segment);
@@ -368,7 +368,7 @@ leader_step(const struct state *state, struct steps *steps)
 	}
 	end_job(state, steps);
 	if (leader->changing)
-		learn_change(state, steps);
+		note_change(state, steps);
 	else if (state->request != REQUEST_NONE && (leader->entry_listed || state->entry == PLACE_ENDED))
 		apply_request(state, steps);
 }

@@ -16,8 +16,8 @@ MODEL_CHECKER = \
 	%D%/assign.c \
 	%D%/canonical.c %D%/canonical.h \
 	%D%/dispatchers.c %D%/dispatchers.h \
-	%D%/folders.c \
 	%D%/inbox.c \
+	%D%/incarnations.c \
 	%D%/invariant.c \
 	%D%/protocol.c \
 	%D%/requests.c \

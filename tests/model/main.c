@@ -46,10 +46,10 @@ print_names(void)
 {
 	fprintf(stderr, "protections (-p NAME removes one):\n");
 	for (int i = 0; model_protections[i].name; i++)
-		fprintf(stderr, "  %-13s %s\n", model_protections[i].name, model_protections[i].text);
+		fprintf(stderr, "  %-22s %s\n", model_protections[i].name, model_protections[i].text);
 	fprintf(stderr, "numbers (-b NAME=NUMBER):\n");
 	for (int i = 0; model_numbers[i].name; i++)
-		fprintf(stderr, "  %-13s %s (%d)\n", model_numbers[i].name, model_numbers[i].text,
+		fprintf(stderr, "  %-22s %s (%d)\n", model_numbers[i].name, model_numbers[i].text,
 		    *model_numbers[i].value);
 }
 
@@ -60,7 +60,7 @@ usage(void)
 	    "usage: protocol|jobs [-qS] [-b NAME=NUMBER]... [-p NAME]... [-m MILLIONS] [-t SECONDS]\n"
 	    "-b sets a number, -p removes a protection, -S counts symmetric states once, -m limits the states, -t the "
 	    "time,\n"
-	    "-q prints no trace. Exit: 0 nothing found, 1 a promise is broken, 2 not all visited, 3 a state is "
+	    "-q prints no trace. Exit: 0 nothing found, 1 an invariant is violated, 2 not all visited, 3 a state is "
 	    "stuck.\n");
 	print_names();
 	exit(64);
@@ -73,7 +73,7 @@ report(const struct finding *finding)
 		"STUCK: there is a state from which not all can drain" };
 
 	printf("%s%s: %u states, %llu transitions, depth %d, %u drained, %zu bytes a state, %.1f s%s\n",
-	    words[finding->verdict], finding->broken ? finding->broken : "", finding->states,
+	    words[finding->verdict], finding->violation ? finding->violation : "", finding->states,
 	    (unsigned long long)finding->transitions, finding->depth, finding->drained, store_state_size(),
 	    finding->seconds, finding->bounds ? "; bounds touched" : "");
 	return finding->verdict;

@@ -15,10 +15,10 @@
 
 struct state; /* defined by the model */
 
-/* How an answer can be lost, for loops over all outcomes of a request. */
+/* How a reply can be lost, for loops over all outcomes of a request. */
 enum loss {
 	LOSS_NONE,
-	LOSS_ANSWER,
+	LOSS_REPLY,
 	LOSS_REQUEST,
 	LOSSES
 };
@@ -26,23 +26,21 @@ enum loss {
 struct steps {
 	/* Is given each successor, with what follows here. */
 	void (*take)(struct steps *steps, const struct state *next);
-	const char *broken; /* the promise that this very step breaks, or NULL */
-	bool fault;         /* it is a fault, or a choice of people: nothing may rely on it */
+	const char *violation; /* the invariant that this very step breaks, or NULL */
+	bool fault;            /* it is a fault, or a choice of users: nothing may rely on it */
 	bool wants_words;
 	char words[WORDS_MAX]; /* what happens, when words are wanted */
 	bool bounds;           /* a step was left out because the model's world ends there */
 };
 
-/* Hands one step over. A promise that it breaks has been put into steps->broken before; it is cleared. */
+/* Hands one step over. An invariant that it breaks has been put into steps->violation before; it is cleared. */
 void steps_take(struct steps *steps, const struct state *next, bool fault, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 
 static inline const char *
-loss_words(enum loss loss)
+loss_text(enum loss loss)
 {
-	return loss == LOSS_REQUEST ? ", but the request is lost"
-	    : loss == LOSS_ANSWER   ? ", but the answer is lost"
-				    : "";
+	return loss == LOSS_REQUEST ? ", but the request is lost" : loss == LOSS_REPLY ? ", but the reply is lost" : "";
 }
 
 /* The names for the options -p and -b. Each table ends with a row without a name. */
@@ -66,8 +64,8 @@ void model_pack(const struct state *state, uint8_t packed[PACKED_MAX]);
 const struct state *model_unpack(const uint8_t *packed);
 /* Calls steps->take for each successor of the state. */
 void model_steps(const struct state *state, struct steps *steps);
-/* The promise that is broken in this state, or NULL. */
-const char *invariant_broken(const struct state *state);
+/* The invariant that is violated in this state, or NULL. */
+const char *invariant_violation(const struct state *state);
 /* Whether all is done: nothing waits, nothing is claimed, nothing is left over. From every state this must be
  * reachable without any further fault. */
 bool invariant_drained(const struct state *state);

@@ -5,9 +5,10 @@
  * RESULTS.md records the results. Any change to the protocol must be made here too, using the manual's terms for each
  * rule.
  *
- *   tree.c         ZooKeeper as one totally ordered tree; a multi is one step of the model
+ *   tree.c         ZooKeeper as one totally ordered tree; a transaction is one step of the model
  *   submitters.c   two clients, and users who make requests; inbox.c has a task submitted through the inbox
- *   dispatchers.c  two candidates and the takeover; the leader's work is in segments.c, folders.c, assign.c, requests.c
+ *   dispatchers.c  two candidates and the takeover; the leader's work is in segments.c, incarnations.c, assign.c
+ *                  and requests.c
  *   workers.c      two workers with sessions, processes, incarnations and leases
  *   invariant.c    the invariants, and the goal that must stay reachable
  *   search.c       a breadth-first search of all states, then a backward search for states that cannot drain;
@@ -34,8 +35,8 @@
  *     because every assignment checks its task and leaders never reuse a number.
  *   - The report is the data of the worker's znode, and outlives the session. Without it, the leader would list the
  *     segments instead.
- *   - After BADVERSION the tail is read again. Counting upwards would also find it, because one multi closes a segment
- *     and opens the next.
+ *   - After BADVERSION the tail is read again. Counting upwards would also find it, because one transaction closes a
+ *     segment and opens the next.
  *
  * The core also lists a closed segment again if it cannot be deleted because it is not empty. The model omits this, so
  * a leader that forgets a waiting task shows up as a state that cannot drain.
@@ -69,7 +70,7 @@ choose_used(void)
 	USE_SOME(creates, setup.segments);
 	USE_SOME(results, setup.segments);
 	USE_SOME(task, setup.tasks);
-	USE_SOME(folder, setup_folders());
+	USE_SOME(assignment, setup_assignments());
 	USE_SOME(request, setup_requests());
 	USE(candidate);
 	USE(newest);
@@ -81,18 +82,18 @@ choose_used(void)
 	USE(phase);
 	USE_SOME(memory, setup.tasks);
 	USE_SOME(reading, setup.segments);
-	USE_SOME(given, setup_folders());
-	USE_SOME(missing, setup_folders());
-	USE_SOME(sight, setup_folders());
+	USE_SOME(highest_claim, setup_assignments());
+	USE_SOME(missing, setup_assignments());
+	USE_SOME(loss_version, setup_assignments());
 	USE(worker);
-	USE(unsettled);
+	USE(unknown_revoke);
 	USE(assign);
 	USE(assign_task);
 	USE(assign_claim);
 	USE(late);
 	USE(late_task);
 	USE(late_claim);
-	USE(life);
+	USE(incarnation);
 	USE(process);
 	for (int worker = 0; worker < WORKERS; worker++) {
 		USE_SOME(attempt[worker], setup.tasks);

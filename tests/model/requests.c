@@ -8,7 +8,7 @@
 
 #include <string.h>
 
-#define TOLD(...) steps_take(steps, &next, false, __VA_ARGS__)
+#define TAKE_STEP(...) steps_take(steps, &next, false, __VA_ARGS__)
 
 static bool
 is_about(const struct state *state, int r, int task)
@@ -60,7 +60,7 @@ is_superseded(const struct state *state, int r, int task)
 	return false;
 }
 
-/* The older one goes first. Otherwise the next leader would fulfil it again, and undo the younger one. */
+/* The older one goes first. Otherwise the next leader would apply it again, and undo the newer one. */
 static bool
 has_older(const struct state *state, int r, int task)
 {
@@ -98,18 +98,18 @@ take_task_out(struct state *next, int r, int task)
 static const char *
 dropped_early(const struct state *state, int r, int task)
 {
-	const struct task *there = &state->task[task];
+	const struct task *stored = &state->task[task];
 	int wants = state->request[r].wants;
 
-	if (there->place != PLACE_TASKS)
+	if (stored->place != PLACE_TASKS)
 		return NULL;
 	if (wants & WANTS_END)
 		return "a request to cancel was dropped while its task lived";
 	if (is_superseded(state, r, task))
 		return NULL;
-	if (wants & WANTS_HOLD && !(there->hold & HOLD_CONDITION))
+	if (wants & WANTS_HOLD && !(stored->hold & HOLD_CONDITION))
 		return "a request to hold was dropped, and its task is not held";
-	if (wants & WANTS_RELEASE && there->hold)
+	if (wants & WANTS_RELEASE && stored->hold)
 		return "a request to release was dropped, and its task is held";
 	return NULL;
 }
@@ -120,60 +120,60 @@ drop(const struct state *state, struct steps *steps, int r, int task, const char
 {
 	struct state next = *state;
 
-	steps->broken = dropped_early(state, r, task);
+	steps->violation = dropped_early(state, r, task);
 	take_task_out(&next, r, task);
-	TOLD("leader: takes t%d out of request %d, %s", task, r, why);
+	TAKE_STEP("leader: takes t%d out of request %d, %s", task, r, why);
 }
 
 /* Its segment is listed after the request was read: there is no such task, or here it is. */
 static void
-look_for_task(const struct state *state, struct steps *steps, int r, int task)
+search_task(const struct state *state, struct steps *steps, int r, int task)
 {
 	struct state next = *state;
 
-	if (state->task[task].place != PLACE_TASKS || !setup.requestlist) {
+	if (state->task[task].place != PLACE_TASKS || !setup.list_before_drop) {
 		drop(state, steps, r, task, "which has ended");
 		return;
 	}
 	list_segment(&next, state->task[task].segment);
-	steps_take(steps, &next, state->memory[task].knows == KNOWS_OVER,
-	    "leader: is asked something of t%d, and lists it", task);
+	steps_take(steps, &next, state->memory[task].status == STATUS_ENDED,
+	    "leader: has a request about t%d, and lists it", task);
 }
 
 /* ---- conditions ---- */
 
 /* multi[check candidate, check task, create or delete conditions] */
 static void
-set_conditions(const struct state *state, struct steps *steps, int task, int hold, int to, const char *broken)
+set_conditions(const struct state *state, struct steps *steps, int task, int hold, int to, const char *violation)
 {
-	enum loss losses = state->budget[FAULT_LOST_LEADER] ? LOSSES : LOSS_ANSWER;
+	enum loss losses = state->budget[FAULT_LOST_LEADER] ? LOSSES : LOSS_REPLY;
 
 	for (enum loss loss = LOSS_NONE; loss < losses; loss++) {
 		struct state next = *state;
-		struct task *there = &next.task[task];
-		bool applied = there->place == PLACE_TASKS && loss != LOSS_REQUEST;
+		struct task *stored = &next.task[task];
+		bool applied = stored->place == PLACE_TASKS && loss != LOSS_REQUEST;
 
 		if (applied) {
-			there->hold = (uint8_t)hold;
-			there->move = (uint8_t)((there->move & MOVE_ORDER) | to);
-			steps->broken = broken;
+			stored->hold = (uint8_t)hold;
+			stored->move = (uint8_t)((stored->move & MOVE_ORDER) | to);
+			steps->violation = violation;
 		}
 		if (loss) {
 			next.budget[FAULT_LOST_LEADER]--;
-			next.memory[task].doubt = setup.conditionlist;
+			next.memory[task].conditions_unknown = setup.list_conditions;
 		} else if (applied) {
 			next.memory[task].held = hold & HOLD_CONDITION;
 			next.memory[task].to = (uint8_t)to;
 			next.memory[task].record &= (uint8_t)~RECORD_HOLDS;
 		} else {
-			learn(&next, task, KNOWS_OVER);
+			set_status(&next, task, STATUS_ENDED);
 		}
 		steps_take(steps, &next, loss, "leader: t%d is %sheld and %sbound%s", task, hold ? "" : "not ",
-		    to ? "" : "not ", loss_words(loss));
+		    to ? "" : "not ", loss_text(loss));
 	}
 }
 
-/* Whether somebody asked for the opposite later, and was told that it is done. */
+/* Whether a user requested the opposite later, and was told that it is done. */
 static bool
 is_outdated(const struct state *state, int r, int task, enum wants opposite)
 {
@@ -194,7 +194,7 @@ order(const struct state *state, struct steps *steps, int task, enum task_flag f
 	if (state->task[task].flags & flag || !claim_same(state->task[task].claim, state->memory[task].claim))
 		return;
 	next.task[task].flags |= (uint8_t)flag;
-	TOLD("leader: orders %s of t%d", what, task);
+	TAKE_STEP("leader: orders %s of t%d", what, task);
 }
 
 /* ---- what is asked for ---- */
@@ -204,32 +204,32 @@ static void
 end_waiting(const struct state *state, struct steps *steps, int task, enum loss loss)
 {
 	struct state next = *state;
-	struct task *there = &next.task[task];
-	bool applied = there->place == PLACE_TASKS;
+	struct task *stored = &next.task[task];
+	bool applied = stored->place == PLACE_TASKS;
 
 	if (loss)
 		next.budget[FAULT_LOST_LEADER]--;
-	if (applied && there->claim.folder)
-		steps->broken = "a cancel ended a claimed task";
+	if (applied && stored->claim.assignment)
+		steps->violation = "a cancel ended a claimed task";
 	if (applied) {
-		there->place = PLACE_DONE;
-		there->hold = there->move = 0;
+		stored->place = PLACE_DONE;
+		stored->hold = stored->move = 0;
 	}
-	learn(&next, task, loss ? KNOWS_DOUBT : KNOWS_OVER);
+	set_status(&next, task, loss ? STATUS_UNCERTAIN : STATUS_ENDED);
 	steps_take(steps, &next, loss, "leader: ends the waiting t%d as cancelled: %s%s", task,
-	    applied ? "applied" : "refused", loss_words(loss));
+	    applied ? "applied" : "refused", loss_text(loss));
 }
 
 static void
 end_task(const struct state *state, struct steps *steps, int task)
 {
-	if (state->memory[task].knows == KNOWS_CLAIMED) {
+	if (state->memory[task].status == STATUS_CLAIMED) {
 		order(state, steps, task, TASK_KILL, "the end");
 		return;
 	}
 	end_waiting(state, steps, task, LOSS_NONE);
 	if (state->budget[FAULT_LOST_LEADER])
-		end_waiting(state, steps, task, LOSS_ANSWER);
+		end_waiting(state, steps, task, LOSS_REPLY);
 }
 
 static void
@@ -237,7 +237,7 @@ hold_task(const struct state *state, struct steps *steps, int r, int task)
 {
 	const struct memory *memory = &state->memory[task];
 
-	if (memory->knows == KNOWS_CLAIMED && setup.holdwaits)
+	if (memory->status == STATUS_CLAIMED && setup.hold_only_waiting)
 		order(state, steps, task, TASK_RELEASE, "the return, if it has not started,");
 	else if (memory->held)
 		drop(state, steps, r, task, "which is held");
@@ -247,7 +247,7 @@ hold_task(const struct state *state, struct steps *steps, int r, int task)
 }
 
 /*
- * Of a task that a worker has there is nothing to release. But the worker may have given it back to be held: so its
+ * A claimed task has no hold to release. But the worker may have returned it to be held: so its
  * claim is checked.
  */
 static void
@@ -258,7 +258,7 @@ release_task(const struct state *state, struct steps *steps, int r, int task)
 	if (memory->held)
 		set_conditions(state, steps, task, 0, memory->to,
 		    is_outdated(state, r, task, WANTS_HOLD) ? "a hold was undone by an older release" : NULL);
-	else if (memory->knows != KNOWS_CLAIMED || !setup.releaseclaim ||
+	else if (memory->status != STATUS_CLAIMED || !setup.release_checks_claim ||
 	    claim_same(state->task[task].claim, memory->claim))
 		drop(state, steps, r, task, "which is not held");
 }
@@ -268,24 +268,24 @@ static void
 rename_task(const struct state *state, struct steps *steps, int task, enum loss loss)
 {
 	struct state next = *state;
-	struct task *there = &next.task[task];
-	bool applied = there->place == PLACE_TASKS && tree_named(state, task, state->memory[task].name);
+	struct task *stored = &next.task[task];
+	bool applied = stored->place == PLACE_TASKS && tree_named(state, task, state->memory[task].name);
 
 	if (loss)
 		next.budget[FAULT_LOST_LEADER]--;
 	if (loss != LOSS_REQUEST && applied) {
-		there->change ^= CHANGE_NAME;
-		if (!setup.renameone)
-			there->place = PLACE_NONE; /* the other half is yet to come */
+		stored->change ^= CHANGE_NAME;
+		if (!setup.atomic_update)
+			stored->place = PLACE_NONE; /* the other half is yet to come */
 	}
-	if (loss && setup.renamelist)
-		learn(&next, task, KNOWS_DOUBT);
+	if (loss && setup.list_after_update)
+		set_status(&next, task, STATUS_UNCERTAIN);
 	else if (!loss && applied)
 		next.memory[task].name ^= CHANGE_NAME;
 	else if (!loss)
-		learn(&next, task, KNOWS_OVER);
+		set_status(&next, task, STATUS_ENDED);
 	steps_take(steps, &next, loss, "leader: gives t%d another name: %s%s", task, applied ? "applied" : "refused",
-	    loss_words(loss));
+	    loss_text(loss));
 }
 
 static void
@@ -295,7 +295,7 @@ change_task(const struct state *state, struct steps *steps, int r, int task)
 
 	if (memory->name == !!(state->request[r].to & TO_NAME)) {
 		drop(state, steps, r, task, "which has that name");
-	} else if (memory->knows == KNOWS_CLAIMED && setup.renamewaits) {
+	} else if (memory->status == STATUS_CLAIMED && setup.update_only_waiting) {
 		drop(state, steps, r, task, "which does not wait");
 	} else {
 		for (enum loss loss = LOSS_NONE; loss < LOSSES; loss++)
@@ -310,29 +310,30 @@ bind_task(const struct state *state, struct steps *steps, int r, int task)
 	const struct memory *memory = &state->memory[task];
 	int asked = state->request[r].to & TO_WORKER, to = asked == TO_ANY ? 0 : asked;
 
-	if (memory->to == to || (memory->knows == KNOWS_CLAIMED && tree_worker(claim_folder(memory->claim)) == to - 1))
+	if (memory->to == to ||
+	    (memory->status == STATUS_CLAIMED && tree_worker(claim_assignment(memory->claim)) == to - 1))
 		drop(state, steps, r, task, "which is bound as asked");
 	else
 		set_conditions(state, steps, task, memory->held, to, NULL);
 }
 
 static void
-fulfil(const struct state *state, struct steps *steps, int r, int task)
+apply_request(const struct state *state, struct steps *steps, int r, int task)
 {
 	const struct memory *memory = &state->memory[task];
 	const struct request *request = &state->request[r];
 
-	if (memory->knows == KNOWS_DOUBT || memory->doubt)
-		return; /* a listing tells first */
-	if (memory->knows == KNOWS_NOTHING || memory->knows == KNOWS_OVER)
-		look_for_task(state, steps, r, task);
+	if (memory->status == STATUS_UNCERTAIN || memory->conditions_unknown)
+		return; /* a listing shows first */
+	if (memory->status == STATUS_UNLISTED || memory->status == STATUS_ENDED)
+		search_task(state, steps, r, task);
 	else if (request->wants & WANTS_END)
 		end_task(state, steps, task);
-	else if ((setup.readall && !listing_is_read(state)) || memory->record & (RECORD_UNREAD | RECORD_HOLDS))
+	else if ((setup.read_all_first && !listing_is_read(state)) || memory->record & (RECORD_UNREAD | RECORD_HOLDS))
 		return;
-	else if (is_superseded(state, r, task) && setup.olderfirst)
+	else if (is_superseded(state, r, task) && setup.older_first)
 		drop(state, steps, r, task, "for which there is a later one");
-	else if (has_older(state, r, task) && setup.olderfirst)
+	else if (has_older(state, r, task) && setup.older_first)
 		return;
 	else if (request->wants & WANTS_HOLD)
 		hold_task(state, steps, r, task);
@@ -348,59 +349,60 @@ fulfil(const struct state *state, struct steps *steps, int r, int task)
 
 /* It goes when that worker has the task, or has gone. */
 static void
-tend_bound(const struct state *state, struct steps *steps, int task)
+handle_bound_task(const struct state *state, struct steps *steps, int task)
 {
 	const struct memory *memory = &state->memory[task];
 	int to = memory->to - 1;
-	bool claimed = memory->knows == KNOWS_CLAIMED,
-	     there = claimed && tree_worker(claim_folder(memory->claim)) == to;
+	bool claimed = memory->status == STATUS_CLAIMED,
+	     on_target = claimed && tree_worker(claim_assignment(memory->claim)) == to;
 
-	if (there || !state->worker[to] || (claimed && !setup.movestands))
+	if (on_target || !state->worker[to] || (claimed && !setup.keep_target))
 		set_conditions(state, steps, task, memory->held, 0,
-		    there || !state->worker[to] ? NULL : "a task is not bound any more, and another worker has it");
+		    on_target || !state->worker[to] ? NULL : "a task is not bound any more, and another worker has it");
 	else if (claimed && !(state->task[task].move & MOVE_ORDER) &&
 	    claim_same(state->task[task].claim, memory->claim)) {
 		struct state next = *state;
 
 		next.task[task].move |= MOVE_ORDER;
-		TOLD("leader: orders t%d back, to run on worker %d", task, to);
+		TAKE_STEP("leader: orders t%d back, to run on worker %d", task, to);
 	}
 }
 
 /* A listing shows a condition without its task. */
 static void
-delete_left(const struct state *state, struct steps *steps, int task)
+delete_orphaned_conditions(const struct state *state, struct steps *steps, int task)
 {
 	struct state next = *state;
 
 	next.task[task].hold = next.task[task].move = 0;
 	next.memory[task].held = next.memory[task].to = 0;
-	TOLD("leader: deletes the conditions that t%d has left", task);
+	TAKE_STEP("leader: deletes the conditions that t%d has left", task);
 }
 
-/* With holdborn and losthold there is nothing to be made up for. */
+/* With atomic_submit_hold and atomic_revoke_hold there is nothing to be made up for. */
 static void
 make_owed_hold(const struct state *state, struct steps *steps, int task)
 {
 	struct state next = *state;
 
 	next.task[task].hold = HOLD_CONDITION;
-	TOLD("the hold of t%d is made", task);
+	TAKE_STEP("the hold of t%d is made", task);
 }
 
 static void
 conditions_step(const struct state *state, struct steps *steps, int task)
 {
-	const struct task *there = &state->task[task];
+	const struct task *stored = &state->task[task];
 	const struct memory *memory = &state->memory[task];
-	bool known = (memory->knows == KNOWS_WAITING || memory->knows == KNOWS_CLAIMED) && !memory->doubt;
+	bool known =
+	    (memory->status == STATUS_WAITING || memory->status == STATUS_CLAIMED) && !memory->conditions_unknown;
 
-	if (there->hold & HOLD_OWED)
+	if (stored->hold & HOLD_OWED)
 		make_owed_hold(state, steps, task);
-	if (there->place != PLACE_TASKS && !there->claim.folder && (there->hold || there->move))
-		delete_left(state, steps, task);
+	if (stored->place != PLACE_TASKS && !stored->claim.assignment && (stored->hold || stored->move))
+		delete_orphaned_conditions(state, steps, task);
 	else if (known && memory->to)
-		tend_bound(state, steps, task);
+		handle_bound_task(state, steps, task);
 }
 
 /* ---- retry records ---- */
@@ -411,8 +413,9 @@ read_record(const struct state *state, struct steps *steps, int task)
 	struct state next = *state;
 
 	next.memory[task].record = (uint8_t)((state->task[task].delayed ? RECORD_DELAYS : 0) |
-	    (state->task[task].hold & HOLD_RECORD && setup.recordholds ? RECORD_HOLDS : 0));
-	TOLD("leader: reads the retry record of t%d%s%s", task, state->task[task].delayed ? ", which is delayed" : "",
+	    (state->task[task].hold & HOLD_RECORD && setup.hold_from_record ? RECORD_HOLDS : 0));
+	TAKE_STEP("leader: reads the retry record of t%d%s%s", task,
+	    state->task[task].delayed ? ", which is delayed" : "",
 	    state->task[task].hold & HOLD_RECORD ? ", which is to be held" : "");
 }
 
@@ -424,7 +427,7 @@ record_step(const struct state *state, struct steps *steps, int task)
 
 	if (memory->record & RECORD_UNREAD)
 		read_record(state, steps, task);
-	else if (memory->record & RECORD_HOLDS && !memory->doubt)
+	else if (memory->record & RECORD_HOLDS && !memory->conditions_unknown)
 		set_conditions(state, steps, task, HOLD_CONDITION, memory->to, NULL);
 }
 
@@ -435,16 +438,16 @@ requests_step(const struct state *state, struct steps *steps)
 
 	list_requests(&next);
 	if (memcmp(next.request, state->request, sizeof next.request) != 0)
-		TOLD("leader: lists the requests");
+		TAKE_STEP("leader: lists the requests");
 	for (int r = 0; r < REQUESTS_MAX; r++) {
 		if (state->request[r].read & REQUEST_LISTED) {
 			next = *state;
 			read_request(&next, r);
-			TOLD("leader: reads request %d", r);
+			TAKE_STEP("leader: reads request %d", r);
 		}
 		for (int task = 0; task < setup.tasks; task++)
 			if (is_about(state, r, task) && state->request[r].read & REQUEST_READ)
-				fulfil(state, steps, r, task);
+				apply_request(state, steps, r, task);
 	}
 	for (int task = 0; task < setup.tasks; task++) {
 		record_step(state, steps, task);

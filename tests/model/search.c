@@ -40,7 +40,7 @@ steps_take(struct steps *steps, const struct state *next, bool fault, const char
 	}
 	steps->fault = fault;
 	steps->take(steps, next);
-	steps->broken = NULL;
+	steps->violation = NULL;
 }
 
 /* ---- forward ---- */
@@ -50,16 +50,16 @@ struct forward {
 	struct steps steps;
 	struct finding *finding;
 	uint32_t from;
-	uint32_t at;                /* the state where it was found; with by_step the one before */
-	bool by_step;               /* the step breaks the promise, not the state that it leads to */
-	uint8_t broken[PACKED_MAX]; /* then: the state that it leads to */
+	uint32_t at;                   /* the state where it was found; with by_step the one before */
+	bool by_step;                  /* the step breaks the invariant, not the state that it leads to */
+	uint8_t violation[PACKED_MAX]; /* then: the state that it leads to */
 };
 
 static void
-found(struct forward *forward, const char *broken, uint32_t at)
+found(struct forward *forward, const char *violation, uint32_t at)
 {
 	forward->finding->verdict = VERDICT_VIOLATION;
-	forward->finding->broken = broken;
+	forward->finding->violation = violation;
 	forward->at = at;
 }
 
@@ -74,16 +74,16 @@ visit(struct steps *steps, const struct state *next)
 	if (forward->finding->verdict == VERDICT_VIOLATION)
 		return;
 	model_pack(next, packed);
-	if (steps->broken) {
-		found(forward, steps->broken, forward->from);
+	if (steps->violation) {
+		found(forward, steps->violation, forward->from);
 		forward->by_step = true;
-		memcpy(forward->broken, packed, sizeof packed);
+		memcpy(forward->violation, packed, sizeof packed);
 		return;
 	}
 	uint32_t index = store_add(packed, forward->from, &is_new);
-	const char *broken = is_new && index != STORE_NONE ? invariant_broken(next) : NULL;
-	if (broken)
-		found(forward, broken, index);
+	const char *violation = is_new && index != STORE_NONE ? invariant_violation(next) : NULL;
+	if (violation)
+		found(forward, violation, index);
 }
 
 static void
@@ -111,7 +111,7 @@ go_forward(struct forward *forward, double until)
 struct retrace {
 	struct steps steps;
 	const uint8_t *wanted;
-	bool breaks; /* the step wanted is one that breaks a promise */
+	bool breaks; /* the step wanted is one that breaks an invariant */
 	bool done;
 };
 
@@ -121,7 +121,7 @@ compare(struct steps *steps, const struct state *next)
 	struct retrace *retrace = (struct retrace *)steps;
 	uint8_t packed[PACKED_MAX];
 
-	if (retrace->done || (retrace->breaks && !steps->broken))
+	if (retrace->done || (retrace->breaks && !steps->violation))
 		return;
 	model_pack(next, packed);
 	if (memcmp(packed, retrace->wanted, store_state_size()) != 0)
@@ -139,11 +139,11 @@ print_step(uint32_t from, const uint8_t *to, bool breaks)
 }
 
 static void
-print_way(uint32_t to)
+print_trace(uint32_t to)
 {
 	if (store_parent(to) == STORE_NONE)
 		return;
-	print_way(store_parent(to));
+	print_trace(store_parent(to));
 	print_step(store_parent(to), store_get(to), false);
 }
 
@@ -215,7 +215,7 @@ go_back(struct finding *finding, bool trace)
 			continue;
 		finding->verdict = VERDICT_STUCK;
 		if (trace)
-			print_way(i);
+			print_trace(i);
 	}
 	free(drains);
 }
@@ -235,9 +235,9 @@ search_run(double seconds_max, bool trace)
 	if (finding.verdict == VERDICT_OK)
 		go_back(&finding, trace);
 	if (finding.verdict == VERDICT_VIOLATION && trace) {
-		print_way(forward.at);
+		print_trace(forward.at);
 		if (forward.by_step)
-			print_step(forward.at, forward.broken, true);
+			print_step(forward.at, forward.violation, true);
 	}
 	finding.seconds = now() - begin;
 	return finding;

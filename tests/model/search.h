@@ -18,7 +18,7 @@ enum verdict {
 
 struct finding {
 	enum verdict verdict;
-	const char *broken; /* the promise, with VERDICT_VIOLATION */
+	const char *violation; /* the invariant, with VERDICT_VIOLATION */
 	uint32_t states;
 	uint64_t transitions;
 	int depth;

@@ -6,7 +6,7 @@
 
 #include <string.h>
 
-#define TOLD(...) steps_take(steps, &next, false, __VA_ARGS__)
+#define TAKE_STEP(...) steps_take(steps, &next, false, __VA_ARGS__)
 
 bool
 list_segment(struct state *next, int segment)
@@ -14,22 +14,22 @@ list_segment(struct state *next, int segment)
 	bool heals = false;
 
 	for (int task = 0; task < setup.tasks; task++) {
-		enum knowledge knows = next->memory[task].knows;
+		enum known_status status = next->memory[task].status;
 		bool listed = next->task[task].place == PLACE_TASKS;
 
 		if (next->task[task].segment != segment)
 			continue;
 		next->memory[task].held = next->task[task].hold & HOLD_CONDITION;
 		next->memory[task].to = next->task[task].move & MOVE_TO;
-		next->memory[task].doubt = 0;
-		if (knows == KNOWS_WAITING || knows == KNOWS_CLAIMED)
+		next->memory[task].conditions_unknown = 0;
+		if (status == STATUS_WAITING || status == STATUS_CLAIMED)
 			continue;
 		if (listed) {
-			learn_returned(next, task);
+			note_returned(next, task);
 			next->memory[task].name = next->task[task].change & CHANGE_NAME;
-		} else if (knows == KNOWS_DOUBT)
-			learn(next, task, KNOWS_OVER);
-		heals = heals || (listed && knows == KNOWS_OVER);
+		} else if (status == STATUS_UNCERTAIN)
+			set_status(next, task, STATUS_ENDED);
+		heals = heals || (listed && status == STATUS_ENDED);
 	}
 	next->reading[segment] = next->segment[segment] == SEGMENT_CLOSED ? READ_FINAL : READ_OPEN;
 	return heals;
@@ -40,7 +40,7 @@ segment_unread(const struct state *state)
 {
 	int segment = 0;
 
-	while (segment < setup.segments && (state->reading[segment] || !tree_segment_there(state->segment[segment])))
+	while (segment < setup.segments && (state->reading[segment] || !tree_segment_exists(state->segment[segment])))
 		segment++;
 	return segment;
 }
@@ -61,20 +61,20 @@ close_segment(const struct state *state, struct steps *steps, int segment)
 	struct state next = *state;
 
 	next.segment[segment] = SEGMENT_CLOSED;
-	TOLD("leader: closes segment %d", segment);
+	TAKE_STEP("leader: closes segment %d", segment);
 }
 
 static bool
 is_empty(const struct state *state, int segment)
 {
 	for (int task = 0; task < setup.tasks; task++) {
-		enum knowledge knows = state->memory[task].knows;
+		enum known_status status = state->memory[task].status;
 
 		if (state->task[task].segment != segment || state->task[task].place == PLACE_NONE)
 			continue;
 		if (state->task[task].hold || state->task[task].move)
 			return false; /* a condition is left */
-		if (state->task[task].place == PLACE_TASKS || (knows != KNOWS_NOTHING && knows != KNOWS_OVER))
+		if (state->task[task].place == PLACE_TASKS || (status != STATUS_UNLISTED && status != STATUS_ENDED))
 			return false;
 	}
 	return true;
@@ -89,7 +89,7 @@ delete_segment(const struct state *state, struct steps *steps, int segment)
 	next.creates[segment] = next.reading[segment] = 0;
 	/* A mark stays: some results may be gone. */
 	next.results[segment] = state->results[segment] == RESULTS_OPEN ? RESULTS_STAMPED : RESULTS_THINNED;
-	TOLD("leader: deletes the closed and empty segment %d", segment);
+	TAKE_STEP("leader: deletes the closed and empty segment %d", segment);
 }
 
 /* ---- retention ---- */
@@ -100,7 +100,7 @@ mark_results(const struct state *state, struct steps *steps, int segment, enum r
 	struct state next = *state;
 
 	next.results[segment] = (uint8_t)as;
-	TOLD("leader: retention marks done/%d before it deletes %s", segment,
+	TAKE_STEP("leader: retention marks done/%d before it deletes %s", segment,
 	    as == RESULTS_MARKED ? "it" : "some records");
 }
 
@@ -110,7 +110,7 @@ remove_record(const struct state *state, struct steps *steps, int task)
 	struct state next = *state;
 
 	next.task[task].place = PLACE_GONE;
-	TOLD("leader: retention deletes what is left of t%d", task);
+	TAKE_STEP("leader: retention deletes what is left of t%d", task);
 }
 
 static void
@@ -119,15 +119,15 @@ remove_results(const struct state *state, struct steps *steps, int segment)
 	struct state next = *state;
 
 	next.results[segment] = RESULTS_DELETED;
-	TOLD("leader: retention deletes done/%d", segment);
+	TAKE_STEP("leader: retention deletes done/%d", segment);
 }
 
 static bool
 has_result(const struct state *state, int task, int segment)
 {
-	const struct task *there = &state->task[task];
+	const struct task *stored = &state->task[task];
 
-	return (there->place == PLACE_DONE || there->place == PLACE_FAILED) && there->segment == segment;
+	return (stored->place == PLACE_DONE || stored->place == PLACE_FAILED) && stored->segment == segment;
 }
 
 static int
@@ -159,7 +159,7 @@ is_asked_about(const struct state *state, int segment)
 	return false;
 }
 
-/* Of a deleted segment; when is not the model's business. */
+/* Applies retention to a deleted segment, at any time. */
 static void
 retention(const struct state *state, struct steps *steps, int segment)
 {
@@ -167,22 +167,22 @@ retention(const struct state *state, struct steps *steps, int segment)
 
 	if (!is_asked_about(state, segment))
 		return;
-	if (setup.retmark && (results == RESULTS_STAMPED || results == RESULTS_THINNED))
+	if (setup.retention_marks && (results == RESULTS_STAMPED || results == RESULTS_THINNED))
 		mark_results(state, steps, segment, RESULTS_MARKED);
-	if (results == RESULTS_MARKED || (!setup.retmark && results != RESULTS_DELETED)) {
+	if (results == RESULTS_MARKED || (!setup.retention_marks && results != RESULTS_DELETED)) {
 		remove_some(state, steps, segment);
 		if (!count_left(state, segment))
 			remove_results(state, steps, segment);
 	}
 }
 
-/* Of a closed segment that still has tasks. */
+/* Applies retention to a closed segment that still has tasks. */
 static void
 live_retention(const struct state *state, struct steps *steps, int segment)
 {
 	if (!is_asked_about(state, segment) || !count_left(state, segment))
 		return;
-	if (setup.retmark && state->results[segment] == RESULTS_OPEN)
+	if (setup.retention_marks && state->results[segment] == RESULTS_OPEN)
 		mark_results(state, steps, segment, RESULTS_THINNED);
 	else
 		remove_some(state, steps, segment);
@@ -193,16 +193,16 @@ segment_step(const struct state *state, struct steps *steps, int segment, int ta
 {
 	enum segment is = state->segment[segment];
 	enum reading reading = state->reading[segment];
-	bool news = segment == tail || (is == SEGMENT_CLOSED ? reading != READ_FINAL : reading == READ_NOT);
+	bool has_changed = segment == tail || (is == SEGMENT_CLOSED ? reading != READ_FINAL : reading == READ_NOT);
 
 	for (int task = 0; task < setup.tasks; task++)
-		news = news ||
-		    ((state->memory[task].knows == KNOWS_DOUBT || state->memory[task].doubt) &&
+		has_changed = has_changed ||
+		    ((state->memory[task].status == STATUS_UNCERTAIN || state->memory[task].conditions_unknown) &&
 			state->task[task].segment == segment);
 
-	if (tree_segment_there(is) && news)
+	if (tree_segment_exists(is) && has_changed)
 		list(state, steps, segment);
-	if (is == SEGMENT_OPEN && segment < tail) /* no such thing with atomicroll */
+	if (is == SEGMENT_OPEN && segment < tail) /* impossible with atomic_roll */
 		close_segment(state, steps, segment);
 	if (is == SEGMENT_CLOSED && reading == READ_FINAL && is_empty(state, segment))
 		delete_segment(state, steps, segment);
@@ -212,7 +212,7 @@ segment_step(const struct state *state, struct steps *steps, int segment, int ta
 		retention(state, steps, segment);
 }
 
-/* ---- the end of the queue, as people ask for it without force ---- */
+/* ---- the end of the queue, as users ask for it without force ---- */
 
 /* multi[check candidate, set tasks/<tail> at version 0]: closed, and no other opened */
 static void
@@ -221,21 +221,21 @@ seal(const struct state *state, struct steps *steps, int tail)
 	struct state next = *state;
 
 	next.segment[tail] = SEGMENT_CLOSED;
-	TOLD("leader: closes segment %d for good, the queue is to be deleted", tail);
+	TAKE_STEP("leader: closes segment %d permanently, the queue is to be deleted", tail);
 }
 
 static bool
 has_tasks(const struct state *state)
 {
 	for (int task = 0; task < setup.tasks; task++)
-		if (state->memory[task].knows != KNOWS_NOTHING && state->memory[task].knows != KNOWS_OVER)
+		if (state->memory[task].status != STATUS_UNLISTED && state->memory[task].status != STATUS_ENDED)
 			return true;
 	return false;
 }
 
 /* All that is left goes with it; of results, as retention() does it. */
 static void
-bury(const struct state *state, struct steps *steps)
+finish_queue_deletion(const struct state *state, struct steps *steps)
 {
 	struct state next = *state;
 
@@ -245,11 +245,11 @@ bury(const struct state *state, struct steps *steps)
 		if (next.task[task].place == PLACE_TASKS)
 			next.task[task].place = PLACE_NONE;
 	for (int segment = 0; segment < setup.segments; segment++)
-		if (tree_segment_there(next.segment[segment])) {
+		if (tree_segment_exists(next.segment[segment])) {
 			next.segment[segment] = SEGMENT_DELETED;
 			next.results[segment] = RESULTS_STAMPED;
 		}
-	TOLD("leader: deletes the queue");
+	TAKE_STEP("leader: deletes the queue");
 }
 
 static void
@@ -260,7 +260,7 @@ deletion_step(const struct state *state, struct steps *steps, int tail)
 	if (is_open && setup.seal)
 		seal(state, steps, tail);
 	else if (tail < 0 || (!setup.seal && state->reading[tail] && !has_tasks(state)))
-		bury(state, steps);
+		finish_queue_deletion(state, steps);
 }
 
 void

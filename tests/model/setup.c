@@ -24,35 +24,37 @@ const struct number model_numbers[] = {
 #define X(name, value, text) { #name, &setup.name, text },
 	NUMBERS(X)
 #undef X
-	    { "expl", &setup.budget[FAULT_EXPIRE_LEADER], "the session of the leader expires" },
-	{ "expw", &setup.budget[FAULT_EXPIRE_WORKER], "the session of a worker expires, its process lives on" },
+	    { "expire_leader", &setup.budget[FAULT_EXPIRE_LEADER], "the session of the leader expires" },
+	{ "expire_worker", &setup.budget[FAULT_EXPIRE_WORKER],
+	    "the session of a worker expires, its process survives" },
 	{ "crash", &setup.budget[FAULT_CRASH], "a worker crashes with all its tasks" },
-	{ "exps", &setup.budget[FAULT_EXPIRE_SUBMITTER],
-	    "the session of a submitter expires with a submit on its way" },
-	{ "losts", &setup.budget[FAULT_LOST_SUBMIT], "a submit or its answer is lost" },
-	{ "lostl", &setup.budget[FAULT_LOST_LEADER], "a multi of the leader or its answer is lost" },
-	{ "lostw", &setup.budget[FAULT_LOST_WORKER], "a finish or its answer is lost" },
-	{ "rel", &setup.budget[FAULT_RELEASE], "a worker gives a claim back unstarted" },
-	{ "fail", &setup.budget[FAULT_FAIL], "an attempt fails and is to be tried again" },
-	{ "final", &setup.budget[FAULT_FINAL], "a task fails for good" },
-	{ "cancel", &setup.budget[FAULT_CANCEL], "somebody cancels a task" },
-	{ "remove", &setup.budget[FAULT_REMOVE], "somebody removes a task by hand" },
-	{ "hold", &setup.budget[FAULT_HOLD], "somebody holds a task, and releases it" },
-	{ "again", &setup.budget[FAULT_AGAIN], "somebody retries a failure" },
-	{ "update", &setup.budget[FAULT_UPDATE], "somebody asks for another priority" },
-	{ "move", &setup.budget[FAULT_MOVE], "somebody asks that a task runs on a certain worker" },
-	{ "delete", &setup.budget[FAULT_DELETE], "somebody asks to delete the queue" },
-	{ "spoil", &setup.budget[FAULT_SPOIL], "a stranger changes the task in the inbox" },
+	{ "expire_submitter", &setup.budget[FAULT_EXPIRE_SUBMITTER],
+	    "the session of a submitter expires with a submit in flight" },
+	{ "lost_submit", &setup.budget[FAULT_LOST_SUBMIT], "a submit or its reply is lost" },
+	{ "lost_leader_write", &setup.budget[FAULT_LOST_LEADER], "a transaction of the leader or its reply is lost" },
+	{ "lost_finish", &setup.budget[FAULT_LOST_WORKER], "a finish or its reply is lost" },
+	{ "return", &setup.budget[FAULT_RETURN], "a worker returns a claim unstarted" },
+	{ "fail", &setup.budget[FAULT_FAIL], "an attempt fails and is to be retried" },
+	{ "final", &setup.budget[FAULT_FINAL], "a task fails permanently" },
+	{ "cancel", &setup.budget[FAULT_CANCEL], "a user cancels a task" },
+	{ "remove", &setup.budget[FAULT_REMOVE], "a user removes a task manually" },
+	{ "hold", &setup.budget[FAULT_HOLD], "a user holds a task, and releases it" },
+	{ "retry", &setup.budget[FAULT_RETRY], "a user retries a failure" },
+	{ "update", &setup.budget[FAULT_UPDATE], "a user requests another priority" },
+	{ "move", &setup.budget[FAULT_MOVE], "a user asks that a task runs on a certain worker" },
+	{ "delete", &setup.budget[FAULT_DELETE], "a user asks to delete the queue" },
+	{ "modify_inbox", &setup.budget[FAULT_MODIFY_INBOX], "another client changes the task in the inbox" },
 	{ 0 },
 };
 
 bool
 setup_fits(void)
 {
-	return (setup.slot == NO_TASK || setup.slot == setup.tasks - 1) &&
-	    (setup.boxed == NO_TASK || (setup.boxed == setup.tasks - 1 && setup.slot == NO_TASK)) && setup.tasks >= 1 &&
-	    setup.tasks <= TASKS_MAX && setup.last <= setup.tasks && setup.lives >= 1 && setup.lives <= LIVES_MAX &&
-	    setup.segment >= 1 && setup.segments >= 1 && setup.segments <= SEGMENTS_MAX;
+	return (setup.retry_task == NO_TASK || setup.retry_task == setup.tasks - 1) &&
+	    (setup.inbox_task == NO_TASK || (setup.inbox_task == setup.tasks - 1 && setup.retry_task == NO_TASK)) &&
+	    setup.tasks >= 1 && setup.tasks <= TASKS_MAX && setup.last <= setup.tasks && setup.incarnations >= 1 &&
+	    setup.incarnations <= INCARNATIONS_MAX && setup.segment >= 1 && setup.segments >= 1 &&
+	    setup.segments <= SEGMENTS_MAX;
 }
 
 int
@@ -60,7 +62,7 @@ setup_requests(void)
 {
 	const int *budget = setup.budget;
 	int most = budget[FAULT_CANCEL] + budget[FAULT_UPDATE] + budget[FAULT_MOVE] + 2 * budget[FAULT_HOLD] +
-	    (setup.bornheld != NO_TASK) + (setup.onhold != NO_TASK);
+	    (setup.submitted_held != NO_TASK) + (setup.hold_on_lost != NO_TASK);
 
 	return most < REQUESTS_MAX ? most : REQUESTS_MAX;
 }
@@ -68,7 +70,7 @@ setup_requests(void)
 int
 setup_task(int submitter, int n)
 {
-	int tasks = setup.tasks - (setup.slot != NO_TASK) - (setup.boxed != NO_TASK);
+	int tasks = setup.tasks - (setup.retry_task != NO_TASK) - (setup.inbox_task != NO_TASK);
 	int first = submitter ? tasks - setup.last : 0;
 	int end = submitter ? tasks : tasks - setup.last;
 

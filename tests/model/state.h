@@ -15,22 +15,22 @@
 #define WORKERS 2
 #define SUBMITTERS 2
 #define DISPATCHERS 2
-#define PEOPLE 2    /* who retry failures */
-#define LIVES_MAX 3 /* incarnations of one worker */
-#define FOLDERS_MAX (WORKERS * LIVES_MAX)
-#define NUMBER_MAX 15 /* claim numbers in a folder; leaders share them, as setup_numbers() says */
-#define AHEAD 2       /* claims that a worker may hold */
-#define RUNS_MAX 4    /* attempts are told apart up to this one */
+#define USERS 2            /* who retry failures */
+#define INCARNATIONS_MAX 3 /* incarnations of one worker */
+#define ASSIGNMENTS_MAX (WORKERS * INCARNATIONS_MAX)
+#define NUMBER_MAX 15 /* claim numbers in an assignment znode; leaders share them, as setup_numbers() says */
+#define CLAIMS_MAX 2  /* claims that a worker may hold */
+#define RUNS_MAX 4    /* attempts are distinguished up to this one */
 #define NO_TASK 15
 #define REQUESTS_MAX 4
 
 enum place {        /* of a task */
 	PLACE_NONE, /* not submitted, as far as the tree knows */
 	PLACE_TASKS,
-	PLACE_DONE,   /* its result is there */
-	PLACE_FAILED, /* its result is there, and is an open failure */
-	PLACE_GONE,   /* retention took that away */
-	PLACE_REMOVED /* somebody deleted tasks/<seg>/<name> by hand */
+	PLACE_DONE,   /* its result exists */
+	PLACE_FAILED, /* its result exists, and is an open failure */
+	PLACE_GONE,   /* retention has deleted its result */
+	PLACE_REMOVED /* a user deleted tasks/<seg>/<name> manually */
 };
 
 enum segment {
@@ -53,16 +53,16 @@ enum results {
 };
 
 enum task_flag {
-	TASK_ACCEPTED = 1, /* its submitter was told so */
-	TASK_RELEASE = 2,  /* the order "release" lies beside its claim: to give it back if it has not started */
-	TASK_KILL = 4,     /* the order "kill" lies beside its claim */
+	TASK_ACCEPTED = 1, /* its submitter has received the confirmation */
+	TASK_RELEASE = 2,  /* the order "release" exists beside its claim: to return it if it has not started */
+	TASK_KILL = 4,     /* the order "kill" exists beside its claim */
 	TASK_STARTED = 8   /* the data of its claim is "started" */
 };
 
 enum hold {
-	HOLD_CONDITION = 1, /* c.<token>.hold is there */
+	HOLD_CONDITION = 1, /* c.<token>.hold exists */
 	HOLD_RECORD = 2,    /* its retry record says that it is to be held */
-	HOLD_OWED = 4 /* it is to be held, and that stands nowhere yet: no such thing with holdborn and losthold */
+	HOLD_OWED = 4       /* a hold that no znode records yet; possible only if a protection is removed */
 };
 
 enum change {            /* a change of a task gives its znode another name */
@@ -71,8 +71,8 @@ enum change {            /* a change of a task gives its znode another name */
 };
 
 enum move {
-	MOVE_TO = 3,   /* c.<token>.to.<worker> is there: the worker, from 1 */
-	MOVE_ORDER = 4 /* the order "requeue" lies beside its claim */
+	MOVE_TO = 3,   /* c.<token>.to.<worker> exists: the worker, from 1 */
+	MOVE_ORDER = 4 /* the order "requeue" exists beside its claim */
 };
 
 enum wants { /* what a request asks for */
@@ -89,7 +89,7 @@ enum wants_to {
 };
 
 enum queue {
-	QUEUE_LIVES,
+	QUEUE_ACTIVE,
 	QUEUE_DELETING,
 	QUEUE_DELETED
 };
@@ -101,19 +101,19 @@ enum inbox { /* inbox/<any>, the znode of one task */
 	INBOX_LEFT
 };
 
-enum folder_flag { /* of assign/<w>.<inc> */
-	FOLDER_THERE = 1,
-	FOLDER_LIVE = 2,   /* live-<r> is in it */
-	FOLDER_LEASE = 4,  /* neither has the runner's kill_by come nor has lost_after passed since live-<r> went */
-	FOLDER_RENEWED = 8 /* the runner took something for a proof that was none */
+enum assignment_flag { /* of assign/<w>.<inc> */
+	ASSIGNMENT_EXISTS = 1,
+	ASSIGNMENT_LIVE = 2,   /* live-<r> is in it */
+	ASSIGNMENT_LEASE = 4,  /* neither has the runner's kill_by come nor has lost_after passed since live-<r> went */
+	ASSIGNMENT_RENEWED = 8 /* the runner took something for a proof that was none */
 };
 
-enum knowledge { /* what the leader knows of a task */
-	KNOWS_NOTHING,
-	KNOWS_WAITING,
-	KNOWS_CLAIMED,
-	KNOWS_OVER,
-	KNOWS_DOUBT /* the segment's listing must tell whether it is over */
+enum known_status { /* what the leader knows of a task */
+	STATUS_UNLISTED,
+	STATUS_WAITING,
+	STATUS_CLAIMED,
+	STATUS_ENDED,
+	STATUS_UNCERTAIN /* the segment's listing must show whether it is over */
 };
 
 enum reading_request { /* what the leader knows of a request */
@@ -134,8 +134,8 @@ enum reading { /* how far the leader has read a segment */
 	READ_FINAL /* it was closed then: nothing new can come */
 };
 
-enum phase {          /* what a new leader has read; at last it leads */
-	PHASE_NOBODY, /* there is no leader */
+enum phase {             /* what a new leader has read; at last it leads */
+	PHASE_NO_LEADER, /* there is no leader */
 	PHASE_NOTHING,
 	PHASE_WORKERS,
 	PHASE_CLAIMS_0, /* of one worker only */
@@ -157,17 +157,17 @@ enum attempt { /* what a worker knows of a task */
 	ATTEMPT_SEEN,   /* its claim, not started */
 	ATTEMPT_MARKED, /* the same, and the claim is known to be marked started */
 	ATTEMPT_RUNS,
-	ATTEMPT_OK,      /* ended well; not recorded */
-	ATTEMPT_FAILED,  /* ended badly, to be tried again */
+	ATTEMPT_OK,      /* succeeded; not recorded */
+	ATTEMPT_FAILED,  /* failed, to be retried */
 	ATTEMPT_KILLED,  /* by its lease */
-	ATTEMPT_FINAL,   /* ended badly, with no retry left */
+	ATTEMPT_FINAL,   /* failed, with no retry left */
 	ATTEMPT_OK_SENT, /* the same four, sent: the outcome is unknown */
 	ATTEMPT_FAILED_SENT,
 	ATTEMPT_KILLED_SENT,
 	ATTEMPT_FINAL_SENT,
 	ATTEMPT_STRANDED, /* no rule says what to do with it */
 	ATTEMPT_PAUSED,   /* frozen; it makes no progress */
-	ATTEMPT_THAWING,  /* frozen, and a thaw is on its way to the watchdog */
+	ATTEMPT_THAWING,  /* frozen, and a thaw is in flight to the watchdog */
 	ATTEMPT_THAW_LATE /* the same, and the lease that the thaw carries has ended */
 };
 
@@ -176,9 +176,9 @@ enum step_of_submitter {
 	ROLLS,
 	LISTS,
 	CLOSES, /* after an unknown outcome in a session that is over: closes its segment first */
-	LOOKS_IN_TASKS,
-	LOOKS_IN_DONE,
-	LOOKS_AT_FOLDER,
+	SEARCHES_TASKS,
+	SEARCHES_DONE,
+	READS_RESULTS_VERSION,
 	FINISHED
 };
 
@@ -190,23 +190,23 @@ enum fault {
 	FAULT_LOST_SUBMIT,
 	FAULT_LOST_LEADER,
 	FAULT_LOST_WORKER,
-	FAULT_RELEASE,
+	FAULT_RETURN,
 	FAULT_FAIL,
 	FAULT_FINAL,
 	FAULT_CANCEL,
 	FAULT_REMOVE,
 	FAULT_HOLD,
-	FAULT_AGAIN,
+	FAULT_RETRY,
 	FAULT_UPDATE,
 	FAULT_MOVE,
 	FAULT_DELETE,
-	FAULT_SPOIL,
+	FAULT_MODIFY_INBOX,
 	FAULTS
 };
 
 struct claim {
-	uint8_t folder; /* index + 1; 0: there is none */
-	uint8_t n;      /* its number, from 1 */
+	uint8_t assignment; /* index + 1; 0: there is none */
+	uint8_t n;          /* its number, from 1 */
 };
 
 struct task {
@@ -221,16 +221,16 @@ struct task {
 	uint8_t change, move;
 };
 
-struct folder {
+struct assignment {
 	uint8_t flags, version;
 	uint8_t resolved[4], returned[4]; /* the report: sets of claim numbers */
 };
 
 struct memory { /* the leader's, of a task */
-	uint8_t knows;
+	uint8_t status;
 	struct claim claim;
-	uint8_t held;  /* c.<token>.hold is there */
-	uint8_t doubt; /* which conditions it has only a listing can tell */
+	uint8_t held;               /* c.<token>.hold exists */
+	uint8_t conditions_unknown; /* which conditions it has only a listing can show */
 	uint8_t record;
 	uint8_t name; /* CHANGE_NAME as it was read */
 	uint8_t to;   /* MOVE_TO as it was read */
@@ -241,7 +241,7 @@ struct request {
 	uint8_t tasks; /* a bit for each; 0: there is no request */
 	uint8_t wants, to;
 	uint8_t read;
-	uint8_t older; /* tasks for which somebody asked for the opposite later: release against hold */
+	uint8_t older; /* tasks for which a user requested the opposite later: release against hold */
 };
 
 /* A submit of a session that is over: it may still arrive. */
@@ -254,9 +254,9 @@ struct state {
 	/* The tree. */
 	uint8_t segment[SEGMENTS_MAX], creates[SEGMENTS_MAX], results[SEGMENTS_MAX];
 	struct task task[TASKS_MAX];
-	struct folder folder[FOLDERS_MAX];
+	struct assignment assignment[ASSIGNMENTS_MAX];
 	struct request request[REQUESTS_MAX];
-	uint8_t candidate[DISPATCHERS]; /* 0: none; else its place in the row */
+	uint8_t candidate[DISPATCHERS]; /* 0: none; else its rank */
 	uint8_t newest;                 /* the highest segment in which a task was ever created */
 	uint8_t term;                   /* leaderships before the present one */
 	uint8_t queue;
@@ -266,24 +266,27 @@ struct state {
 	uint8_t phase;
 	struct memory memory[TASKS_MAX];
 	uint8_t reading[SEGMENTS_MAX];
-	uint8_t inbox_read;         /* what it has read there; 0: nothing yet */
-	uint8_t given[FOLDERS_MAX]; /* the highest claim number that it knows of, 0: none */
-	/* When live-<r> was found missing, and when the folder's version was read after that: version + 1, 0: not. */
-	uint8_t missing[FOLDERS_MAX], sight[FOLDERS_MAX];
-	uint8_t worker[WORKERS]; /* the life that is taken as registered */
-	uint8_t unsettled;       /* folder + 1: the outcome of a revoke there is unknown */
+	uint8_t inbox_read;                     /* what it has read there; 0: nothing yet */
+	uint8_t highest_claim[ASSIGNMENTS_MAX]; /* the highest claim number that it knows of, 0: none */
+	/*
+	 * When live-<r> was found missing, and when the assignment znode's version was read after that: version + 1, 0:
+	 * not.
+	 */
+	uint8_t missing[ASSIGNMENTS_MAX], loss_version[ASSIGNMENTS_MAX];
+	uint8_t worker[WORKERS]; /* the incarnation that is taken as registered */
+	uint8_t unknown_revoke;  /* assignment znode + 1: the outcome of a revoke there is unknown */
 	uint8_t assign, assign_task;
 	struct claim assign_claim;
 	uint8_t late, late_task; /* an assign of a leader that is none any more */
 	struct claim late_claim;
 	/* Workers. */
-	uint8_t life[WORKERS], process[WORKERS];
+	uint8_t incarnation[WORKERS], process[WORKERS];
 	uint8_t attempt[WORKERS][TASKS_MAX];
 	struct claim held[WORKERS][TASKS_MAX]; /* the claim that the attempt belongs to */
 	/* Submitters. */
 	uint8_t step[SUBMITTERS], tail[SUBMITTERS], submitted[SUBMITTERS];
 	struct flight flight[SUBMITTERS];
-	uint8_t reads_failure[PEOPLE]; /* task + 1: this person has read its failure, and is about to retry it */
+	uint8_t reads_failure[USERS]; /* task + 1: this user has read its failure, and is about to retry it */
 	/* What may still happen. */
 	uint8_t budget[FAULTS];
 };

@@ -9,7 +9,7 @@
 
 /* Submits its present task next, if it has one left. */
 static void
-go_on(struct state *next, int submitter, enum step_of_submitter step)
+advance_submitter(struct state *next, int submitter, enum step_of_submitter step)
 {
 	next->step[submitter] = (uint8_t)step;
 	if (setup_task(submitter, next->submitted[submitter]) == NO_TASK) {
@@ -26,7 +26,7 @@ next_task(struct state *next, int submitter, enum step_of_submitter step)
 	if (step == ROLLS)
 		next->step[submitter] = ROLLS;
 	else
-		go_on(next, submitter, step);
+		advance_submitter(next, submitter, step);
 }
 
 static void
@@ -38,15 +38,15 @@ accepted(struct state *next, int submitter, int task, enum step_of_submitter ste
 
 /* ---- Submit: multi[check tasks/<tail> at version 0, create the task] ---- */
 
-/* How it looks for a token after an unknown outcome. */
+/* How it searches for a token after an unknown outcome. */
 static const uint8_t *
-look_order(void)
+search_steps(void)
 {
-	static const uint8_t order[] = { LOOKS_IN_TASKS, LOOKS_IN_DONE, LOOKS_AT_FOLDER, SUBMITS };
-	static const uint8_t done_first[] = { LOOKS_IN_DONE, LOOKS_IN_TASKS, LOOKS_AT_FOLDER, SUBMITS };
-	static const uint8_t folder_first[] = { LOOKS_AT_FOLDER, LOOKS_IN_TASKS, LOOKS_IN_DONE, SUBMITS };
+	static const uint8_t order[] = { SEARCHES_TASKS, SEARCHES_DONE, READS_RESULTS_VERSION, SUBMITS };
+	static const uint8_t done_first[] = { SEARCHES_DONE, SEARCHES_TASKS, READS_RESULTS_VERSION, SUBMITS };
+	static const uint8_t version_first[] = { READS_RESULTS_VERSION, SEARCHES_TASKS, SEARCHES_DONE, SUBMITS };
 
-	return !setup.lookorder ? done_first : !setup.looklast ? folder_first : order;
+	return !setup.search_order ? done_first : !setup.results_version_last ? version_first : order;
 }
 
 void
@@ -55,14 +55,14 @@ task_create(struct state *next, struct steps *steps, int task, int segment)
 	struct task *created = &next->task[task];
 
 	if (created->place)
-		steps->broken = "one submit applied twice";
+		steps->violation = "one submit applied twice";
 	else if (segment < next->newest)
-		steps->broken = "created in an older segment than a task accepted before";
+		steps->violation = "created in an older segment than a task accepted before";
 	if (segment > next->newest)
 		next->newest = (uint8_t)segment;
 	created->place = PLACE_TASKS;
-	if (task == setup.bornheld)
-		created->hold = setup.holdborn ? HOLD_CONDITION : HOLD_OWED;
+	if (task == setup.submitted_held)
+		created->hold = setup.atomic_submit_hold ? HOLD_CONDITION : HOLD_OWED;
 	created->segment = (uint8_t)segment;
 	if (next->creates[segment] < CREATES_MAX)
 		next->creates[segment]++;
@@ -70,9 +70,9 @@ task_create(struct state *next, struct steps *steps, int task, int segment)
 
 /* Its outcome is unknown. */
 static void
-begin_look(struct state *next, int submitter)
+begin_search(struct state *next, int submitter)
 {
-	next->step[submitter] = (uint8_t)(setup.look ? look_order()[0] : SUBMITS);
+	next->step[submitter] = (uint8_t)(setup.search_before_resend ? search_steps()[0] : SUBMITS);
 }
 
 static void
@@ -80,15 +80,16 @@ submit(const struct state *state, struct steps *steps, int submitter, int task, 
 {
 	struct state next = *state;
 	int tail = state->tail[submitter];
-	bool open = setup.segcheck ? state->segment[tail] == SEGMENT_OPEN : tree_segment_there(state->segment[tail]);
+	bool open =
+	    setup.check_segment ? state->segment[tail] == SEGMENT_OPEN : tree_segment_exists(state->segment[tail]);
 
 	if (loss) {
 		next.budget[FAULT_LOST_SUBMIT]--;
-		begin_look(&next, submitter);
+		begin_search(&next, submitter);
 	}
 	if (loss == LOSS_REQUEST) {
 		/* Behind a sync of the same session it is dropped or has been applied. */
-		if (!setup.looksync)
+		if (!setup.search_after_sync)
 			next.flight[submitter] = (struct flight){ (uint8_t)(task + 1), (uint8_t)tail };
 	} else if (open) {
 		task_create(&next, steps, task, tail);
@@ -98,10 +99,10 @@ submit(const struct state *state, struct steps *steps, int submitter, int task, 
 		next.step[submitter] = LISTS;
 	}
 	steps_take(steps, &next, loss, "submitter %d: t%d to segment %d: %s%s", submitter, task, tail,
-	    open ? "created" : "refused", loss_words(loss));
+	    open ? "created" : "refused", loss_text(loss));
 }
 
-/* Its session ends with the submit on its way: who can tell when that arrives? */
+/* Its session ends with the submit in flight: who can tell when that arrives? */
 static void
 submit_and_expire(const struct state *state, struct steps *steps, int submitter, int task)
 {
@@ -109,10 +110,10 @@ submit_and_expire(const struct state *state, struct steps *steps, int submitter,
 
 	next.budget[FAULT_EXPIRE_SUBMITTER]--;
 	next.flight[submitter] = (struct flight){ (uint8_t)(task + 1), state->tail[submitter] };
-	begin_look(&next, submitter);
-	if (setup.closefirst)
+	begin_search(&next, submitter);
+	if (setup.close_before_search)
 		next.step[submitter] = CLOSES;
-	steps_take(steps, &next, true, "submitter %d: t%d to segment %d, its session ends before the answer", submitter,
+	steps_take(steps, &next, true, "submitter %d: t%d to segment %d, its session ends before the reply", submitter,
 	    task, state->tail[submitter]);
 }
 
@@ -124,7 +125,7 @@ arrive(const struct state *state, struct steps *steps, int submitter)
 
 	next.flight[submitter] = (struct flight){ 0, 0 };
 	if (state->segment[flight.segment] == SEGMENT_OPEN ||
-	    (!setup.segcheck && tree_segment_there(state->segment[flight.segment])))
+	    (!setup.check_segment && tree_segment_exists(state->segment[flight.segment])))
 		task_create(&next, steps, flight.task - 1, flight.segment);
 	steps_take(steps, &next, true, "submitter %d: its old submit of t%d to segment %d arrives", submitter,
 	    flight.task - 1, flight.segment);
@@ -142,23 +143,23 @@ roll(const struct state *state, struct steps *steps, int submitter)
 		steps->bounds = true;
 		return;
 	}
-	if (!setup.atomicroll) {
-		if (!tree_segment_there(state->segment[tail + 1]) &&
+	if (!setup.atomic_roll) {
+		if (!tree_segment_exists(state->segment[tail + 1]) &&
 		    (state->results[tail + 1] == RESULTS_NEVER || state->results[tail + 1] == RESULTS_DELETED)) {
 			next.segment[tail + 1] = SEGMENT_OPEN;
 			next.creates[tail + 1] = 0;
 			next.results[tail + 1] = RESULTS_OPEN;
 		}
 		next.tail[submitter]++;
-		go_on(&next, submitter, SUBMITS);
+		advance_submitter(&next, submitter, SUBMITS);
 	} else if (state->segment[tail] == SEGMENT_OPEN) {
 		next.segment[tail] = SEGMENT_CLOSED;
 		next.segment[tail + 1] = SEGMENT_OPEN;
 		next.results[tail + 1] = RESULTS_OPEN;
 		next.tail[submitter]++;
-		go_on(&next, submitter, SUBMITS);
+		advance_submitter(&next, submitter, SUBMITS);
 	} else {
-		go_on(&next, submitter, LISTS);
+		advance_submitter(&next, submitter, LISTS);
 	}
 	steps_take(steps, &next, false, "submitter %d: rolls segment %d: %s", submitter, tail,
 	    next.segment[tail + 1] != state->segment[tail + 1] ? "opens the next" : "too late");
@@ -172,7 +173,7 @@ refuse(const struct state *state, struct steps *steps, int submitter)
 	int task = setup_task(submitter, state->submitted[submitter]);
 
 	if (task != NO_TASK && state->task[task].place)
-		steps->broken = "a task is refused, and it was accepted";
+		steps->violation = "a task is refused, and it was accepted";
 	next.step[submitter] = FINISHED;
 	next.tail[submitter] = 0;
 	steps_take(steps, &next, false, "submitter %d: is told that the queue is being deleted", submitter);
@@ -195,7 +196,7 @@ list_segments(const struct state *state, struct steps *steps, int submitter)
 
 /* ---- Unknown outcomes ---- */
 
-/* In a new session: nothing that the old one still has on its way finds its segment open any more. */
+/* In a new session: nothing that the old one still has in flight finds its segment open any more. */
 static void
 close_first(const struct state *state, struct steps *steps, int submitter)
 {
@@ -211,15 +212,15 @@ close_first(const struct state *state, struct steps *steps, int submitter)
 		next.segment[segment + 1] = SEGMENT_OPEN;
 		next.results[segment + 1] = RESULTS_OPEN;
 	}
-	begin_look(&next, submitter);
-	steps_take(steps, &next, false, "submitter %d: closes segment %d before it looks for the outcome", submitter,
+	begin_search(&next, submitter);
+	steps_take(steps, &next, false, "submitter %d: closes segment %d before it searches for the outcome", submitter,
 	    segment);
 }
 
 static void
-look_on(struct state *next, int submitter)
+advance_search(struct state *next, int submitter)
 {
-	const uint8_t *order = look_order();
+	const uint8_t *order = search_steps();
 	int i = 0;
 
 	while (order[i] != next->step[submitter])
@@ -228,11 +229,11 @@ look_on(struct state *next, int submitter)
 }
 
 static void
-look_for_token(const struct state *state, struct steps *steps, int submitter, int task)
+search_token(const struct state *state, struct steps *steps, int submitter, int task)
 {
 	struct state next = *state;
 	int segment = state->tail[submitter];
-	bool in_tasks = state->step[submitter] == LOOKS_IN_TASKS;
+	bool in_tasks = state->step[submitter] == SEARCHES_TASKS;
 	enum place place = state->task[task].place;
 	bool found = state->task[task].segment == segment &&
 	    (in_tasks ? place == PLACE_TASKS : place == PLACE_DONE || place == PLACE_FAILED);
@@ -240,29 +241,29 @@ look_for_token(const struct state *state, struct steps *steps, int submitter, in
 	if (found)
 		accepted(&next, submitter, task, SUBMITS);
 	else
-		look_on(&next, submitter);
+		advance_search(&next, submitter);
 	steps_take(steps, &next, false, "submitter %d: t%d is %s %s/%d", submitter, task, found ? "in" : "not in",
 	    in_tasks ? "tasks" : "done", segment);
 }
 
-/* done/<seg>: version 0 or 1: no result is missing; otherwise nobody can know. */
+/* done/<seg>: version 0 or 1: no result is missing; otherwise the outcome stays unknown. */
 static void
-look_at_folder(const struct state *state, struct steps *steps, int submitter, int task)
+read_results_version(const struct state *state, struct steps *steps, int submitter, int task)
 {
 	struct state next = *state;
 	int segment = state->tail[submitter];
 	enum results results = state->results[segment];
-	bool complete = results == RESULTS_OPEN || (results == RESULTS_STAMPED && setup.stages);
+	bool complete = results == RESULTS_OPEN || (results == RESULTS_STAMPED && setup.distinct_versions);
 
 	if (complete) {
-		look_on(&next, submitter);
+		advance_search(&next, submitter);
 	} else {
 		if (results == RESULTS_STAMPED) /* not with that rule */
-			steps->broken = "an outcome was called unknown while all results were there";
+			steps->violation = "an outcome was called unknown while all results were there";
 		next_task(&next, submitter, SUBMITS);
 	}
 	steps_take(steps, &next, false, "submitter %d: done/%d is %s of t%d", submitter, segment,
-	    complete ? "complete, there is nothing" : "marked or gone, unknown stays the outcome", task);
+	    complete ? "complete, there is nothing" : "marked or gone, which leaves unknown the outcome", task);
 }
 
 static void
@@ -274,7 +275,7 @@ submitter_step(const struct state *state, struct steps *steps, int submitter)
 	case SUBMITS:
 		submit(state, steps, submitter, task, LOSS_NONE);
 		if (state->budget[FAULT_LOST_SUBMIT]) {
-			submit(state, steps, submitter, task, LOSS_ANSWER);
+			submit(state, steps, submitter, task, LOSS_REPLY);
 			submit(state, steps, submitter, task, LOSS_REQUEST);
 		}
 		if (state->budget[FAULT_EXPIRE_SUBMITTER])
@@ -289,19 +290,19 @@ submitter_step(const struct state *state, struct steps *steps, int submitter)
 	case CLOSES:
 		close_first(state, steps, submitter);
 		break;
-	case LOOKS_IN_TASKS:
-	case LOOKS_IN_DONE:
-		look_for_token(state, steps, submitter, task);
+	case SEARCHES_TASKS:
+	case SEARCHES_DONE:
+		search_token(state, steps, submitter, task);
 		break;
-	case LOOKS_AT_FOLDER:
-		look_at_folder(state, steps, submitter, task);
+	case READS_RESULTS_VERSION:
+		read_results_version(state, steps, submitter, task);
 		break;
 	case FINISHED:
 		break;
 	}
 }
 
-/* ---- people ---- */
+/* ---- users ---- */
 
 static void
 remove_by_hand(const struct state *state, struct steps *steps, int task)
@@ -310,7 +311,7 @@ remove_by_hand(const struct state *state, struct steps *steps, int task)
 
 	next.budget[FAULT_REMOVE]--;
 	next.task[task].place = PLACE_REMOVED;
-	steps_take(steps, &next, true, "somebody removes t%d", task);
+	steps_take(steps, &next, true, "a user removes t%d", task);
 }
 
 /* ---- requests: multi[check tasks/<seg>, create requests/<seg>.<any>] ---- */
@@ -338,7 +339,8 @@ ask(const struct state *state, struct steps *steps, int tasks, int wants, int to
 	struct state next = *state;
 	int r = 0;
 
-	while (r < REQUESTS_MAX && state->request[r].tasks && (setup.ownrequest || state->request[r].tasks != tasks))
+	while (r < REQUESTS_MAX && state->request[r].tasks &&
+	    (setup.separate_requests || state->request[r].tasks != tasks))
 		r++;
 	if (r >= setup_requests()) {
 		steps->bounds = true;
@@ -354,7 +356,7 @@ ask(const struct state *state, struct steps *steps, int tasks, int wants, int to
 	outdate(&next, r);
 	if (fault >= 0)
 		next.budget[fault]--;
-	steps_take(steps, &next, fault >= 0, "somebody asks %s of the tasks %#x in request %d", what, (unsigned)tasks,
+	steps_take(steps, &next, fault >= 0, "a user requests %s of the tasks %#x in request %d", what, (unsigned)tasks,
 	    r);
 }
 
@@ -365,7 +367,7 @@ delete_queue(const struct state *state, struct steps *steps)
 
 	next.budget[FAULT_DELETE]--;
 	next.queue = QUEUE_DELETING;
-	steps_take(steps, &next, true, "somebody asks to delete the queue");
+	steps_take(steps, &next, true, "a user asks to delete the queue");
 }
 
 static void
@@ -380,34 +382,34 @@ delay_ends(const struct state *state, struct steps *steps, int task)
 /* ---- a failure is retried: multi[check tasks/<tail>, create the new task, create done/....retried] ---- */
 
 static void
-read_failure(const struct state *state, struct steps *steps, int person, int task)
+read_failure(const struct state *state, struct steps *steps, int user, int task)
 {
 	struct state next = *state;
 
-	next.budget[FAULT_AGAIN]--;
-	next.reads_failure[person] = (uint8_t)(task + 1);
-	steps_take(steps, &next, true, "person %d: reads the failure of t%d, to retry it", person, task);
+	next.budget[FAULT_RETRY]--;
+	next.reads_failure[user] = (uint8_t)(task + 1);
+	steps_take(steps, &next, true, "user %d: reads the failure of t%d, to retry it", user, task);
 }
 
 static void
-retry_failure(const struct state *state, struct steps *steps, int person)
+retry_failure(const struct state *state, struct steps *steps, int user)
 {
 	struct state next = *state;
-	int old = state->reads_failure[person] - 1, tail = tree_tail(state);
-	bool there = state->task[old].place == PLACE_FAILED && !state->queue;
+	int old = state->reads_failure[user] - 1, tail = tree_tail(state);
+	bool exists = state->task[old].place == PLACE_FAILED && !state->queue;
 
-	next.reads_failure[person] = 0;
-	if (there || !setup.retryone) {
-		if (state->task[setup.slot].place)
-			steps->broken = "a failure was retried twice";
+	next.reads_failure[user] = 0;
+	if (exists || !setup.atomic_retry) {
+		if (state->task[setup.retry_task].place)
+			steps->violation = "a failure was retried twice";
 		else
-			task_create(&next, steps, setup.slot, tail);
-		next.task[setup.slot].flags |= TASK_ACCEPTED;
+			task_create(&next, steps, setup.retry_task, tail);
+		next.task[setup.retry_task].flags |= TASK_ACCEPTED;
 	}
-	if (there)
+	if (exists)
 		next.task[old].place = PLACE_DONE;
-	steps_take(steps, &next, false, "person %d: retries the failure of t%d: %s", person, old,
-	    there ? "applied" : "refused, it is not open");
+	steps_take(steps, &next, false, "user %d: retries the failure of t%d: %s", user, old,
+	    exists ? "applied" : "refused, it is not open");
 }
 
 /* What was asked last: WANTS_HOLD, WANTS_RELEASE or neither. */
@@ -434,18 +436,18 @@ release(const struct state *state, struct steps *steps, int task)
 }
 
 static void
-people_step(const struct state *state, struct steps *steps, int task)
+users_step(const struct state *state, struct steps *steps, int task)
 {
-	const struct task *there = &state->task[task];
+	const struct task *stored = &state->task[task];
 	const uint8_t *budget = state->budget;
 
-	if (there->delayed)
+	if (stored->delayed)
 		delay_ends(state, steps, task);
-	for (int person = 0; person < PEOPLE; person++)
-		if (budget[FAULT_AGAIN] && setup.slot != NO_TASK && !state->reads_failure[person] &&
-		    there->place == PLACE_FAILED)
-			read_failure(state, steps, person, task);
-	if (!tree_segment_there(state->segment[there->segment]) || !(there->flags & TASK_ACCEPTED))
+	for (int user = 0; user < USERS; user++)
+		if (budget[FAULT_RETRY] && setup.retry_task != NO_TASK && !state->reads_failure[user] &&
+		    stored->place == PLACE_FAILED)
+			read_failure(state, steps, user, task);
+	if (!tree_segment_exists(state->segment[stored->segment]) || !(stored->flags & TASK_ACCEPTED))
 		return;
 	release(state, steps, task);
 	if (budget[FAULT_CANCEL])
@@ -453,9 +455,9 @@ people_step(const struct state *state, struct steps *steps, int task)
 	if (budget[FAULT_HOLD] && last_asked(state, task) != WANTS_HOLD)
 		ask(state, steps, 1 << task, WANTS_HOLD, 0, FAULT_HOLD, "the hold");
 	if (budget[FAULT_UPDATE])
-		ask(state, steps, 1 << task, WANTS_CHANGE, there->change & CHANGE_NAME ? 0 : TO_NAME, FAULT_UPDATE,
+		ask(state, steps, 1 << task, WANTS_CHANGE, stored->change & CHANGE_NAME ? 0 : TO_NAME, FAULT_UPDATE,
 		    "another priority");
-	for (int to = 1; budget[FAULT_MOVE] && to <= (there->move & MOVE_TO ? TO_ANY : WORKERS); to++)
+	for (int to = 1; budget[FAULT_MOVE] && to <= (stored->move & MOVE_TO ? TO_ANY : WORKERS); to++)
 		ask(state, steps, 1 << task, 0, to, FAULT_MOVE, "another worker");
 }
 
@@ -468,7 +470,7 @@ hold_all(const struct state *state, struct steps *steps, int segment)
 	for (int task = 0; task < setup.tasks; task++)
 		if (state->task[task].flags & TASK_ACCEPTED && state->task[task].segment == segment)
 			tasks |= 1 << task;
-	if (tasks & (tasks - 1) && tree_segment_there(state->segment[segment]))
+	if (tasks & (tasks - 1) && tree_segment_exists(state->segment[segment]))
 		ask(state, steps, tasks, WANTS_HOLD, 0, FAULT_HOLD, "the hold");
 }
 
@@ -480,18 +482,18 @@ submitters_step(const struct state *state, struct steps *steps)
 		if (state->flight[submitter].task)
 			arrive(state, steps, submitter);
 	}
-	inbox_people_step(state, steps);
+	inbox_users_step(state, steps);
 	if (state->budget[FAULT_DELETE] && !state->queue)
 		delete_queue(state, steps);
-	for (int person = 0; person < PEOPLE; person++)
-		if (state->reads_failure[person])
-			retry_failure(state, steps, person);
+	for (int user = 0; user < USERS; user++)
+		if (state->reads_failure[user])
+			retry_failure(state, steps, user);
 	for (int task = 0; task < setup.tasks; task++) {
 		uint8_t flags = state->task[task].flags;
 
-		people_step(state, steps, task);
+		users_step(state, steps, task);
 		if (!(flags & TASK_ACCEPTED))
-			continue; /* nobody knows of it yet */
+			continue; /* no user knows the task yet */
 		if (task == setup.removable && state->budget[FAULT_REMOVE] && state->task[task].place == PLACE_TASKS)
 			remove_by_hand(state, steps, task);
 	}

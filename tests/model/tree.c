@@ -15,11 +15,11 @@ tree_init(struct state *state)
 	state->leader = 1;
 	state->phase = PHASE_NOTHING;
 	for (int worker = 0; worker < WORKERS; worker++) {
-		struct folder *folder = &state->folder[tree_folder(worker, 1)];
+		struct assignment *assignment = &state->assignment[tree_assignment(worker, 1)];
 
-		state->life[worker] = state->process[worker] = 1;
-		folder->flags = FOLDER_THERE | FOLDER_LIVE | FOLDER_LEASE;
-		folder->version = 1;
+		state->incarnation[worker] = state->process[worker] = 1;
+		assignment->flags = ASSIGNMENT_EXISTS | ASSIGNMENT_LIVE | ASSIGNMENT_LEASE;
+		assignment->version = 1;
 	}
 	for (int submitter = 0; submitter < SUBMITTERS; submitter++)
 		if (setup_task(submitter, 0) == NO_TASK)
@@ -33,7 +33,7 @@ tree_tail(const struct state *state)
 {
 	int tail = setup.segments - 1;
 
-	while (tail >= 0 && !tree_segment_there(state->segment[tail]))
+	while (tail >= 0 && !tree_segment_exists(state->segment[tail]))
 		tail--;
 	return tail;
 }
@@ -41,9 +41,9 @@ tree_tail(const struct state *state)
 int
 tree_registered(const struct state *state, int worker)
 {
-	for (int life = 1; life <= setup.lives; life++)
-		if (tree_has(state, tree_folder(worker, life), FOLDER_LIVE))
-			return life;
+	for (int incarnation = 1; incarnation <= setup.incarnations; incarnation++)
+		if (tree_has(state, tree_assignment(worker, incarnation), ASSIGNMENT_LIVE))
+			return incarnation;
 	return 0;
 }
 
@@ -60,31 +60,31 @@ put(uint8_t set[4], int n)
 }
 
 bool
-tree_resolved(const struct state *state, int folder, int n)
+tree_resolved(const struct state *state, int assignment, int n)
 {
-	return numbers(state->folder[folder].resolved) >> n & 1;
+	return numbers(state->assignment[assignment].resolved) >> n & 1;
 }
 
 bool
-tree_returned(const struct state *state, int folder, int n)
+tree_returned(const struct state *state, int assignment, int n)
 {
-	return numbers(state->folder[folder].returned) >> n & 1;
+	return numbers(state->assignment[assignment].returned) >> n & 1;
 }
 
 void
-tree_resolve(struct state *state, int folder, int n, bool returned)
+tree_resolve(struct state *state, int assignment, int n, bool returned)
 {
-	put(state->folder[folder].resolved, n);
+	put(state->assignment[assignment].resolved, n);
 	if (returned)
-		put(state->folder[folder].returned, n);
+		put(state->assignment[assignment].returned, n);
 }
 
 int
-tree_highest_resolved(const struct state *state, int folder)
+tree_highest_resolved(const struct state *state, int assignment)
 {
 	int n = NUMBER_MAX;
 
-	while (n > 0 && !tree_resolved(state, folder, n))
+	while (n > 0 && !tree_resolved(state, assignment, n))
 		n--;
 	return n;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tree.h: ZooKeeper's part of the model. A multi is one step, so a tree function changes the tree at once.
+ * tree.h: ZooKeeper's part of the model. A transaction is one step, so a tree function changes the tree at once.
  */
 #ifndef ZKQ_TESTS_MODEL_PROTOCOL_TREE_H
 #define ZKQ_TESTS_MODEL_PROTOCOL_TREE_H
@@ -13,64 +13,64 @@ void tree_init(struct state *state);
 
 /* ---- segments ---- */
 static inline bool
-tree_segment_there(enum segment s)
+tree_segment_exists(enum segment s)
 {
 	return s == SEGMENT_OPEN || s == SEGMENT_CLOSED;
 }
-/* The highest segment that is there; -1: none. */
+/* The highest segment that exists; -1: none. */
 int tree_tail(const struct state *state);
 
-/* ---- folders: one for each life of a worker ---- */
+/* ---- assignment znodes: one for each incarnation of a worker ---- */
 static inline int
-tree_folder(int worker, int life)
+tree_assignment(int worker, int incarnation)
 {
-	return worker * setup.lives + life - 1;
+	return worker * setup.incarnations + incarnation - 1;
 }
 static inline int
-tree_worker(int folder)
+tree_worker(int assignment)
 {
-	return folder / setup.lives;
+	return assignment / setup.incarnations;
 }
 static inline int
-tree_life(int folder)
+tree_incarnation(int assignment)
 {
-	return folder % setup.lives + 1;
+	return assignment % setup.incarnations + 1;
 }
 static inline bool
-tree_has(const struct state *s, int folder, int flags)
+tree_has(const struct state *s, int assignment, int flags)
 {
-	return s->folder[folder].flags & flags;
+	return s->assignment[assignment].flags & flags;
 }
-/* The life of the worker that has a live-<r>; 0: none. */
+/* The incarnation of the worker that has a live-<r>; 0: none. */
 int tree_registered(const struct state *state, int worker);
 
 /* ---- reports ---- */
-bool tree_resolved(const struct state *state, int folder, int n);
-bool tree_returned(const struct state *state, int folder, int n);
-void tree_resolve(struct state *state, int folder, int n, bool returned);
+bool tree_resolved(const struct state *state, int assignment, int n);
+bool tree_returned(const struct state *state, int assignment, int n);
+void tree_resolve(struct state *state, int assignment, int n, bool returned);
 /* The highest number that the report knows. */
-int tree_highest_resolved(const struct state *state, int folder);
+int tree_highest_resolved(const struct state *state, int assignment);
 
 /* ---- claims ---- */
 static inline struct claim
-claim_of(int folder, int n)
+claim_of(int assignment, int n)
 {
-	return (struct claim){ (uint8_t)(folder + 1), (uint8_t)n };
+	return (struct claim){ (uint8_t)(assignment + 1), (uint8_t)n };
 }
 static inline int
-claim_folder(struct claim c)
+claim_assignment(struct claim c)
 {
-	return c.folder - 1;
+	return c.assignment - 1;
 }
 static inline bool
 claim_same(struct claim a, struct claim b)
 {
-	return a.folder == b.folder && a.n == b.n;
+	return a.assignment == b.assignment && a.n == b.n;
 }
 static inline bool
-claim_in(struct claim c, int folder)
+claim_in(struct claim c, int assignment)
 {
-	return c.folder == folder + 1;
+	return c.assignment == assignment + 1;
 }
 /* Deletes the claim and the orders about it. */
 void tree_unclaim(struct state *state, int task);
@@ -80,9 +80,9 @@ tree_named(const struct state *s, int task, bool name)
 {
 	return (s->task[task].change & CHANGE_NAME) == name;
 }
-/* Whether the task is there by the name that its claim gives. */
+/* Whether the task exists by the name that its claim gives. */
 static inline bool
-tree_claimed_there(const struct state *s, int task)
+tree_claimed_task_exists(const struct state *s, int task)
 {
 	return s->task[task].place == PLACE_TASKS && tree_named(s, task, s->task[task].change & CHANGE_CLAIM);
 }
