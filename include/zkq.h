@@ -183,13 +183,6 @@ void zkq_call_cancel(struct zkq_call *call);
  * has started are still delivered. call may be NULL.
  */
 void zkq_call_pause(struct zkq_call *call, int paused);
-/*
- * Internal: only zkq-web uses this function, which can change in any version.
- *
- * For a server that shares a handle among users: replaces zkq_options.by for one call. Returns ZKQ_OK, or
- * ZKQ_EREQUEST if by is too long or the call has been dispatched. It has no effect with a URL.
- */
-int zkq_call_set_by(struct zkq_call *call, const char *by);
 
 /*
  * zkq_call() for programs that use Jansson, which saves formatting and parsing. It takes ownership of request. The
@@ -200,22 +193,6 @@ typedef void zkq_json_item_fn(void *context, struct json_t *item);
 typedef void zkq_json_reply_fn(void *context, int error, struct json_t *reply);
 int zkq_call_json(struct zkq *handle, const char *method, struct json_t *request, zkq_json_item_fn *on_item,
     zkq_json_reply_fn *on_reply, void *context, struct zkq_call **call);
-
-/* ---- definitions ---- */
-
-/* Later layers are corrections: their restrictions and targets replace the earlier ones instead of adding to them. */
-#define ZKQ_MERGE_REPLACE 1
-/* The result is a layer again: it keeps its null values, and the members inherited_env and override_env. */
-#define ZKQ_MERGE_PARTIAL 2
-
-/*
- * Internal: only zkq's own programs use this function and its flags, which can change in any version.
- *
- * Merges an array of layers, the weakest first, as the methods that submit tasks do; see LAYERS in zkq-task(5). A layer
- * is a part of a task, and elements that are not objects are skipped. Returns a new object in the normal form, which
- * shares values with the layers. Invalid values are kept, so that a submission refuses them. Any thread may call this.
- */
-struct json_t *zkq_merge(const struct json_t *layers, int flags);
 
 /* ---- typed functions: synchronous, with the timeout of the handle ---- */
 

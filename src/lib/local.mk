@@ -158,6 +158,7 @@ libclient_a_SOURCES = \
 dist_doc_DATA += %D%/api/openapi.json
 EXTRA_DIST += %D%/api/console.json
 include_HEADERS = include/zkq.h
+noinst_HEADERS = include/zkq_private.h
 pkgconfigdir = $(libdir)/pkgconfig
 pkgconfig_DATA = %D%/zkq.pc
 

@@ -16,6 +16,7 @@
 #include "core/util/alloc.h"
 #include "io/timer.h"
 #include "web/settings.h"
+#include "zkq_private.h"
 
 /* 15 digits print a rounded decimal such as 0.1 as it was written. */
 #define DUMP_FLAGS (JSON_COMPACT | JSON_ENCODE_ANY | JSON_REAL_PRECISION(15))

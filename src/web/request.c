@@ -15,7 +15,7 @@
 #include "definition/text/directive.h"
 #include "definition/text/foreign.h"
 #include "files/manifest_tar.h"
-#include "zkq.h"
+#include "zkq_private.h"
 
 #define LAYERS_MERGED_MAX 16 /* merging takes time for each pair, and libzkq refuses a request with more anyway */
 #define SCRIPT_NAME "script"

@@ -13,6 +13,7 @@
 #include "web/handlers.h"
 #include "web/request.h"
 #include "web/settings.h"
+#include "zkq_private.h"
 
 /* The parameters that control the request. All others are fields of the task. */
 #define CONTROL_PARAMETERS "queue dry_run wait follow"

@@ -70,9 +70,11 @@ def header_in_cxx(folder):
 
 
 def exported():
-    """Every function of the header is exported, and the interface stays small."""
-    with open(SOURCE + "/include/zkq.h", encoding="utf-8") as file:
-        header = re.sub(r"/\*.*?\*/", "", file.read(), flags=re.DOTALL)
+    """Every function of the headers is exported, and the interface stays small."""
+    header = ""
+    for name in "zkq.h", "zkq_private.h":
+        with open(SOURCE + "/include/" + name, encoding="utf-8") as file:
+            header += re.sub(r"/\*.*?\*/", "", file.read(), flags=re.DOTALL)
     declared = set(re.findall(r"^\w[\w *]*?\b(zkq_\w+)\(", header, re.MULTILINE))
     declared = {name for name in declared if not name.endswith("_fn")}
     with open(SOURCE + "/src/lib/libzkq.sym", encoding="ascii") as file:

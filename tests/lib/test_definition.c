@@ -10,6 +10,7 @@
 #include "core/util/alloc.h"
 #include "definition/merge/definition.h"
 #include "tests/lib/fixture.h"
+#include "zkq_private.h"
 
 #define ROUNDS 3000
 #define COUNT(array) (sizeof(array) / sizeof *(array))

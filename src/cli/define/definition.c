@@ -28,6 +28,7 @@
 #include "cli/files/local_files.h"
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"
+#include "zkq_private.h"
 
 #define NAME_BYTES_MAX 128
 

@@ -16,6 +16,7 @@
 #include "base/conf.h"
 #include "cli/files/local_files.h"
 #include "core/util/alloc.h"
+#include "zkq_private.h"
 
 static struct layer *all_layers;
 

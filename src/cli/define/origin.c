@@ -19,6 +19,7 @@
 #include "cli/define/task_options.h"
 #include "cli/files/local_files.h"
 #include "core/util/alloc.h"
+#include "zkq_private.h"
 
 #define TOKEN_BYTES 12
 #define ITEMS_HASH "items-hash" /* a member of "local" */

@@ -23,6 +23,7 @@
 #include "definition/text/describe.h"
 #include "files/confine.h"
 #include "files/manifest.h"
+#include "zkq_private.h"
 
 /* Each stage gets a copy of the inherited fields and files, so a small file could otherwise fill the memory. */
 #define COPIED_BYTES_MAX (512 << 20)

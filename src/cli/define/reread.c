@@ -13,6 +13,7 @@
 #include "cli/common/task_view.h"
 #include "cli/define/task_options.h"
 #include "core/util/alloc.h"
+#include "zkq_private.h"
 
 /* ---- recording ---- */
 

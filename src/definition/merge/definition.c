@@ -18,7 +18,7 @@
 #include "base/duration.h"
 #include "core/placement/where.h"
 #include "core/util/alloc.h"
-#include "zkq.h"
+#include "zkq_private.h"
 
 /* The inherited variables that locate installed software. An image has its own values. */
 #define SOFTWARE_VARIABLES \

@@ -11,7 +11,7 @@
 
 #include "core/util/alloc.h"
 #include "definition/merge/definition.h"
-#include "zkq.h"
+#include "zkq_private.h"
 
 #define LAYERS_MAX 10 /* of a request, with its options; each is read again for every task */
 

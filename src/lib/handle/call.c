@@ -19,6 +19,7 @@
 #include "core/util/alloc.h"
 #include "lib/handle/coroutine.h"
 #include "lib/handle/handle.h"
+#include "zkq_private.h"
 
 /* Bounds the memory for streamed items, and spreads the cost of a switch over many of them. */
 #define ITEMS_BUFFERED_MAX 256

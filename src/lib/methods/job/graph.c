@@ -21,6 +21,7 @@
 #include "lib/methods/store/input.h"
 #include "lib/methods/task/submit.h"
 #include "lib/reader/sources.h"
+#include "zkq_private.h"
 
 #define LABEL_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-."
 #define LABEL_BYTES_MAX 64

@@ -29,6 +29,7 @@
 #include "lib/methods/job/workers.h"
 #include "lib/methods/schedule/merge.h"
 #include "lib/methods/store/attach.h"
+#include "zkq_private.h"
 
 /* What the members of a run get from their job. */
 #define RUN_FIELDS "schedule scheduled_time date time_of_day missed"

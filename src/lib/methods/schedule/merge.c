@@ -12,6 +12,7 @@
 #include "codec/template.h"
 #include "core/util/alloc.h"
 #include "definition/merge/definition.h"
+#include "zkq_private.h"
 
 /* Adds "kept_fields" to the reply: the options that are, at least in part, from earlier requests. */
 static void

@@ -21,6 +21,7 @@
 #include "lib/methods/schedule/zones.h"
 #include "lib/methods/store/attach.h"
 #include "lib/methods/task/submit.h"
+#include "zkq_private.h"
 
 #define UPCOMING_SHOWN 3
 #define TIME_TEXT_SIZE 64

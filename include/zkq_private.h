@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * zkq_private.h: the functions that libzkq exports only for zkq and zkq-web. This header is not installed, and can
+ * change in any version, so these programs require the library of their own version.
+ */
+#pragma once
+
+#include "zkq.h"
+
+/*
+ * For a server that shares a handle among users: replaces zkq_options.by for one call. Returns ZKQ_OK, or
+ * ZKQ_EREQUEST if by is too long or the call has been dispatched. It has no effect with a URL.
+ */
+int zkq_call_set_by(struct zkq_call *call, const char *by);
+
+/* Later layers are corrections: their restrictions and targets replace the earlier ones instead of adding to them. */
+#define ZKQ_MERGE_REPLACE 1
+/* The result is a layer again: it keeps its null values, and the members inherited_env and override_env. */
+#define ZKQ_MERGE_PARTIAL 2
+
+/*
+ * Merges an array of layers, the weakest first, as the methods that submit tasks do; see LAYERS in zkq-task(5). A layer
+ * is a part of a task, and elements that are not objects are skipped. Returns a new object in the normal form, which
+ * shares values with the layers. Invalid values are kept, so that a submission refuses them. Any thread may call this.
+ */
+struct json_t *zkq_merge(const struct json_t *layers, int flags);
