@@ -39,9 +39,11 @@ GUIDE_PAGES = \
 	%D%/zkq-install.7 \
 	%D%/zkq-jobs.7 \
 	%D%/zkq-kubernetes.7 \
+	%D%/zkq-limits.7 \
 	%D%/zkq-pipelines.7 \
 	%D%/zkq-python.7 \
 	%D%/zkq-schedules.7 \
+	%D%/zkq-security.7 \
 	%D%/zkq-workflows.7 \
 	%D%/zkq-znodes.7 \
 	%D%/zkq.7

@@ -351,7 +351,7 @@ advise_on_permissions(const char *file, char *text, size_t size)
 		    "key with --auth-file",
 		    file, group->gr_name);
 	else if (known_file && status.st_uid == 0)
-		snprintf(text, size, "%s: only root can read it: use sudo; for daemons, see SECURITY in zkq(7)", file);
+		snprintf(text, size, "%s: only root can read it: use sudo; for daemons, see zkq-security(7)", file);
 	else
 		snprintf(text, size, "%s: you cannot read it: use sudo, or ask its owner", file);
 }

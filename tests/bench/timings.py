@@ -43,7 +43,7 @@ def measure_first_text_ms(cluster, page, restart):
 
 def console(table, quick):
     table.part("web console with 100,000 tasks and 1,000 workers")
-    # zkq(7) asks for a heap of four times the tree. With less, the server mostly collects garbage.
+    # zkq-limits(7) asks for a heap of four times the tree. With less, the server mostly collects garbage.
     # The server shares the CPUs with the browser and zkq web here. On two cores, handing each request to a worker
     # thread adds 300 ms to the first reading.
     options = ["-Xms1g", "-Xmx1g", "-Dzookeeper.nio.numWorkerThreads=0"]

@@ -481,7 +481,7 @@ report_removed_results(void)
 	state.files.incomplete += removed;
 	state.files.lacks_files = true;
 	cli_message("retention has removed the results of %d member%s whose files may be missing here; "
-		    "unless an earlier 'zkq run' has received them, submit the job again; see MEMORY in zkq(7)",
+		    "unless an earlier 'zkq run' has received them, submit the job again; see MEMORY in zkq-limits(7)",
 	    removed, plural(removed));
 }
 

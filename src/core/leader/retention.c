@@ -572,7 +572,7 @@ warn_of_early_removal(struct dispatcher *d, struct retention *retention, const s
 	retention->warn_at_ms = d->now_ms + EARLY_WARNING_MS;
 	plan_note(d->plan, NOTE_WARNING,
 	    "queue %s: history is full with %lld results; removing some after %.1f h instead of %.1f h; "
-	    "see MEMORY in zkq(7)",
+	    "see MEMORY in zkq-limits(7)",
 	    retention->queue->name, (long long)count, (double)clock_age(d->tree, set->since_ms) / HOUR_MS,
 	    (double)retention->queue->retain_age_ms / HOUR_MS);
 }

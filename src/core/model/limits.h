@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * limits.h: the named limits and defaults of the system, with their reasons. zkq(7), zkq-znodes(7) and
+ * limits.h: the named limits and defaults of the system, with their reasons. zkq-limits(7), zkq-znodes(7) and
  * PROTOCOL.md quote these numbers; change them together.
  */
 #pragma once

@@ -171,7 +171,7 @@ check_acls(const struct checker *checker)
 	if (facts->open_path)
 		REPORT(checker, LEVEL_WARNING, "TreeOpen", "{path}",
 		    "any client that can reach ZooKeeper can change it, and so run commands on the workers",
-		    "close it with zkq admin secure, or firewall the ZooKeeper port; see SECURITY in zkq(7)",
+		    "close it with zkq admin secure, or firewall the ZooKeeper port; see zkq-security(7)",
 		    .values = { TEXT("path", facts->open_path) });
 }
 
@@ -286,15 +286,15 @@ check_quorum_ports(const struct checker *checker)
 		REPORT(checker, LEVEL_NOTE, "QuorumPortsLocal", "quorum ports",
 		    "this machine is a ZooKeeper server: any local user can join the ensemble at {ports} "
 		    "and bypass the access key",
-		    "run zkq doctor on a worker, too, and allow no untrusted users or tasks here; see SECURITY in "
-		    "zkq(7)",
+		    "run zkq doctor on a worker, too, and allow no untrusted users or tasks here; see "
+		    "zkq-security(7)",
 		    .values = { TEXT("ports", facts->quorum_reached) });
 	else if (facts->quorum_reached)
 		REPORT(checker, LEVEL_WARNING, "QuorumPortsReachable", "quorum ports",
 		    "reachable from this machine ({ports}): a client that can connect there can join the ensemble and "
 		    "bypass the access key",
 		    "restrict them to the servers with a firewall, unless the ensemble uses quorum TLS or SASL; see "
-		    "SECURITY in zkq(7)",
+		    "zkq-security(7)",
 		    .values = { TEXT("ports", facts->quorum_reached) });
 	else if (facts->quorum_ports)
 		REPORT(checker, LEVEL_OK, "QuorumPortsOk", "quorum ports",

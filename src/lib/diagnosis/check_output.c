@@ -183,6 +183,6 @@ check_colocated(const struct checker *checker)
 		REPORT(checker, LEVEL_NOTE, "WorkerOnServer", "worker {name}< and {others} more>",
 		    "on the machine of a ZooKeeper server ({server}), where tasks can slow the server down "
 		    "or take its ports",
-		    "run only tasks of users who may have the access key there; see SECURITY in zkq(7)", first,
+		    "run only tasks of users who may have the access key there; see zkq-security(7)", first,
 		    { TEXT("server", server), NUMBER("others", count - 1) });
 }

@@ -642,7 +642,7 @@ find_removal_limit(struct zkq_call *call, const char *text, json_t *cache)
 		{ "age", "the queue's time limit; to keep results longer, use 'zkq queue set --keep'" },
 		{ "count", "the queue's limit on the number of results; 'zkq queue set --keep' lifts it" },
 		{ "bytes", "the queue's limit on the size of all results; 'zkq queue set --keep' lifts it" },
-		{ "memory", "the dispatchers' limit --tree-memory; see MEMORY in zkq(7)" },
+		{ "memory", "the dispatchers' limit --tree-memory; see MEMORY in zkq-limits(7)" },
 	};
 	json_auto_t *known = cache ? json_incref(cache) : json_object();
 	struct task_id id;

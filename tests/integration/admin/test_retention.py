@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Retention and the memory budget; see MEMORY in zkq(7). tests/sim/story_budget.c has the random runs."""
+"""Retention and the memory budget; see MEMORY in zkq-limits(7). tests/sim/story_budget.c has the random runs."""
 import datetime
 import json
 import os
