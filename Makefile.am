@@ -16,7 +16,7 @@ ARFLAGS = cq
 LINK = $(CCLD) $(AM_CFLAGS) $(CFLAGS) $(AM_LDFLAGS) $(LDFLAGS) -o $@
 LIBTOOL_LINK = $(LIBTOOL) $(AM_V_lt) --tag=CC $(AM_LIBTOOLFLAGS) $(LIBTOOLFLAGS) --mode=link $(LINK)
 
-# The layers of src/README, in link order.
+# The layers of src/README.md, in link order.
 CLIENT_LIBS = libclient.a libzk.a libbase.a libcodec.a libcore.a
 DAEMON_LIBS = libdaemon.a libzk.a libio.a libbase.a libcodec.a libcore.a
 
@@ -41,7 +41,7 @@ EXTRA_DIST = \
 	SECURITY.md \
 	autogen.sh \
 	src/PROTOCOL.md \
-	src/README
+	src/README.md
 
 include src/base/local.mk
 include src/cli/local.mk

@@ -6,7 +6,7 @@
  *
  * Every write of a leader is a transaction that begins with a check of its own candidate znode. If that check fails
  * with RC_NONODE, the dispatcher steps down and enters the election again. A new leader reads all of its state from
- * ZooKeeper; a dispatcher keeps nothing on disk. src/core/README describes the parts.
+ * ZooKeeper; a dispatcher keeps nothing on disk. src/core/README.md describes the parts.
  */
 #pragma once
 

@@ -176,4 +176,4 @@ libcore_a_SOURCES = \
 	%D%/worker/step.c %D%/worker/step.h \
 	%D%/worker/worker.c
 
-EXTRA_DIST += %D%/README
+EXTRA_DIST += %D%/README.md

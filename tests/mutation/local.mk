@@ -1,7 +1,7 @@
-# Mutation tests; see README. "make check" only verifies that the patches apply.
+# Mutation tests; see README.md. "make check" only verifies that the patches apply.
 TESTS += %D%/check
 EXTRA_DIST += \
-	%D%/README \
+	%D%/README.md \
 	%D%/check \
 	%D%/patches \
 	%D%/run

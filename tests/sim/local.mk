@@ -1,4 +1,4 @@
-# The cluster simulator; see README.
+# The cluster simulator; see README.md.
 
 # A simulated ZooKeeper ensemble. Some unit tests use it too.
 check_LIBRARIES += %D%/libensemble.a
@@ -117,5 +117,5 @@ endif
 %C%_test_stories_LDFLAGS = -Wl,--wrap=_tcase_add_test
 
 TESTS += %D%/calendar %D%/inject-failures %D%/replay-seeds %D%/resume-campaign
-EXTRA_DIST += %D%/README %D%/RESULTS.md %D%/calendar %D%/explore %D%/inject-failures %D%/replay-seeds %D%/seeds \
+EXTRA_DIST += %D%/README.md %D%/RESULTS.md %D%/calendar %D%/explore %D%/inject-failures %D%/replay-seeds %D%/seeds \
 	%D%/resume-campaign

@@ -3,9 +3,9 @@
  * election.c: leader election with ephemeral sequential znodes. The candidate with the lowest sequence number leads,
  * and each of the others watches only its immediate predecessor.
  *
- *     NOT -> BOOT -> CREATE -> OWN -> RANK -> BEHIND | LEADING
- *                      |  unknown      ^         |
- *                      +--> FIND ------+---------+  predecessor gone
+ *     NONE -> BOOT -> CREATE -> OWN -> RANK -> STANDBY | LEADING
+ *                       |  unknown      ^         |
+ *                       +--> FIND ------+---------+  predecessor gone
  */
 #include "core/leader/election.h"
 

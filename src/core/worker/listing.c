@@ -32,7 +32,9 @@ listing_drive(struct worker *worker)
 	worker->listing.wanted = false;
 	worker->listing.busy = true;
 	worker->listing.pending_lease = worker->lease;
-	plan_list(worker->plan, TAG_LIST, 0, node_assignment(worker->name, worker->inc), true);
+	/* The watch fires when the leader adds or removes a claim or an order; see on_watch() in worker.c. */
+	const bool watch = true;
+	plan_list(worker->plan, TAG_LIST, 0, node_assignment(worker->name, worker->inc), watch);
 }
 
 /* Handles a claim that is missing from the listing, which means that it was revoked. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The part of a random run in which programs call the methods of libzkq; see "Runs with libzkq" in ../README. */
+/* The part of a random run in which programs call the methods of libzkq; see "Runs with libzkq" in ../README.md. */
 #pragma once
 
 #include "tests/sim/chaos_parts.h"
