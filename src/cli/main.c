@@ -51,7 +51,7 @@ static const struct command *const commands[] = { EACH_COMMAND(LIST) };
 #define COMMANDS ((int)(sizeof commands / sizeof commands[0]))
 
 /* "zkq help TOPIC" shows the manual page zkq-TOPIC. */
-#define GUIDE_TOPICS "cookbook files pipelines jobs yaml hooks"
+#define GUIDE_TOPICS "tutorial cookbook files pipelines jobs yaml hooks"
 #define OPERATION_TOPICS "install kubernetes security limits guarantees"
 #define PROGRAMMING_TOPICS "python workflows http api znodes"
 #define TOPICS GUIDE_TOPICS " " OPERATION_TOPICS " " PROGRAMMING_TOPICS
@@ -83,7 +83,7 @@ print_help(FILE *out)
 	    "  zkq dev -- zkq run -- uname -a     (starts a private cluster to try zkq)\n"
 	    "  zkq submit ./job.sh && zkq logs -f last\n"
 	    "\n"
-	    "Recipes and guides: zkq help cookbook, zkq help pipelines\n"
+	    "Guides: zkq help tutorial, zkq help cookbook, zkq help pipelines\n"
 	    "More: zkq help COMMAND, zkq --help-all. Manual: zkq(1), zkq(7)\n");
 }
 

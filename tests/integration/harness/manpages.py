@@ -8,6 +8,7 @@ from harness import stories
 OTHER = "new1,new2,new3"        # an empty ensemble
 CLI = "/usr/share/zookeeper/bin/zkCli.sh"
 COOKBOOK, GUIDE = "zkq-cookbook.7.md", "zkq-pipelines.7.md"     # manuals/test_cookbook.py runs these pages
+TUTORIAL = "zkq-tutorial.7.md"  # manuals/test_tutorial.py runs this one
 
 # What may differ between sample and output; the order is that of trial.
 PATTERNS = [(re.compile(found), meant) for found, meant in (

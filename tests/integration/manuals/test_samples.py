@@ -31,7 +31,7 @@ import unittest
 import urllib.request
 
 from harness import SOURCE, democlusters, stories
-from harness.manpages import CLI, COOKBOOK, GUIDE, OTHER, Sample, Transcript, page_name, python_environment, samples_of
+from harness.manpages import CLI, COOKBOOK, GUIDE, OTHER, TUTORIAL, Sample, Transcript, page_name, python_environment, samples_of
 from harness.stories import Cluster, KazooException
 
 GONE = "zk4:2181"      # a server that is down; zk1 ... zk3 are the ensemble
@@ -89,7 +89,7 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
 
 def pages():
     written = set(glob.glob(SOURCE + "/man/*.[1358]") + glob.glob(SOURCE + "/man/*.7.md"))
-    written -= {SOURCE + "/man/" + page for page in (COOKBOOK, GUIDE)}
+    written -= {SOURCE + "/man/" + page for page in (COOKBOOK, GUIDE, TUTORIAL)}
     return [SOURCE + "/README.md", stories.OPTIONS.build + "/man/zkq-api.7"] + sorted(written)
 
 
