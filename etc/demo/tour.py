@@ -220,7 +220,7 @@ zkq works in the shell below. Try these, and watch the console:
   zkq run -- sh -c 'for i in $(seq 30); do echo $i; sleep 1; done'
   zkq submit --array=1-60 -- sleep 1
 
-To use your own ZooKeeper ensemble, see "Beside your ensemble" in README.md.
+To use your own ZooKeeper ensemble, see "Installation" in README.md.
 Type exit to stop the cluster and remove its data.
 """ % LINK)
     subprocess.run(["bash", "--rcfile", "etc/demo/bashrc", "-i"], check=False)

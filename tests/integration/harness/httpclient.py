@@ -127,8 +127,8 @@ class Web(stories.Daemon):
 
 
 def ci_recipes():
-    """Returns the documented commands that run a script with curl, beginning with that of the README."""
-    texts = (sample.text for page in ("README.md", "man/zkq-http.7.md", "man/zkq-cookbook.7.md")
+    """Returns the documented commands that run a script with curl, beginning with that of zkq-http(7)."""
+    texts = (sample.text for page in ("man/zkq-http.7.md", "man/zkq-cookbook.7.md")
              for sample in manpages.samples_of(SOURCE + "/" + page)[0])
     commands = (match[1] for text in texts for match in re.finditer(r"(?ms)^\$ (curl .*?[^\\])$", text))
     return [command for command in commands if "/default/run" in command]

@@ -90,7 +90,7 @@ class BehindProxy:
                               capture_output=True, text=True, timeout=300, check=False)
 
     def run_recipe(self, script):
-        write(self.folder + "/check.sh", script)
+        write(self.folder + "/job.sh", script)
         return self.run_shell(ci_recipes()[0])
 
     def test_recipe(self):

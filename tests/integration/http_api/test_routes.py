@@ -160,10 +160,10 @@ class Tasks(unittest.TestCase):
                         % (" ".join(map(str, sizes)), recipe))
                 return len(subprocess.run(["sh", "-c", loop], cwd=cluster.folder, capture_output=True, check=False).stdout.split())
 
-            readme, *others = ci_recipes()
-            self.assertEqual({recipe.rpartition(";")[2].strip("\\\n ") for recipe in others}, {readme.rpartition("; ")[2]})
+            first, *others = ci_recipes()
+            self.assertEqual({recipe.rpartition(";")[2].strip("\\\n ") for recipe in others}, {first.rpartition(";")[2].strip("\\\n ")})
             # The last newline may be missing.
-            self.assertEqual([count_passes(readme, body) for body in (failed, cancelled, done)], [0, 0, 2])
+            self.assertEqual([count_passes(first, body) for body in (failed, cancelled, done)], [0, 0, 2])
 
     def test_heartbeats_keep_lines_whole(self):
         with serve() as (cluster, web):

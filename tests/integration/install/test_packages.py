@@ -27,7 +27,7 @@ class Packages(unittest.TestCase):
         """Runs the README's first command in the directory with the packages, and returns the other commands."""
         # Triggers of man-db take longer than all the rest; and there may be a policy that forbids all services.
         machine.run("rm -f /usr/sbin/policy-rc.d /var/lib/man-db/auto-update")
-        install, _, others = nspawn.readme("## Beside your ensemble")[0].partition("\n")
+        install, _, others = nspawn.readme("## Installation")[0].partition("\n")
         said = machine.run("apt() { apt-get -qy \"$@\"; }; cd %s && %s" % (packages, install))
         self.assertIn("sudo zkq admin init --zk=", said)
         for unit in "zkq-dispatcher", "zkq-worker":

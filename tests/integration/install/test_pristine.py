@@ -70,7 +70,7 @@ class Pristine(unittest.TestCase):
                            '--aptopt=APT::Get::Assume-Yes "true"', "--skip=cleanup/apt/lists")
         images.run("sh", "-c", 'cp "$0"/*.deb "$1/root"', stories.OPTIONS.build, base)
         first_machine = installation_step("sudo apt install ./")
-        self.assertEqual(first_machine + "\n", nspawn.readme("## Beside your ensemble")[0])
+        self.assertEqual(first_machine + "\n", nspawn.readme("## Installation")[0])
         install, _, setup = first_machine.partition("\n")
 
         with nspawn.Machine() as ensemble:

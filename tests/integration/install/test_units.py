@@ -19,7 +19,7 @@ class Units(unittest.TestCase):
     def test_readme_and_stop(self):
         """Following the README gives a working, closed cluster. systemctl stop waits for a worker's tasks however long
         they take; a machine shutdown does not."""
-        commands = readme("## Beside your ensemble")[0]
+        commands = readme("## Installation")[0]
         with Machine() as machine:
             servers = machine.install()
             # A build with the default prefix looks for it below that.

@@ -144,8 +144,6 @@ class Place(Transcript):
         self.daemons = []
         os.makedirs(self.folder)
         for name, text in (("frame.sh", "#!/bin/sh\necho frame $1\n"), ("import.sh", "#!/bin/sh\nexec sleep 600\n"),
-                           ("sort.sh", '#!/bin/sh\nsort "$1" >sorted.txt\n'), ("data.txt", "b\na\n"),
-                           ("check.sh", "#!/bin/sh\necho all 40 tests passed\n"),
                            *[("job.sh", "#!/bin/sh\necho 2 of 40 tests failed; exit 3\n")] * (page == "zkq-http.7"),
                            ("tasks.jsonl", '{"argv":["true"]}\n' * 20),
                            ("pipeline.yaml", "command: 'true'\nstages: {a: {}, b: {after: a}}\n"),
@@ -170,6 +168,7 @@ class Place(Transcript):
         if self.page in WEB:
             self.environment["KEY"] = self.environment["ZKQ_AUTH"]
             self.environment["URL"] = democlusters.start_web(self.cluster, "--zk=" + self.hosts, *key, name=self.page).origin
+            self.environment["ZKQ_WEB_LINK"] = self.environment["URL"]  # the key is in ZKQ_AUTH
         for name in filter(None, ("node07", SECOND.get(self.page))):
             extra = ("--state-dir=%s/%s" % (self.folder, name), "--work-dir=" + self.folder, *key)
             self.daemons.append(self.cluster.worker(name, slots=4, hosts=self.hosts, queues="default,render", extra=extra))
@@ -231,8 +230,8 @@ class Place(Transcript):
             if re.match(r"\w+=", command):
                 variables += self.real(command) + "\n"
                 continue
-            self.compare_soon(sample, command, shown.rstrip("\n"), variables + self.real(command),
-                              200 if command.startswith("curl ") and "--data" not in command else 1)
+            only_reads = command.startswith(("curl ", "zkq status last")) and "--data" not in command
+            self.compare_soon(sample, command, shown.rstrip("\n"), variables + self.real(command), 200 if only_reads else 1)
             if command.startswith("zkq submit"):
                 self.settle()
                 if re.search(r"sleep 600|import\.sh", command):     # the next command expects a running task
