@@ -314,7 +314,7 @@ credential_get_only_queue(const char *keys, char *queue, size_t size)
 	for (char *key = strtok_r(copy, "\r\n", &rest); key; key = strtok_r(NULL, "\r\n", &rest)) {
 		if (!credential_is_limited(key))
 			return false;
-		strsep(&key, ":");
+		(void)strsep(&key, ":"); /* the scheme */
 		const char *name = strsep(&key, ":");
 
 		/* The keys of readers and daemons cannot submit. */

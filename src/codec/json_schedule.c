@@ -211,7 +211,8 @@ write_runs(struct text *text, const void *record)
 			text_append(&older, arena_printf(text->arena, "%lld", (long long)interval_s));
 		}
 		previous_s += interval_s;
-		text_raw(&older, &(char){ run->open ? (char)toupper(letter) : letter }, 1);
+		const char code = run->open ? (char)toupper(letter) : letter;
+		text_raw(&older, &code, 1);
 	}
 	text_string(text, "older", older.data);
 	fields_write(text, detailed_run_fields, &detailed);

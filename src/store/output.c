@@ -257,9 +257,10 @@ open_download(struct exchange *exchange)
 	/* Read the first blocks now, while damage can still be reported with a status. */
 	for (int i = 0; i < FILES; i++) {
 		struct stored_file *file = &download->files[i];
+		char byte;
 
 		if (file->name)
-			read_file(file, &(char){ 0 }, 1, i < CAPTURE_STREAMS ? response->parts[i].offset : 0);
+			read_file(file, &byte, 1, i < CAPTURE_STREAMS ? response->parts[i].offset : 0);
 		if (file->block_len > UNRESERVED_MAX)
 			drop_block(file);
 		exchange->state_bytes += MIN(file->size, STORED_BLOCK);

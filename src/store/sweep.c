@@ -262,7 +262,7 @@ is_complete(struct sweep *sweep, const json_t *input)
 	struct manifest_report report = { 0 };
 	struct manifest manifest = { 0 };
 	struct arena arena = { 0 };
-	struct piece *pieces;
+	struct piece *pieces = NULL;
 	bool complete;
 	size_t len;
 	int count = 0;

@@ -594,7 +594,7 @@ make_new_key(const json_t *keys, struct key_file *file)
 	else
 		admin_key_print("Key %s, new; %s can read it. Copy it to the machines where it is needed.\n",
 		    file->path, file->readers);
-	return code;
+	return 0;
 }
 
 static int

@@ -93,7 +93,7 @@ next_item(char **rest)
 	if (*end == '[')
 		end += strcspn(end, "]");
 	*rest = end;
-	strsep(rest, ",");
+	(void)strsep(rest, ",");
 	return item;
 }
 

@@ -192,7 +192,8 @@ record_file(void *context, int parent, const char *name, const char *path, const
 	if (find_record(path))
 		return true;
 	/* Zeros match no file, so that such a change counts as an edit. */
-	snapshot_update(path, has_changed_since_start(file) ? &(struct stat){ 0 } : file);
+	const struct stat zeros = { 0 };
+	snapshot_update(path, has_changed_since_start(file) ? &zeros : file);
 	if (is_racy(file) && manifest_read_local(parent, name, &entry)) {
 		strcpy(find_record(path)->checksum, entry.checksum);
 		manifest_free_entry(&entry);

@@ -98,7 +98,7 @@ move_end_reason(struct dispatcher *d, struct conditions *conditions)
 	const struct claim *claim = task->phase == TASK_CLAIMED ? task->aux.claim : NULL;
 	const char *what = NULL;
 
-	assert(conditions->moves && conditions->task);
+	assert(conditions->moves);
 	if (claim && claim->phase == CLAIM_HELD && !strcmp(claim->worker->name, name))
 		return "complete";
 	if (to) {

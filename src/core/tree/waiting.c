@@ -212,9 +212,9 @@ static enum reason
 line_reason(struct tree *tree, const struct round_line *line, int priority)
 {
 	struct waitlist *list = class_waitlist(line);
-	uint8_t *why = &list->why[priority];
 
 	assert(priority >= PRIORITY_MIN && priority <= PRIORITY_MAX);
+	uint8_t *why = &list->why[priority];
 	if (list->why_round != tree->round.round)
 		memset(list->why, 0, sizeof list->why);
 	list->why_round = tree->round.round;

@@ -149,7 +149,10 @@ class_reply(struct worker *worker, const struct zk_reply *reply)
 	    reply->rc != RC_OK || reply->bad || reply->record.kind != REC_CLASS || !reply->record.class.hash_matches;
 	class->mode = class->missing ? MODE_EXCLUSIVE : reply->record.class.mode;
 	class->on_lost = class->missing ? ON_LOST_REQUEUE : reply->record.class.on_lost;
-	class->need = class->missing ? (struct need){ 0 } : reply->record.class.placing.need;
+	if (class->missing)
+		class->need = (struct need){ 0 };
+	else
+		class->need = reply->record.class.placing.need;
 	class->notification =
 	    class->hash == NOTIFICATION_CLASS_HASH || (!class->missing && reply->record.class.placing.notification);
 	if (class->need.slots == 0)

@@ -305,7 +305,8 @@ zkq_open(const struct zkq_options *given, struct zkq **opened)
 	*opened = NULL;
 	if (options.session_timeout_ms < 0 || (options.flags & ~KNOWN_FLAGS))
 		return error_remember(ZKQ_ECONFIG, "invalid session_timeout_ms or flags");
-	if (memcmp(options.reserved, (struct zkq_options){ 0 }.reserved, sizeof options.reserved) != 0)
+	const struct zkq_options zeros = { 0 };
+	if (memcmp(options.reserved, zeros.reserved, sizeof options.reserved) != 0)
 		return error_remember(ZKQ_ECONFIG, "reserved: must be zero");
 	if (options.by && !remark_ok(options.by))
 		return error_remember(ZKQ_ECONFIG, "by: expected at most %d bytes", REMARK_MAX);

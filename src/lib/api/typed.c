@@ -97,7 +97,9 @@ put_env(json_t *object, const char *const *pairs)
 static const char *
 describe_command(json_t *object, const struct zkq_task *task)
 {
-	if (memcmp(task->reserved, (struct zkq_task){ 0 }.reserved, sizeof task->reserved) != 0)
+	const struct zkq_task zeros = { 0 };
+
+	if (memcmp(task->reserved, zeros.reserved, sizeof task->reserved) != 0)
 		return "reserved: must be zero";
 	if (task->argv && !put_argv(object, task->argv))
 		return "argv: expected text in UTF-8";

@@ -74,7 +74,10 @@ keep_pause(struct tree_snapshot *snapshot, const struct zk_reply *reply)
 	struct snapshot_queue *queue = find_or_add_queue(snapshot, reply->node.queue);
 
 	queue->paused_ms = reply->stat.mtime_ms;
-	queue->pause = reply->bad ? (struct rec_pause){ 0 } : reply->record.pause;
+	if (reply->bad)
+		queue->pause = (struct rec_pause){ 0 };
+	else
+		queue->pause = reply->record.pause;
 	queue->pause.by = arena_string(&snapshot->arena, queue->pause.by);
 	queue->pause.reason = arena_string(&snapshot->arena, queue->pause.reason);
 }

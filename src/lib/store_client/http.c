@@ -242,10 +242,10 @@ has_sent_all(const struct http *http)
 static void
 send_some(struct http *http)
 {
-	const char *head = http->request + http->request_sent;
 	const char *why;
 
 	assert(http->state == HTTP_SENDING && http->request);
+	const char *head = http->request + http->request_sent;
 	if (!http->tls) {
 		http->tls = tls_connect(http->fd, http->endpoint.pin, &why);
 		if (!http->tls) {

@@ -302,8 +302,8 @@ worker_add_down(struct zkq_call *call, json_t *array)
 static void
 add_drain(const struct zkq_call *call, json_t *workers, const struct zk_reply *reply)
 {
-	json_auto_t *drain =
-	    describe_drain(call, reply->bad ? &(struct rec_drain){ 0 } : &reply->record.drain, reply->stat.mtime_ms);
+	const struct rec_drain empty = { 0 };
+	json_auto_t *drain = describe_drain(call, reply->bad ? &empty : &reply->record.drain, reply->stat.mtime_ms);
 	bool listed = false;
 
 	EACH_ITEM (worker, workers)
@@ -383,7 +383,8 @@ compare_candidates(const void *a, const void *b)
 static json_t *
 describe_candidate(const struct zk_reply *reply, bool is_leader)
 {
-	const struct rec_candidate record = reply->bad ? (struct rec_candidate){ 0 } : reply->record.candidate;
+	const struct rec_candidate empty = { 0 };
+	const struct rec_candidate record = reply->bad ? empty : reply->record.candidate;
 	json_t *item = json_object();
 
 	put_string(item, "name", record.name ? record.name : reply->node.text);

@@ -116,7 +116,8 @@ forward_pieces(struct zkq_call *call, const json_t *request)
 		error = piece.size ? forward_piece(&store, &piece) : store_has_piece(&store, piece.sha256);
 		if (error != ZKQ_OK && (error != ZKQ_ENOENT || piece.size))
 			return store_fail(&store, error, "the worker keeps its files for now");
-		send(fd, &(char){ error == ZKQ_OK ? PIECE_STORED : PIECE_MISSING }, 1, MSG_DONTWAIT);
+		const char answer = error == ZKQ_OK ? PIECE_STORED : PIECE_MISSING;
+		send(fd, &answer, 1, MSG_DONTWAIT);
 		store.patience_ms = STORE_PATIENCE_MS;
 		if (strcmp(known->store.space, store.space) != 0)
 			known->seg = UINT32_MAX;
