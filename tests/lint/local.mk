@@ -9,15 +9,20 @@ endif
 # The checks alone, without building the test programs.
 lint: all
 	top_srcdir='$(top_srcdir)' top_builddir=. NM='$(NM)' $(srcdir)/%D%/run
+	$(srcdir)/%D%/python
 
 format:
 	$(srcdir)/%D%/format --fix
+	$(srcdir)/%D%/python --fix
 .PHONY: format lint
 
 EXTRA_DIST += \
+	%D%/analyze \
 	%D%/calls \
 	%D%/clocks \
 	%D%/core.allowed \
+	%D%/cppcheck.h \
+	%D%/cppcheck.supp \
 	%D%/exports \
 	%D%/findings \
 	%D%/format \
@@ -30,6 +35,7 @@ EXTRA_DIST += \
 	%D%/manual \
 	%D%/options \
 	%D%/purity \
+	%D%/python \
 	%D%/reasons \
 	%D%/recipes \
 	%D%/rules \

@@ -29,12 +29,38 @@ ALTERNATIVES = {
     "timeout": "time_limit limits the run time, and Task.wait(timeout) the time that you wait",
 }
 # BEGIN fields: written by "make field-reference"
-LIST_FIELDS = {"secrets", "return", "receive", "receive_each", "retry_on", "no_retry_on", "notify", "not_on", "after",
-               "after_any", "after_fail"}
-DURATION_FIELDS = {"time_limit", "kill_grace", "pause_limit", "warn_before", "retry_delay", "retry_max_delay",
-                   "start_in"}
-CONTENT_FIELDS = {"stdin", "stdin_base64", "files_digest", "files_base64", "send_each", "send_each_base64", "share",
-                  "excluded"}
+LIST_FIELDS = {
+    "secrets",
+    "return",
+    "receive",
+    "receive_each",
+    "retry_on",
+    "no_retry_on",
+    "notify",
+    "not_on",
+    "after",
+    "after_any",
+    "after_fail",
+}
+DURATION_FIELDS = {
+    "time_limit",
+    "kill_grace",
+    "pause_limit",
+    "warn_before",
+    "retry_delay",
+    "retry_max_delay",
+    "start_in",
+}
+CONTENT_FIELDS = {
+    "stdin",
+    "stdin_base64",
+    "files_digest",
+    "files_base64",
+    "send_each",
+    "send_each_base64",
+    "share",
+    "excluded",
+}
 # END fields
 LISTS = LIST_FIELDS | {"exclude", "from", "ids", "send", "share", "states"}
 DATA_FIELDS = CONTENT_FIELDS | {"idempotency_key", "inputs", "send"}
