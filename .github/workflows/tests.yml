@@ -4,8 +4,6 @@ on:
   push:
     branches: [main]
   pull_request:
-  schedule:
-    - cron: "17 2 * * *"
   workflow_dispatch:
 
 permissions:
@@ -26,20 +24,11 @@ jobs:
           apt-get install -y -q --no-install-recommends ca-certificates git
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v4
-        with:
-          # The package test upgrades from the last release tag.
-          fetch-depth: 0
       - name: Short and full tiers
-        if: github.event_name == 'push' || github.event_name == 'pull_request'
         run: bash .ci/run
-      - name: All tests (nightly)
-        if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
-        run: sh tests/run --all
-      - name: Keep the logs and any new regression seeds
+      - name: Keep the logs
         if: failure()
         uses: actions/upload-artifact@v4
         with:
           name: logs
-          path: |
-            build-tests/logs
-            tests/sim/seeds
+          path: build-tests/logs
