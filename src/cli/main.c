@@ -51,7 +51,7 @@ static const struct command *const commands[] = { EACH_COMMAND(LIST) };
 #define COMMANDS ((int)(sizeof commands / sizeof commands[0]))
 
 /* "zkq help TOPIC" shows the manual page zkq-TOPIC. */
-#define GUIDE_TOPICS "tutorial cookbook files pipelines jobs yaml hooks"
+#define GUIDE_TOPICS "tutorial cookbook files pipelines schedules jobs yaml hooks"
 #define OPERATION_TOPICS "install kubernetes security limits guarantees"
 #define PROGRAMMING_TOPICS "python workflows http api znodes"
 #define TOPICS GUIDE_TOPICS " " OPERATION_TOPICS " " PROGRAMMING_TOPICS
