@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """The parts of tests/bench/run that measure a million waiting tasks, 10,000 due schedules, or 100,000 results."""
-import collections
 import concurrent.futures
 import json
 import os

@@ -12,7 +12,6 @@ import http.client
 import io
 import ipaddress
 import json
-import os
 import re
 import socket
 import ssl

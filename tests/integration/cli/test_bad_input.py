@@ -4,6 +4,7 @@
 Valid tasks are submitted throughout. At the end each of them must have exactly one successful result, no daemon may
 have died or been restarted, and the transaction log must be valid.
 """
+import importlib
 import json
 import sys
 import time
@@ -15,7 +16,8 @@ from harness.stories import QUEUE, Cluster
 
 sys.path.append(SOURCE + "/tests/bad")
 import rows
-import table  # fills rows.TABLE
+
+importlib.import_module("table")  # fills rows.TABLE
 
 
 class Place:

@@ -4,7 +4,6 @@ import os
 import signal
 import unittest
 
-from harness import stories
 from harness.stories import Cluster, Ledger
 
 SLOTS = 4

@@ -3,7 +3,6 @@
 
 test_lease.py covers two more: a worker that loses its session under load, and a consumer that has lost its lock.
 """
-import os
 import subprocess
 import unittest
 

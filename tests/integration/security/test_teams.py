@@ -265,7 +265,7 @@ class Teams(TeamCase):
             self.assert_acls_follow_table()
 
     def test_oversized_znodes_do_not_spoil_a_backup(self):
-        with self.begin() as cluster:
+        with self.begin():
             task, team = self.submit("sales", "sales", "--", "true"), self.connect("render")
             team.set(self.root + "/queues/render/pause", b"x" * 1000000)
             team.create(self.root + "/queues/render/inbox/t-", b"x" * 1000000, sequence=True)
@@ -1285,7 +1285,7 @@ class Teams(TeamCase):
             self.assertEqual(sorted(item["name"] for item in items[1:]), ["read", "store", "worker"])
 
     def test_keys_of_deleted_and_imported_queues(self):
-        with self.begin("render.read") as cluster:
+        with self.begin("render.read"):
             self.start()
             old = self.connect("render")
             self.zkq(None, "queue", "remove", "render")

@@ -9,12 +9,11 @@ import os
 import re
 import signal
 import subprocess
-import sys
 import unittest
 
 from harness import claims, conditions, stories, userdir
 from harness.accounts import ANNA, BERT, CARL, OWN, PEOPLE, PID_MAX, ROOMS, SECRET, Machine
-from harness.stories import Cluster, running
+from harness.stories import Cluster
 
 
 class Users(unittest.TestCase):
