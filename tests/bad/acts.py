@@ -195,7 +195,8 @@ def junk(place):
 
 
 def requests(place):
-    """What is about no task is dropped; what is not valid, here or in this version, keeps its task, and no other, from starting."""
+    """What is about no task is dropped; what is not valid, here or in this version, keeps its task, and no other, from
+    starting."""
     if place.cluster.zkq("queue", "create", "asked").returncode != 0:
         raise AssertionError("zkq queue create")
     names = ("torn", "wrong", "misspelled", "listed", "later", "elsewhere", "held", "held too", "cancelled")
@@ -248,7 +249,8 @@ def forged_sequence(place):
 
 
 def unknown_worker(place):
-    """A folder with claims of a worker that never was: the leader removes it when it would be lost, or leaves it alone."""
+    """A folder with claims of a worker that never was: the leader removes it when it would be lost, or leaves it
+    alone."""
     folder = "/assign/ghost.abcd1234"
     place.create(folder, b'{"v":1,"lost_after":1.0,"low":0}')
     place.create(folder + "/junk")
@@ -410,7 +412,8 @@ def torn_lives(place):
 
 
 def kills_its_supervisor(place):
-    """A task that kills the runner it runs under: its worker is lost, the task is given to another one, nothing else."""
+    """A task that kills the runner it runs under: its worker is lost, the task is given to another one, nothing
+    else."""
     flag = place.cluster.folder + "/killed"
     first = place.cluster.worker("victim", queues="victim")
     if place.cluster.zkq("queue", "create", "victim").returncode != 0:

@@ -32,9 +32,9 @@ class NotApplicable(Row):
 
 
 class Task(Row):
-    """The text of a task. why: it is refused, by zkq submit --stream with 65 and in the inbox by a failed result, with this
-    reason; None: it is taken. ends: the state, exit code ... that its result must have then. only: "file" or "inbox" where
-    the two doors differ; checks: "file" when the inbox need not see it, too."""
+    """The text of a task. why: it is refused, by zkq submit --stream with 65 and in the inbox by a failed result, with
+    this reason; None: it is taken. ends: the state, exit code ... that its result must have then. only: "file" or
+    "inbox" where the two doors differ; checks: "file" when the inbox need not see it, too."""
 
     def __init__(self, name, text, why=None, ends=None, only=None, inbox_why=None):
         super().__init__(name)
@@ -67,8 +67,8 @@ class Configuration(Row):
 
 
 class Stranger(Row):
-    """Something that a stranger puts into the tree: do(place) does it and may return a check, which is called until it is
-    true. log: words of a warning that the leader must have logged."""
+    """Something that a stranger puts into the tree: do(place) does it and may return a check, which is called until it
+    is true. log: words of a warning that the leader must have logged."""
 
     def __init__(self, name, do, log=None, quick=True):
         super().__init__(name)

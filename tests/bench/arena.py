@@ -23,7 +23,8 @@ NOOP = '{"noop":true}'
 STEP = 25   # so many workers start or end at once
 # The JVM's own choice of compiler and collector; tests elsewhere want a quick start and little memory instead.
 JVM = ["-XX:-UseSerialGC", "-XX:+UseG1GC", "-XX:TieredStopAtLevel=4"]
-# Servers run for months: all of the heap has been in use before. Of one server; several are measured when they start, too.
+# Servers run for months: all of the heap has been in use before. Of one server; several are measured when they start,
+# too.
 USED = ["-Xms4g", "-XX:+AlwaysPreTouch"]
 
 
@@ -87,7 +88,8 @@ class Arena(stories.Cluster):
                 one.get("zk_cnt_%s_write_per_namespace" % self.root.strip("/"), 0))
 
     def load(self, command, count, *arguments):
-        """One run of load.c: what it measured, with its rate; requests, writes and microseconds of processors for each."""
+        """One run of load.c: what it measured, with its rate; requests, writes and microseconds of processors for
+        each."""
         with self.ready_load(command, count, *arguments) as process:
             before, used = self.counts(), self.used(process)
             order(process, "")
@@ -129,8 +131,8 @@ class Arena(stories.Cluster):
         return self.ready_load("depth", 200, NOOP)
 
     def alternate(self, quick, seconds, **loads):
-        """Runs each of the loads (name=(command, argument...)) in turn, for about so many seconds each time. name: the medians of what
-        each measured."""
+        """Runs each of the loads (name=(command, argument...)) in turn, for about so many seconds each time. name: the
+        medians of what each measured."""
         sizes, found = {}, {name: [] for name in loads}
         # Servers run for months: the compiler of theirs is to have seen it all. It takes about 20 s.
         begin = time.monotonic()

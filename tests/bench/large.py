@@ -44,8 +44,8 @@ def timed(arena, *words):
 
 
 def pauses_after_kills(arena):
-    """Tasks of 50 ms come all the time, and the leader is killed again and again; its parent process starts another one. The longest
-    pause between two results after each kill, in seconds, in order of length."""
+    """Tasks of 50 ms come all the time, and the leader is killed again and again; its parent process starts another
+    one. The longest pause between two results after each kill, in seconds, in order of length."""
     killed, begun = [], time.monotonic()
     with open(arena.folder + "/ids", "w+", encoding="ascii") as ids, subprocess.Popen(
             arena.program("zkq") + ["submit", "--quiet", "--stream=-"], stdin=subprocess.PIPE, stdout=ids, text=True, env=arena.environment) as submit:
@@ -81,7 +81,8 @@ def cold_start(arena):
 
 
 def waits_after_cuts(arena):
-    """As with ClickHouse Keeper no session goes on after a broken connection. Seconds that a new task takes after each cut."""
+    """As with ClickHouse Keeper no session goes on after a broken connection. Seconds that a new task takes after each
+    cut."""
     server, = arena.ensemble.servers
     with Forwarder((server.address, server.port), restores=False) as forwarder:
         dispatcher = arena.dispatcher("d1", forwarder.endpoint, extra=["--tree-memory=4G"])

@@ -88,8 +88,8 @@ def latency(table, quick):
 
 
 def neighbour(table, quick):
-    """Somebody else's single creates and reads, 100 a second, while we run at full speed, and while plain multis make the same number of
-    requests and writes."""
+    """Somebody else's single creates and reads, 100 a second, while we run at full speed, and while plain multis make
+    the same number of requests and writes."""
     found = {"alone": [], "tasks": [], "raw": []}
     look = ("sync", 300 if quick else 600, 10)
     with Arena() as arena:
@@ -143,7 +143,8 @@ class Depth:
         return self.ask("flow", ms)
 
     def claim(self):
-        """Milliseconds until an idle worker has a task, from the moment when the queue may go on: the median of some."""
+        """Milliseconds until an idle worker has a task, from the moment when the queue may go on: the median of
+        some."""
         arena, times = self.arena, []
         pause = stories.QUEUE + "/pause"
         (folder,) = (arena.root + "/assign/" + name for name in arena.children(arena.root + "/assign"))
@@ -164,7 +165,8 @@ class Depth:
         return statistics.median(times)
 
     def change_leader(self):
-        """Seconds from the moment when another dispatcher takes the lead until it has given a task to a worker. The old one comes back."""
+        """Seconds from the moment when another dispatcher takes the lead until it has given a task to a worker. The old
+        one comes back."""
         arena = self.arena
         old = arena.leader()
         other = next(one for one in arena.daemons if one.name.startswith("d") and one.alive() and one is not old)
@@ -212,8 +214,8 @@ def depth(table, quick):
 
 
 def restart(table, quick):
-    """Three servers with so many tasks: how long until one whose disk was lost, and until all, serve again; tickTime 2000, initLimit 10,
-    syncLimit 5."""
+    """Three servers with so many tasks: how long until one whose disk was lost, and until all, serve again; tickTime
+    2000, initLimit 10, syncLimit 5."""
     steps, heaps, resyncs, restarts = DEPTHS[:2 if quick else 4], {}, {}, {}
     with Arena(servers=3, workers=0) as arena, arena.deep(steps[-1]) as process:
         load, servers = Depth(arena, process), arena.ensemble
@@ -240,8 +242,8 @@ def restart(table, quick):
 
 
 def rolling_run(arena, many):
-    """Runs a command on each worker in turn, and kills the leader half-way. Returns the seconds, the number of workers that were
-    reached in their order and one at a time, and the seconds for the same on all workers at once."""
+    """Runs a command on each worker in turn, and kills the leader half-way. Returns the seconds, the number of workers
+    that were reached in their order and one at a time, and the seconds for the same on all workers at once."""
     ledger, begun = stories.Ledger(arena.folder, "rolling"), time.monotonic()
     job, = arena.submit("--all-workers", "--rolling=1", "--timeout=120s", "--",
                         "sh", "-c", 'echo $ZKQ_WORKER >> "$0"; echo $ZKQ_WORKER >> "$0"', ledger.path)
@@ -263,7 +265,8 @@ def width(table, quick):
             for many in steps:
                 # A thousand workers must not delay the server and the dispatcher on the same machine.
                 arena.grow(many, wrap="chrt --idle 0")
-                # Three for each are enough to see that all are served; as long as it lasts, most of a thousand want a processor.
+                # Three for each are enough to see that all are served; as long as it lasts, most of a thousand want a
+                # processor.
                 rates[many] = arena.load("tasks", 10000 if many <= 100 else 3 * many, *BATCHES, NOOP, 0)["rate"]
                 served[many] = sum(arena.finished(worker) > 0 for worker in arena.workers())
             time.sleep(2)

@@ -173,7 +173,8 @@ def absent(*needs):
 # ---- on ZooKeeper ----
 
 def kazoo_client(context):
-    """Whoever finds an item taken by the other consumer looks for the next at once; the default waits for a tenth of a second."""
+    """Whoever finds an item taken by the other consumer looks for the next at once; the default waits for a tenth of a
+    second."""
     from kazoo.client import KazooClient
     client = KazooClient(context.servers, command_retry={"max_tries": -1, "delay": 0, "max_delay": 0})
     client.start()

@@ -31,8 +31,9 @@ SIZES = {"members": 10000, "mebibytes": 256, "rounds": 3}
 QUICK_SIZES = {"members": 200, "mebibytes": 32, "rounds": 1}
 OPTIONS = {}    # those of run that replace SIZES, and "rows"
 
-# zkq and reference are shell commands, and vine is an array of tasks for taskvine.py, or None. prepare() is called before
-# each run, and check() after each one except for the reference, with its output. check() may return a number to report.
+# zkq and reference are shell commands, and vine is an array of tasks for taskvine.py, or None. prepare() is called
+# before each run, and check() after each one except for the reference, with its output. check() may return a number to
+# report.
 Row = collections.namedtuple("Row", "title zkq vine reference_name reference goal prepare check")
 
 

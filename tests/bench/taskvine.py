@@ -3,8 +3,8 @@
 
 usage: unshare --net python taskvine.py SLOTS
 
-Each line of input is a JSON array of [COMMAND, INPUTS, OUTPUTS]. The reply is a line with their output as a JSON string.
-TaskVine listens on all interfaces, and knows a public catalog server, so it must run in a network namespace.
+Each line of input is a JSON array of [COMMAND, INPUTS, OUTPUTS]. The reply is a line with their output as a JSON
+string. TaskVine listens on all interfaces, and knows a public catalog server, so it must run in a network namespace.
 """
 import fcntl
 import functools

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The parts of tests/bench/run that use the fixtures of tests/integration: the console's size and speed, and timed tests."""
+"""The parts of tests/bench/run that use the fixtures of tests/integration: the console's size and speed, and timed
+tests."""
 import contextlib
 import importlib
 import pathlib
@@ -77,7 +78,8 @@ def find_timed_tests():
 
 
 def timings(table, quick):
-    """Runs the timed integration tests one at a time, each on a private server, and lists the figures that they report."""
+    """Runs the timed integration tests one at a time, each on a private server, and lists the figures that they
+    report."""
     figures = []
     stories.report_figure = lambda *figure: figures.append(figure)
     stories.OPTIONS.all = not quick

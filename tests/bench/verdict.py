@@ -2,7 +2,8 @@
 """Compares the ratios of a benchmark with their baselines, for run, compare.py and executor.py.
 
 A ratio is a figure of zkq divided by one that was measured alternately with it. Its baseline is what zkq has achieved,
-and falling behind it is a failure. A goal is what zkq should achieve one day; goals that are not reached are only listed.
+and falling behind it is a failure. A goal is what zkq should achieve one day; goals that are not reached are only
+listed.
 
 Some ratios depend on the processor, so baselines.json has a section for each model. If this model has no baseline for a
 ratio, that of the first section applies.
@@ -38,7 +39,8 @@ def is_acceptable(ratio, baseline):
 
 
 def check(measure, baselines):
-    """Calls measure() until each ratio has been acceptable once, at most RUNS times. Returns the failures and the last Run."""
+    """Calls measure() until each ratio has been acceptable once, at most RUNS times. Returns the failures and the last
+    Run."""
     runs = [measure()]
     failures = ["%s has no baseline; record one with --record" % name for name in runs[0].ratios if name not in baselines]
 
@@ -64,7 +66,8 @@ def record(measure, baselines):
 
 
 def judge(benchmarks, is_recording=False, path=BASELINES, out=None):
-    """Runs benchmarks, which maps names to functions that return a Run. Prints the verdict, and returns the exit status."""
+    """Runs benchmarks, which maps names to functions that return a Run. Prints the verdict, and returns the exit
+    status."""
     with open(path, encoding="utf-8") as file:
         sections = json.load(file)
     model, first = read_processor_model(), next(iter(sections.values()))

@@ -15,8 +15,8 @@ MODEL = verdict.read_processor_model()
 
 class Verdict(unittest.TestCase):
     def judge(self, baselines, is_recording=False, own=None, **runs):
-        """baselines are those of another processor, and own those of this one. Each benchmark is a list of its runs, and
-        must use them all. Returns the exit status."""
+        """baselines are those of another processor, and own those of this one. Each benchmark is a list of its runs,
+        and must use them all. Returns the exit status."""
         sections = {"other": baselines, MODEL: own} if own else {"other": baselines}
         with tempfile.NamedTemporaryFile("w+", encoding="utf-8") as file:
             json.dump(sections, file)

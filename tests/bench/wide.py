@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """The part of tests/bench/run that measures short commands on many workers.
 
-Each worker gets only a few tasks, so hardly any request or wake-up is shared between tasks. CPU time and context switches
-show which kind of process has become more expensive, and depend less on other load than the elapsed time does.
+Each worker gets only a few tasks, so hardly any request or wake-up is shared between tasks. CPU time and context
+switches show which kind of process has become more expensive, and depend less on other load than the elapsed time does.
 """
 import collections
 import glob

@@ -213,7 +213,8 @@ class Transfer(unittest.TestCase):
 
 
 class Damage(unittest.TestCase):
-    """A table of damages: each is found as what it is, and nothing else is; --repair mends it where the table says so."""
+    """A table of damages: each is found as what it is, and nothing else is; --repair mends it where the table says
+    so."""
 
     def restore(self, cluster, export):
         """The tree as it was; an import opens a new segment, the table speaks of segment 0."""
@@ -286,7 +287,8 @@ class Damage(unittest.TestCase):
                 for number, of in enumerate(claims_of, 1):
                     make("%s/%d:default:0:%s:1:%s" % (folder, number, of, fence))
             other = "5.%s.-.%s-0000000099" % (hashed, "z" * 12)
-            # what is done, check, part of the text, whether it is an error, whether --repair mends it, or the --delete that is advised
+            # what is done, check, part of the text, whether it is an error, whether --repair mends it, or the --delete
+            # that is advised
             table = [
                 ("stranger", lambda: make(ROOT + "/j'u nk"), "name", "does not belong to zkq", False, "delete"),
                 ("stranger in a segment", lambda: make(QUEUE + "/tasks/0/junk"), "name", "does not belong to zkq", False, "delete"),

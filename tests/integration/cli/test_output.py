@@ -171,7 +171,8 @@ def abbreviated_ids():
 
 
 def last_task():
-    """The word "last" stands for the task that this terminal or script has submitted last to the same servers and root."""
+    """The word "last" stands for the task that this terminal or script has submitted last to the same servers and
+    root."""
     here, elsewhere = Tree(CLUSTER), Tree(CLUSTER)
     with tempfile.TemporaryDirectory() as folder:
         last = {"ZKQ_LAST": folder + "/last"}

@@ -162,7 +162,8 @@ class Console(unittest.TestCase):
         page.wait_for_text("import-orders", selector=".problems")
 
     def test_every_view(self):
-        """No view has overlapping text on a phone or a desktop, and the real program accepts every command that they show."""
+        """No view has overlapping text on a phone or a desktop, and the real program accepts every command that they
+        show."""
         with open_console(Office) as (cluster, office, page):
             zkq(cluster, "worker", "drain", "--reason=kernel update", "hb06")
             zkq(cluster, "cron", "pause", "search-reindex")

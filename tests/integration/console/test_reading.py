@@ -135,7 +135,8 @@ class Windows(unittest.TestCase):
 
     @stories.slow
     def test_any_width(self):
-        """Chromium makes the window 1 pixel wide during a screenshot. The other widths surround changes of the layout."""
+        """Chromium makes the window 1 pixel wide during a screenshot. The other widths surround changes of the
+        layout."""
         with open_console(democlusters.Office) as (_, office, page):
             problems = []
             for path, texts in office_views(office).items():

@@ -20,7 +20,8 @@ READ_GRID = """return [...document.querySelectorAll('.grid :is(.whole, .stage)')
 
 
 def set_pipeline(cluster, times, *labels):
-    """A stage fails if the file bad-STAGE-DATE exists, and waits while hold-STAGE does. The last one returns a report."""
+    """A stage fails if the file bad-STAGE-DATE exists, and waits while hold-STAGE does. The last one returns a
+    report."""
     script = "while [ -e {0}/hold-{1} ]; do sleep 0.05; done; [ ! -e {0}/bad-{1}-$ZKQ_DATE ]"
     stages = [{"label": label, "after": labels[:i], "shell": script.format(cluster.folder, label)}
               for i, label in enumerate(labels)]

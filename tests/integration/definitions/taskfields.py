@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The fields of a task for the randomized tests: sample values, the ways to write them, and a model of how they combine.
+"""The fields of a task for the randomized tests: sample values, the ways to write them, and a model of how they
+combine.
 
 A setting is a pair of an option and its argument, such as ("cpus", "2"). The argument of a flag is "", and None removes
-the field, like [] in YAML. The rules here follow the manual pages. They are not read from task_fields.h, which they test.
+the field, like [] in YAML. The rules here follow the manual pages. They are not read from task_fields.h, which they
+test.
 """
 import collections
 import contextlib

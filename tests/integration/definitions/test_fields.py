@@ -495,8 +495,8 @@ class Definitions(unittest.TestCase):
                              lambda trial, case: Comparison(interfaces, trial, case).run(), cases=70, all_cases=2000)
 
     def test_rare_combinations(self):
-        """Few random cases add an image to --here, turn a task with retries into a service, or have [] in a schedule and
-        the same restriction in its script."""
+        """Few random cases add an image to --here, turn a task with retries into a service, or have [] in a schedule
+        and the same restriction in its script."""
         with Cluster() as cluster, contextlib.closing(taskfields.start_cluster(cluster, with_worker=False)) as interfaces:
             for number, way in enumerate(["Options", "Pipeline", "CronSet"]):
                 case = {"way": way, "here": True, "places": dict.fromkeys(WAYS[way].places, []),

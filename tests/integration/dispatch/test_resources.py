@@ -13,7 +13,8 @@ SCRIPT = ('echo "+ $ZKQ_ID $ZKQ_CPUS ${ZKQ_RES_GPU:--} ${ZKQ_RES_LICENCE:--}" >>
 
 class Resources(unittest.TestCase):
     def judge(self, lines):
-        """Follows the ledger: a task writes its first line after it got what it names, and the second before it gives it back."""
+        """Follows the ledger: a task writes its first line after it got what it names, and the second before it gives
+        it back."""
         cpus, licences, gpus = 0.0, 0.0, {"0": 0.0, "1": 0.0}
         for sign, _, cpu, things, licence in lines:
             way = 1 if sign == "+" else -1

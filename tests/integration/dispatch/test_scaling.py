@@ -39,7 +39,8 @@ class Scaling(unittest.TestCase):
             self.assertEqual(slots_wanted(cluster), 7)
 
     def test_scaler(self):
-        """The shipped script grows a pool from zero to what is needed, then to its maximum; each time the pool shrinks to zero."""
+        """The shipped script grows a pool from zero to what is needed, then to its maximum; each time the pool shrinks
+        to zero."""
         with Cluster() as cluster:
             cluster.dispatcher("d1")
             cluster.ready(0)

@@ -28,7 +28,8 @@ SLOTS = 5
 TICK_MS = 200
 SERVER_DISK = "192m"    # of the server with a small disk
 WORKER_DISK = "64m"     # what is filled in a moment, and never by the output of all loud tasks
-# The log of a server that comes back must have no hole: it gets what it missed, never a snapshot; and nothing is purged.
+# The log of a server that comes back must have no hole: it gets what it missed, never a snapshot; and nothing is
+# purged.
 WHOLE_LOGS = ("-Dzookeeper.commitLogCount=1000000", "-Dzookeeper.snapshotSizeFactor=1", "-Dzookeeper.snapCount=1000000000",
               "-XX:TieredStopAtLevel=1")
 
@@ -61,8 +62,9 @@ class History:
 
 
 class LogWatch:
-    """Sees what each server writes into its log, while it does: what a majority has written and acknowledged is committed,
-    whatever becomes of it. Servers before 3.8.5 and 3.9.4 can cut committed transactions off when they come back."""
+    """Sees what each server writes into its log, while it does: what a majority has written and acknowledged is
+    committed, whatever becomes of it. Servers before 3.8.5 and 3.9.4 can cut committed transactions off when they come
+    back."""
 
     def __init__(self, servers):
         self.servers = servers
@@ -117,7 +119,8 @@ class LogWatch:
         self.forget()
 
     def committed(self):
-        """The zxids that a majority has written until now. Whoever compares them with a history reads that afterwards."""
+        """The zxids that a majority has written until now. Whoever compares them with a history reads that
+        afterwards."""
         self.look()
         with self.lock:
             return {zxid for (zxid, _), holders in self.holders.items() if 2 * len(holders) > len(self.servers)}

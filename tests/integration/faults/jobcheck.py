@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Checks the jobs of a fault run.
 
-It compares the transaction log with what the client asked for (README, HISTORY), not with the conditions, marks and records that zkq
-keeps for a job: those are the subject of tests/audit.
+It compares the transaction log with what the client asked for (README, HISTORY), not with the conditions, marks and
+records that zkq keeps for a job: those are the subject of tests/audit.
 """
 import collections
 

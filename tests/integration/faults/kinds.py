@@ -18,7 +18,8 @@ from harness import diskimage, zkserver
 from harness.proxy import BOTH, DOWN, UP
 from harness.stories import Daemon, KazooException, NoNodeError, processes_in, running
 
-# Version 1 only: in the version 2 hierarchy, tasks would have to leave the cgroups through which their worker pauses them.
+# Version 1 only: in the version 2 hierarchy, tasks would have to leave the cgroups through which their worker pauses
+# them.
 FREEZER = "/sys/fs/cgroup/freezer"
 HOUR = 3600
 
@@ -137,7 +138,8 @@ def runner_stop(arena, rng, seconds):
     name = rng.choice(WORKERS)
     pid, daemon = runner_pid(arena, name), arena.now[name]
     if pid:
-        # If the watchdog is silent too when the lease ends, the coordinator kills the runner. Start it again, as systemd would.
+        # If the watchdog is silent too when the lease ends, the coordinator kills the runner. Start it again, as
+        # systemd would.
         daemon.expected = True
         signal_all([pid], signal.SIGSTOP)
         yield {"target": name}
@@ -689,7 +691,8 @@ def by_hand(arena, rng, seconds):
 
 class Kind:
     """numbers: of the fault matrix. seconds: (shortest, longest), drawn; below and above the session time-out of 2 s.
-    need: what must be prepared before the daemons start. once: at most one of these in a run, for the sake of its length."""
+    need: what must be prepared before the daemons start. once: at most one of these in a run, for the sake of its
+    length."""
 
     def __init__(self, act, numbers, seconds, need=None, once=False):
         self.act, self.numbers, self.seconds, self.need, self.once = act, numbers.split(), seconds, need, once

@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """The restore of ZooKeeper in a fault run (faults/run --restores), and its checks.
 
-A restore leaves two histories, which share everything before the copy: the lost one, and the one that continues. split()
-gives each its own ledger and client history, so that all checkers judge both. judge() checks the change between them.
+A restore leaves two histories, which share everything before the copy: the lost one, and the one that continues.
+split() gives each its own ledger and client history, so that all checkers judge both. judge() checks the change between
+them.
 """
 import json
 import os
@@ -80,7 +81,8 @@ class Restore:
         arena.wait(lambda: all(MESSAGE in daemon.log() for daemon in arena.now.values()), READY_S, "every daemon logs the restore")
 
     def split(self, logs):
-        """Leaves the inputs of the history that continues in the run's directory. Returns the directory of the lost one."""
+        """Leaves the inputs of the history that continues in the run's directory. Returns the directory of the lost
+        one."""
         folder, lost_folder = self.arena.folder, self.arena.folder + "/lost"
         self.ledger, history = read_ledger(folder + "/ledger"), runcheck.read_history(folder + "/history.jsonl")
         for name in ("/ledger", "/history.jsonl"):

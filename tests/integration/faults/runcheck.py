@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""Checks that the tasks of one fault run were treated as their clients asked, according to the servers' transaction log.
+"""Checks that the tasks of one fault run were treated as their clients asked, according to the servers' transaction
+log.
 
     runcheck.py RUN       prints the violations in a directory written by faults/run --keep
 
@@ -126,7 +127,8 @@ class Judge:
     # ---- what must hold ----
 
     def check_names(self):
-        """An id that a client received belongs to the task that it submitted. tests/audit ignores tasks without a name."""
+        """An id that a client received belongs to the task that it submitted. tests/audit ignores tasks without a
+        name."""
         for submit in self.submits:
             if submit.id in self.tasks and self.names.get(submit.id) != submit.name:
                 self.fault("name: %s was accepted as %s, which is %s" % (submit.name, submit.id, self.names.get(submit.id)))
@@ -153,8 +155,8 @@ class Judge:
                 self.fault("cancel: %s was cancelled, and is %s" % (line["id"], state))
 
     def check_holds(self):
-        """Between the answer that a task is held and the first request to release it, it is not assigned. The final member
-        of a held job may also be assigned after a request to cancel the job (rule J1)."""
+        """Between the answer that a task is held and the first request to release it, it is not assigned. The final
+        member of a held job may also be assigned after a request to cancel the job (rule J1)."""
         held, invoked, final_numbers, finals, cancels = {}, {}, {}, {}, {}
         for line in self.history:
             if line["op"] == "submit" and line["type"] == "invoke":
@@ -221,7 +223,8 @@ class Judge:
     # ---- figures ----
 
     def recoveries(self):
-        """n of a fault: ms from its end to the next assignment; without those after which nothing was to be assigned."""
+        """n of a fault: ms from its end to the next assignment; without those after which nothing was to be
+        assigned."""
         found = {}
         for line in self.history:
             if line["op"] == "fault" and line["type"] == "end":

@@ -23,8 +23,9 @@ PROCESS_MAX_S = 60      # a command that takes longer hangs
 OK, NOTHING, UNKNOWN = 0, 69, 75
 # Much output in a line without end; and a process that outlives its parent.
 WAYS = {"loud": 'head -c 3000000 /dev/zero; exec "$@"', "leaves": 'setsid -f sleep 300 < /dev/null > /dev/null 2>&1; exec "$@"'}
-# On a machine with logind, su moves the command into a login session, so its task is killed instead of paused. It is not
-# "su -", which also drops ZKQ_MARK: the command may then survive a runner that dies within seconds; see zkq-guarantees(7).
+# On a machine with logind, su moves the command into a login session, so its task is killed instead of paused. It is
+# not "su -", which also drops ZKQ_MARK: the command may then survive a runner that dies within seconds; see
+# zkq-guarantees(7).
 SU = ["su", "-s", "/bin/sh", "-c", 'exec "$@"', "--", "root", "sh"]
 USES_SU = os.geteuid() == 0 and os.path.isdir("/run/systemd/system")
 
@@ -43,7 +44,8 @@ class Traffic:
     """Submitters and a person who cancels. goal: how many tasks are to be accepted."""
 
     def __init__(self, arena, rng, goal, long_ones):
-        """long_ones: so many tasks of LONG_S run from the beginning on, so that whoever loses a worker for long loses one."""
+        """long_ones: so many tasks of LONG_S run from the beginning on, so that whoever loses a worker for long loses
+        one."""
         self.arena, self.history, self.goal, self.long_ones = arena, arena.history, goal, long_ones
         self.seed = rng.getrandbits(32)
         self.pace_s = 8.0       # in which the goal is reached when nothing is broken

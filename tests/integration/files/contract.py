@@ -227,7 +227,8 @@ class Run:
 
 
 def get(results, files, force):                                                             # 8
-    """Returns the files that zkq get may write, and the reason why it fails, or None. The results have equal patterns."""
+    """Returns the files that zkq get may write, and the reason why it fails, or None. The results have equal
+    patterns."""
     try:
         merged = merge(results)
     except Refused as error:

@@ -305,7 +305,8 @@ class Step:
     # ---- the comparison ----
 
     def has_arrived(self, name, wanted, found, old):
-        """Like is_same(), except that the local umask applies, and that a replaced file does not become more readable."""
+        """Like is_same(), except that the local umask applies, and that a replaced file does not become more
+        readable."""
         if not wanted or not found or wanted[:2] != found[:2]:
             return wanted == found
         if not old or old.type != wanted.type:
@@ -332,7 +333,8 @@ class Step:
         return None
 
     def check_nothing_is_destroyed(self, found):
-        """Contents may be replaced by those of a returned file, as with scp. Otherwise they stay, or go to the trash."""
+        """Contents may be replaced by those of a returned file, as with scp. Otherwise they stay, or go to the
+        trash."""
         trash = {(name, abbreviate(data)) for name, data in read_trash(self.local)}
         for name, old in self.edited.items():
             versions = [old, *(left.get(name) for _, left in self.members if self.is_requested(name))]

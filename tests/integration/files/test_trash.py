@@ -116,7 +116,8 @@ class Trash(unittest.TestCase):
         self.assertEqual([path.name for path in pathlib.Path(client.directory).glob("%s-%d/*/*" % (TRASH, NOBODY))], ["b~"])
 
     def kill_client(self, call, number, has_links):
-        """Kills a client before it makes a system call for the number-th time. Returns False if it has finished first."""
+        """Kills a client before it makes a system call for the number-th time. Returns False if it has finished
+        first."""
         removed = ["d/deleted", "emptied", "moved", "to-directory", "to-link"]
         client = self.new_client("edited", *removed)
         script = ("rm -r d to-*; : >emptied; mv moved new; printf + >>edited; mkdir to-directory; touch to-directory/a; "

@@ -144,7 +144,8 @@ class Browser:
     # ---- acting ----
 
     def sign_in(self, link):
-        """Opens the link that zkq web prints, and waits for the session. An access key in the link is entered in the form."""
+        """Opens the link that zkq web prints, and waits for the session. An access key in the link is entered in the
+        form."""
         self.origin = link.partition("/#")[0]
         self.devtools("Browser.grantPermissions", origin=self.origin,
                       permissions=["clipboardReadWrite", "clipboardSanitizedWrite"])

@@ -62,7 +62,8 @@ class Machine:
             os.mkdir(group)
         with open(self.folder + "/console", "wb") as console:
             self.process = subprocess.Popen(
-                # Nobody else sees the mount: it is this machine's own root, and might be taken for a folder that can be removed.
+                # Nobody else sees the mount: it is this machine's own root, and might be taken for a folder that can be
+                # removed.
                 ["unshare", "-m", "sh", "-c", 'mount --bind "$0" "$1" && shift && exec "$@"', self.disk, self.root,
                  "systemd-nspawn", "-q", "--register=no", "--keep-unit", self.isolation, "-D", self.root,
                  "--bind-ro=%s:/opt/build" % OPTIONS.build, "--bind-ro=%s:/opt/source" % SOURCE,

@@ -65,7 +65,8 @@ class Worker:
 
 
 class Places:
-    """Feed records in zxid order to see(); then look at wrong, and at most: what was taken at once of each resource and limit."""
+    """Feed records in zxid order to see(); then look at wrong, and at most: what was taken at once of each resource and
+    limit."""
 
     def __init__(self, root):
         self.root, self.wrong = root, []

@@ -60,7 +60,8 @@ def tables_of(title):
 
 
 def recipe(title, **options):
-    """Decorator: the test gets a Site for the recipe with this title, and must use all its displays. options: of Cluster."""
+    """Decorator: the test gets a Site for the recipe with this title, and must use all its displays. options: of
+    Cluster."""
     def decorate(test):
         @functools.wraps(test)
         def run(self):

@@ -89,8 +89,8 @@ class Daemon:
 
 
 class Dispatcher(Daemon):
-    """zkq-dispatcher: process is the parent, which starts the one that works, pid, and again when that is killed. kill() ends both, as
-    when a machine goes down."""
+    """zkq-dispatcher: process is the parent, which starts the one that works, pid, and again when that is killed.
+    kill() ends both, as when a machine goes down."""
 
     @property
     def pid(self):
@@ -619,7 +619,8 @@ def slow(test):
 
 
 def direct(test):
-    """Decorator for a test or a class that concerns the client's own keys or connections: --over-http does not apply to it."""
+    """Decorator for a test or a class that concerns the client's own keys or connections: --over-http does not apply to
+    it."""
     test.is_direct = True
     return test
 

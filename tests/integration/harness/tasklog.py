@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Extracts the tasks and claims from a transaction log, for the assertions of tests. It checks no rules; see audit.py."""
+"""Extracts the tasks and claims from a transaction log, for the assertions of tests. It checks no rules; see
+audit.py."""
 import json
 import re
 

@@ -319,8 +319,8 @@ def first_digest_fault(records):
 
 
 def whole_history(folders):
-    """The committed history of an ensemble from the version-2 folders of its servers: of the logs that are whole, the one
-    that goes on longest. Damaged when none is whole."""
+    """The committed history of an ensemble from the version-2 folders of its servers: of the logs that are whole, the
+    one that goes on longest. Damaged when none is whole."""
     why = []
     logs = sorted(((read_folder(folder), folder) for folder in folders), key=lambda log: log[0][-1].zxid if log[0] else 0)
     for records, folder in reversed(logs):

@@ -25,7 +25,8 @@ def archive(*entries):
 
 
 def read_trash(top):
-    """Returns the sorted pairs of an original path and its bytes, or the target of a link, in the trash of a directory."""
+    """Returns the sorted pairs of an original path and its bytes, or the target of a link, in the trash of a
+    directory."""
     found = []
     for directory in pathlib.Path(top, TRASH).glob("*"):
         for path in directory.rglob("*~") if directory.is_dir() else []:

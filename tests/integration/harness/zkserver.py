@@ -40,8 +40,8 @@ PATIENCE = 4    # a busy machine is so much slower
 JAVA = "/usr/share/java"
 APT_SOURCE = "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian %s main\n"
 NO_FSYNC = "-Dzookeeper.forceSync=no"
-# Must exceed the largest transaction. Otherwise ZooKeeper 3.9 can overwrite a byte of that transaction with padding when
-# it logs several at once, and the log then fails its checksum.
+# Must exceed the largest transaction. Otherwise ZooKeeper 3.9 can overwrite a byte of that transaction with padding
+# when it logs several at once, and the log then fails its checksum.
 PRE_ALLOC_KB = 4096
 MAIN = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
 
@@ -92,8 +92,8 @@ def skip_unless_present():
 
 
 def wait_until(condition, seconds, what):
-    """Polls condition() until it is true and returns what it gave; TimeoutError when it hangs. seconds: what a quiet machine
-    needs at most; no promise is held to it."""
+    """Polls condition() until it is true and returns what it gave; TimeoutError when it hangs. seconds: what a quiet
+    machine needs at most; no promise is held to it."""
     seconds *= PATIENCE
     deadline = time.monotonic() + seconds
     pause = 0.01
@@ -108,7 +108,8 @@ def wait_until(condition, seconds, what):
 
 
 def suspend(pid):
-    """Sends SIGSTOP, and waits until all threads have stopped. On a busy machine, they can serve more requests first."""
+    """Sends SIGSTOP, and waits until all threads have stopped. On a busy machine, they can serve more requests
+    first."""
     def is_stopped(path):
         try:
             with open(path, "rb") as file:
@@ -395,7 +396,8 @@ class Ensemble:
             shutil.copytree(max(directories, key=lambda one: txnlog.read_folder(one)[-1].zxid), self.folder + "/backup")
 
     def restore(self):
-        """Kills every server, and puts back the data of back_up() for start(). Returns the directories with the old data."""
+        """Kills every server, and puts back the data of back_up() for start(). Returns the directories with the old
+        data."""
         self.halt()
         lost = [shutil.move(server.data, "%s/lost-%d" % (self.folder, server.number)) for server in self.servers]
         for server in self.servers:

@@ -394,7 +394,8 @@ class Limits(unittest.TestCase):
                     for token in KEY, "digest:wrong:key", "%s digest:new:%d" % (KEY, number):
                         data = ("%s %s HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer %s\r\nContent-Length: %d\r\n\r\n%s"
                                 % (verb, path, token, len(body), body)).encode()
-                        # Within the request, right after it, with a second one behind it, and after the server has begun.
+                        # Within the request, right after it, with a second one behind it, and after the server has
+                        # begun.
                         for sent, close in ((data[:-3], reset), (data, reset), (data * 2, socket.socket.close), (data, None)):
                             sock = connect()
                             sock.sendall(sent)

@@ -117,7 +117,8 @@ class Manifest(unittest.TestCase):
         self.assertIn("unknown field", self.apply("privileged", MANIFEST.replace("readinessProbe", "readyProbe")).stderr)
 
     def test_pods(self):
-        """The pods become ready and run a task with large input, which cannot read the key. Unsafe volumes are refused."""
+        """The pods become ready and run a task with large input, which cannot read the key. Unsafe volumes are
+        refused."""
         conditions.require_mounts()
         pods = self.pods()
         with stories.Cluster(own_server=True) as cluster:

@@ -20,7 +20,8 @@ def is_apt(command):
 
 
 class Machine(nspawn.Machine):
-    """A copy of the root file system in base, on the private network of the machine peer. Its files survive a reboot."""
+    """A copy of the root file system in base, on the private network of the machine peer. Its files survive a
+    reboot."""
 
     def __init__(self, base, name, peer):
         super().__init__()

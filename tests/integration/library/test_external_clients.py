@@ -64,7 +64,8 @@ class Inbox(unittest.TestCase):
 
 
 class ClosedTree(unittest.TestCase):
-    """A tree with a key. Clients create znodes that everybody may write, so who reaches ZooKeeper's port can write these."""
+    """A tree with a key. Clients create znodes that everybody may write, so who reaches ZooKeeper's port can write
+    these."""
 
     def test_first_start_is_closed(self):
         """A dispatcher started without any access configuration explains the choices and leaves nothing open."""

@@ -127,7 +127,8 @@ class Recovery(unittest.TestCase):
 
     @stories.slow
     def test_runner_stopped(self):
-        """The coordinator and the watchdog go on without the runner: the task keeps its lease, and the worker is unhealthy."""
+        """The coordinator and the watchdog go on without the runner: the task keeps its lease, and the worker is
+        unhealthy."""
         with Cluster(session_s=4, lost_after_s=10) as cluster:
             cluster.dispatcher("d1")
             worker = cluster.worker("w1", 1)
@@ -197,7 +198,8 @@ class Recovery(unittest.TestCase):
             second = cluster.worker("w2", extra=("--http-address=192.0.2.1",))
             cluster.ready(1)
             ids += self.works(cluster)
-            # A name server may stand still, too: the address is looked up before there is a coordinator that waits for the runner.
+            # A name server may stand still, too: the address is looked up before there is a coordinator that waits for
+            # the runner.
             self.assertLess(second.log().index("cannot serve logs"), second.log().index("started the coordinator"))
             os.write(terminal, b"\x11")
             said = b""

@@ -20,8 +20,8 @@ TASK = json.dumps({"argv": ["sleep", "0.05"]}) + "\n"
 
 class Failover(unittest.TestCase):
     def stream_with_kills(self, dispatchers, kills=10):
-        """Tasks of 50 ms come all the time, and every two seconds the leader is killed. Its parent process starts another one at once;
-        the longest pause between two results after each kill, in seconds."""
+        """Tasks of 50 ms come all the time, and every two seconds the leader is killed. Its parent process starts
+        another one at once; the longest pause between two results after each kill, in seconds."""
         with Cluster(session_s=10, lost_after_s=30) as cluster:
             for number in range(dispatchers):
                 cluster.dispatcher("d%d" % (number + 1))
@@ -63,8 +63,8 @@ class Failover(unittest.TestCase):
                                   sorted(pauses)[len(pauses) * 9 // 10 - 1], "s", 0.5)
 
     def pause_without_a_leader(self, session_s, lost_after_s, count):
-        """The leader's machine vanishes while many tasks of 50 ms wait for two workers: nobody starts it again, and the next one leads
-        only when its session is over. The longest pause between two results, in seconds."""
+        """The leader's machine vanishes while many tasks of 50 ms wait for two workers: nobody starts it again, and the
+        next one leads only when its session is over. The longest pause between two results, in seconds."""
         with Cluster(session_s=session_s, lost_after_s=lost_after_s, tick_ms=500) as cluster:
             cluster.dispatcher("d1")
             cluster.dispatcher("d2")

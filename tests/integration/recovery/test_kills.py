@@ -15,7 +15,8 @@ RESUME_S = stories.SESSION_S + 2
 
 
 def tasks(count):
-    """Every second one a process, so that there is time to kill; the others pass through dispatcher, coordinator and runner only."""
+    """Every second one a process, so that there is time to kill; the others pass through dispatcher, coordinator and
+    runner only."""
     return [{"argv": ["true"]} if i % 2 == 0 else {"noop": True} for i in range(count)]
 
 

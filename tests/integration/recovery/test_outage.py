@@ -12,7 +12,8 @@ from harness import conditions, stories, txnlog
 from harness.heartbeats import BEAT, assert_no_overlap
 from harness.stories import Cluster, Ledger
 
-# Longer than every time-out and pause of ours with its default: session 10 s, lost_after 30 s, aside 60 s; and "minutes".
+# Longer than every time-out and pause of ours with its default: session 10 s, lost_after 30 s, aside 60 s; and
+# "minutes".
 MINUTES_S = 300
 
 
@@ -43,7 +44,8 @@ class Outage(unittest.TestCase):
         return [daemon.pid for daemon in cluster.daemons if daemon.alive()] + [cluster.coordinator_pid(name) for name in ("w1", "w2")]
 
     def outage(self, servers, seconds, *options, **timeouts):
-        """Returns the result of an exclusive task, submitted with the options, that was running when the outage began."""
+        """Returns the result of an exclusive task, submitted with the options, that was running when the outage
+        began."""
         with Cluster(servers, own_server=True, **timeouts) as cluster:
             for name in ("d1", "d2"):
                 cluster.dispatcher(name)
@@ -64,7 +66,8 @@ class Outage(unittest.TestCase):
                 self.assertEqual([daemon.name for daemon in cluster.daemons if not daemon.alive()], [])
                 return time.clock_gettime(time.CLOCK_BOOTTIME) >= halted + seconds
             stories.wait_until(over, seconds + 10, "the outage is over")
-            # Without a proof of its claim an exclusive task stops in time, and nobody starts it meanwhile; the other one runs on.
+            # Without a proof of its claim an exclusive task stops in time, and nobody starts it meanwhile; the other
+            # one runs on.
             stories.wait_until(lambda: float(overlap.lines()[-1][2]) > float(exclusive.lines()[-1][2]) + 2, 10,
                                "the exclusive task has stopped while the other one runs")
             last = float(exclusive.lines()[-1][2])
@@ -95,7 +98,8 @@ class Outage(unittest.TestCase):
 
     @stories.slow
     def test_long_outage_of_three_servers(self):
-        """With the default timeouts, a task survives as its first attempt, although its time limit is shorter than the outage."""
+        """With the default timeouts, a task survives as its first attempt, although its time limit is shorter than the
+        outage."""
         result = self.outage(3, MINUTES_S, "--time-limit=%ds" % (MINUTES_S - 60), session_s=10, lost_after_s=30)
         if conditions.can_create_cgroup("cgroup.freeze"):
             self.assertEqual(result["attempt"], 1)

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Restores ZooKeeper from an older copy of its data while the daemons run. tests/sim/story_restore.c has the variants."""
+"""Restores ZooKeeper from an older copy of its data while the daemons run. tests/sim/story_restore.c has the
+variants."""
 import json
 import os
 import subprocess

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Results and hook records that are forged with the worker key never become commands. See "Signed tasks" in PROTOCOL.md."""
+"""Results and hook records that are forged with the worker key never become commands. See "Signed tasks" in
+PROTOCOL.md."""
 import json
 import os
 import unittest
@@ -83,7 +84,8 @@ class Forgery(unittest.TestCase):
         self.retry(old)
 
     def test_genuine_tasks_are_signed(self):
-        """Tasks that are changed, or created by the leader or from a template, can be retried, and so can their retries."""
+        """Tasks that are changed, or created by the leader or from a template, can be retried, and so can their
+        retries."""
         cluster = self.cluster
         updated, = cluster.submit("--hold", "false")
         for command in ("update", "--time-limit=1h", "--priority=7", updated), ("release", updated):

@@ -23,7 +23,8 @@ COPY = "/copy"
 
 
 def plant(value, member, text, name=None):
-    """Returns a copy of value in which text replaces each string below a member with that name, or is added to that object."""
+    """Returns a copy of value in which text replaces each string below a member with that name, or is added to that
+    object."""
     if isinstance(value, list):
         return [plant(item, member, text, name) for item in value]
     if isinstance(value, dict):

@@ -30,7 +30,8 @@ def has_kerberos():
 
 
 class SecuredCluster(stories.Cluster):
-    """A cluster whose programs take the servers from zkq.conf. It has no kazoo client, which the servers would reject."""
+    """A cluster whose programs take the servers from zkq.conf. It has no kazoo client, which the servers would
+    reject."""
 
     def __init__(self, count=3, tls=False, kerberos=False):
         super().__init__(count, session_s=30, lost_after_s=300, own_server=True)
@@ -299,7 +300,8 @@ class Kerberos(unittest.TestCase):
             self.assertIn("set kerberos-service in zkq.conf", cluster.expect(78, "status"))
 
     def test_with_tls_under_systemd(self):
-        """The steps of zkq-install(7) work with the units, whose sandboxed users read the keytab through their group."""
+        """The steps of zkq-install(7) work with the units, whose sandboxed users read the keytab through their
+        group."""
         with SecuredCluster(1, tls=True, kerberos=True) as cluster, nspawn.Machine(share=cluster.folder) as machine:
             cluster.tunnel.kill()
             machine.run(nspawn.INSTALL)

@@ -353,7 +353,8 @@ class Teams(TeamCase):
         return path
 
     def forge_worker(self, name, inc="abcd1234", claim=True, queue="sales"):
-        """Uses the key render.worker to register a worker for sales, with a started claim for the first task of sales."""
+        """Uses the key render.worker to register a worker for sales, with a started claim for the first task of
+        sales."""
         attacker = self.connect("render.worker")
         path = self.request_assignment(attacker, name, inc, "render")
         transaction = attacker.transaction()
@@ -564,7 +565,8 @@ class Teams(TeamCase):
                 self.assert_acls_follow_table()
 
     def test_changed_by_a_stranger(self):
-        """A team's zkCli leaves znodes open. What a stranger writes into them runs neither by itself nor by cron run."""
+        """A team's zkCli leaves znodes open. What a stranger writes into them runs neither by itself nor by cron
+        run."""
         with self.begin() as cluster:
             team, stranger, queue = self.connect("render"), self.connect(None), self.root + "/queues/render"
             self.zkq("render", "cron", "set", "-Q", "render", "model", "--at", "@yearly", "--", "touch", cluster.folder + "/ran")

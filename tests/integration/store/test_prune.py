@@ -134,7 +134,8 @@ class Prune(unittest.TestCase):
         self.assertTrue([name for name in self.cluster.objects.names() if "/out/" in name])
 
     def test_uploads_in_progress(self):
-        """A submission and a result are held at their last file by a notice of its deletion, while the rest is pruned."""
+        """A submission and a result are held at their last file by a notice of its deletion, while the rest is
+        pruned."""
         self.client.submit("--hold", "--send=z", "true")
         notice = "zkq-unfinished/deleting-%s-%s" % (self.find("z")[0].partition("/")[0], digest_of("z"))
         self.cluster.objects.write(notice, b"")

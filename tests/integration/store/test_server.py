@@ -92,7 +92,8 @@ class Server(unittest.TestCase):
             self.assertTrue(sorted(map(cluster.objects.read, cluster.objects.names())) == sorted(pieces))
 
     def test_instances_die_during_transfers(self):
-        """One dies within a piece of the client's upload, one in the worker's download, and one in the worker's upload."""
+        """One dies within a piece of the client's upload, one in the worker's download, and one in the worker's
+        upload."""
         with Cluster() as cluster, contextlib.ExitStack() as stack:
             def run_and_kill(way, *command):
                 for proxy in stores:

@@ -149,7 +149,8 @@ class Cancel(unittest.TestCase):
             unknown, submitted = "default.0.zzzzzzzzzzzz", [slow]
 
             def cancel(timeout):
-                """Returns the result, the outcome of each task, and the new tasks that are not reported as cancelled."""
+                """Returns the result, the outcome of each task, and the new tasks that are not reported as
+                cancelled."""
                 many = cluster.submit_many([task] * 300)
                 submitted.extend(many)
                 done = cluster.zkq("cancel", "--timeout=" + timeout, "-",

@@ -49,7 +49,8 @@ class TimeLimit(unittest.TestCase):
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
 
     def test_update_while_running(self):
-        """The limit and its warning move, survive the coordinator, apply to the next attempt, and block no other request."""
+        """The limit and its warning move, survive the coordinator, apply to the next attempt, and block no other
+        request."""
         with Cluster() as cluster:
             ledger = Ledger(cluster.folder)
             start(cluster)

@@ -59,7 +59,8 @@ class Hooks(unittest.TestCase):
 
     @stories.short
     def test_hook_commands_run(self):
-        """One task kills the leader as it fails. The others end in a paused queue, which also limits its running tasks."""
+        """One task kills the leader as it fails. The others end in a paused queue, which also limits its running
+        tasks."""
         with Cluster() as cluster:
             ledger = Ledger(cluster.folder)
             hook = record_event(ledger)

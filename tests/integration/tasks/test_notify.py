@@ -23,7 +23,8 @@ except ImportError:
 
 
 class Receivers:
-    """An SMTP server, a webhook, and a directory with a sendmail for that server. Both refuse messages while status is not 200."""
+    """An SMTP server, a webhook, and a directory with a sendmail for that server. Both refuse messages while status is
+    not 200."""
 
     def __init__(self):
         self.mails, self.posts, self.refused, self.status, self.on_post = [], [], [], 200, lambda: None

@@ -102,7 +102,8 @@ class Resubmit(unittest.TestCase):
             cluster.judge([new], {"done"})
 
     def test_retry_after_later_results_have_expired(self):
-        """An earlier run of a schedule does not become the latest, and a pipeline names the way to get its input back."""
+        """An earlier run of a schedule does not become the latest, and a pipeline names the way to get its input
+        back."""
         with Cluster() as cluster:
             cluster.dispatcher("d1")
             cluster.worker("w1", 4)

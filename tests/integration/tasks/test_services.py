@@ -8,8 +8,8 @@ import unittest
 from harness import stories
 from harness.stories import Cluster, Ledger
 
-# Holds a lock for as long as it lives, and records whether it got it. It needs a moment to stop, so that a successor that
-# starts too early finds the lock taken.
+# Holds a lock for as long as it lives, and records whether it got it. It needs a moment to stop, so that a successor
+# that starts too early finds the lock taken.
 LOCKING = """exec 9>"$1.lock"
 flock -n 9 && lock=locked || lock=BUSY
 trap 'sleep 0.3; echo stopped $ZKQ_WORKER >> "$1"; exit 0' TERM
@@ -52,7 +52,8 @@ class Services(unittest.TestCase):
             cluster.judge([service], {"cancelled"})
 
     def test_crash_loop(self):
-        """Its logs stay bounded, its worker stays healthy, and zkq run keeps the output of one attempt after another."""
+        """Its logs stay bounded, its worker stays healthy, and zkq run keeps the output of one attempt after
+        another."""
         with Cluster() as cluster:
             cluster.dispatcher("d1")
             worker = cluster.worker("w1")

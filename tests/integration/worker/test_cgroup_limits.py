@@ -79,8 +79,8 @@ def libraries(program):
 
 
 def pack(path, files):
-    """Writes an initramfs: an archive of cpio's format "newc". files: what is in it by path, as bytes; str is the target of a link;
-    None a directory."""
+    """Writes an initramfs: an archive of cpio's format "newc". files: what is in it by path, as bytes; str is the
+    target of a link; None a directory."""
     entries = {}
     for name, content in files.items():
         parts = name.strip("/").split("/")
@@ -161,8 +161,8 @@ class Guest(unittest.TestCase):
             boot(cluster)
             cluster.ready(1, 45)
             before = cluster.record(cluster.root + "/workers/guest")
-            # The shell that cannot fork ends with its message; what it has forked lives on and is the worker's to kill. Without a limit
-            # it would end well.
+            # The shell that cannot fork ends with its message; what it has forked lives on and is the worker's to kill.
+            # Without a limit it would end well.
             forks = "i=0; while [ $i -lt 5000 ]; do sleep 1000 & i=$((i + 1)); done"
             bomb, after = cluster.submit_many([{"argv": ["sh", "-c", forks]}, {"argv": ["true"]}])
             result = cluster.result(bomb, 120)

@@ -10,7 +10,8 @@ from harness.stories import Cluster, Ledger, running
 
 
 def family(ledger, then):
-    """A task with a daemonised grandchild: its own session, no parent left, an empty environment. Both write their pids."""
+    """A task with a daemonised grandchild: its own session, no parent left, an empty environment. Both write their
+    pids."""
     return {"argv": ["sh", "-c",
                      'setsid -f env -i sh -c \'echo grandchild $$ "$2" >> "$1"; exec sleep 1000\' sh "$1" "$ZKQ_ATTEMPT" '
                      '</dev/null >/dev/null 2>&1; until grep -q "grandchild .* $ZKQ_ATTEMPT" "$1"; do sleep 0.01; done; '
