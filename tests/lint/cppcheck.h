@@ -9,14 +9,14 @@
 
 #define json_array_foreach(array, index, value) for (index = 0; (value = json_array_get(array, index)); index++)
 #define json_object_foreach(object, key, value) while ((key = next_key(object)) && (value = next_value(object)))
-#define json_object_foreach_safe(object, next, key, value) json_object_foreach(object, key, value)
+#define json_object_foreach_safe(object, next, key, value) json_object_foreach (object, key, value)
 #define HASH_ITER(handle, head, item, next) while ((item = next_item(head)))
 #define DL_FOREACH(head, item) while ((item = next_item(head)))
-#define DL_FOREACH2(head, item, link) DL_FOREACH(head, item)
-#define DL_FOREACH_SAFE(head, item, next) DL_FOREACH(head, item)
-#define LL_FOREACH(head, item) DL_FOREACH(head, item)
-#define LL_FOREACH_SAFE(head, item, next) DL_FOREACH(head, item)
-#define TAILQ_FOREACH(item, head, link) DL_FOREACH(head, item)
+#define DL_FOREACH2(head, item, link) DL_FOREACH (head, item)
+#define DL_FOREACH_SAFE(head, item, next) DL_FOREACH (head, item)
+#define LL_FOREACH(head, item) DL_FOREACH (head, item)
+#define LL_FOREACH_SAFE(head, item, next) DL_FOREACH (head, item)
+#define TAILQ_FOREACH(item, head, link) DL_FOREACH (head, item)
 
 /* Cppcheck's preprocessor cannot expand the table of task fields, which contains only data. */
 #include "codec/task_fields.h"

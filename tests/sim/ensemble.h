@@ -45,8 +45,8 @@ struct ensemble_conf {
 	int (*choose_acl)(void *context, const struct client *client, const struct raw_op *op, struct raw_acl *acl);
 	void *acl_context;
 	/*
-	 * Requests are answered as by ClickHouse Keeper: deleting a child does not change the pzxid of its parent, and an open
-	 * ACL is an empty list.
+	 * Requests are answered as by ClickHouse Keeper: deleting a child does not change the pzxid of its parent, and
+	 * an open ACL is an empty list.
 	 */
 	bool like_keeper;
 	/* Bugs injected into the ensemble to test the checker: probabilities in parts per million. */

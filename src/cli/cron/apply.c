@@ -4,8 +4,8 @@
  *
  * The whole file is validated and turned into a plan before the first change, so a file with an error changes no
  * schedule. The plan has one step for each schedule (apply.h). It is JSON because --json prints it, without the
- * "request", "record" and "reply" of its steps. Each step is a call of its own; after a failure, applying the file again
- * makes the remaining ones.
+ * "request", "record" and "reply" of its steps. Each step is a call of its own; after a failure, applying the file
+ * again makes the remaining ones.
  */
 #include "config.h"
 

@@ -41,7 +41,7 @@ void returned_keep(const json_t *ended, bool is_corrected);
  * returns RETURNED_UNREADABLE.
  */
 int returned_write_back(const json_t *ended, const json_t *expected, const struct write_back *options, json_t *names);
-/* Calls unapplied_report_stage() for a stage that later ones receive. Call this after the last write-back of its job. */
+/* Calls unapplied_report_stage() for a stage that later ones receive. Call this after the write-back of its job. */
 void returned_report_stage(const char *id, const char *stage, const json_t *members);
 /*
  * Ends the write-back of the task or job with this id. Names the files that went to the trash, the excluded files, the

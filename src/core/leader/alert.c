@@ -476,8 +476,8 @@ is_variant_unused(const struct scan *scan, const struct node *marker)
 }
 
 /*
- * The markers of an existing schedule stay until one of its runs succeeds, which hook.c notices. A variant may never run
- * again, however, and its markers would accumulate.
+ * The markers of an existing schedule stay until one of its runs succeeds, which hook.c notices. A variant may never
+ * run again, however, and its markers would accumulate.
  */
 static bool
 is_obsolete(struct scan *scan, const struct node *marker)

@@ -237,8 +237,8 @@ bool schedule_is_recording(const struct queue *queue, const char *name, const ch
 /* Returns whether the task is a waiting try that must not end until its time has a row, and then requests that row. */
 bool schedule_request_row(struct dispatcher *d, const struct task *task);
 /*
- * Returns the time before which a report cannot explain why the schedule is overdue at now_ms: that of its last success,
- * or the start of a run that hangs. Returns 0 if it is not overdue. Both times are on the servers' clock.
+ * Returns the time before which a report cannot explain why the schedule is overdue at now_ms: that of its last
+ * success, or the start of a run that hangs. Returns 0 if it is not overdue. Both times are on the servers' clock.
  */
 int64_t schedule_overdue_cause_ms(const struct queue *queue, const char *name, int64_t now_ms);
 /* Returns whether this variant of the schedule has no problem left. Only then is a success a recovery. */

@@ -19,8 +19,8 @@ int run_table_count_before(const struct rec_cursor *table, int64_t at_ms);
 /* Returns the row of a time, or NULL. */
 struct rec_run *run_table_find(const struct rec_cursor *table, int64_t at_ms);
 /*
- * Returns the time of the row that the try with this turn has or gets. Manual runs of different variants can be submitted
- * in the same millisecond, and then take the next free times.
+ * Returns the time of the row that the try with this turn has or gets. Manual runs of different variants can be
+ * submitted in the same millisecond, and then take the next free times.
  */
 int64_t run_table_row_time(const struct rec_cursor *table, const struct turn *turn);
 /* Returns the newest live try of a time, or NULL. */
