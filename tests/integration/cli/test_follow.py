@@ -84,10 +84,12 @@ class Following(unittest.TestCase):
             failed = [self.submit_failing(client, broken, *options) for options in group]
             self.assertIn("was also changed by", client.zkq("retry", "-f", *failed, code=125).stderr)
         # A task may return a new version of a file that it has received.
-        first = cluster.zkq("submit", "--hold", *task).stdout.strip()
+        gate, = cluster.submit("--hold", "true")
+        first = cluster.zkq("submit", "--after=" + gate, *task).stdout.strip()
         second = cluster.zkq("submit", "--receive=" + first, *task).stdout.strip()
         cluster.zkq("cancel", first)
         cluster.result(second)
+        cluster.zkq("release", gate)
         Client(cluster, "versions").zkq("retry", "-f", "--trust-file", first)
         # Names that differ only in bytes that are not UTF-8 do not collide.
         client.zkq("run", "--array=1-2", "--return=*", r"--shell=touch $(printf '\37{}')")

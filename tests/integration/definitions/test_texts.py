@@ -114,7 +114,7 @@ def submit_with_variables(interfaces, trial, case):
         job = zkq(trial, "submit", "--hold", "--file=p.yaml")
         interfaces.client.call("task.cancel", ids=[job])
         interfaces.wait(job)
-        return interfaces.wait(zkq(trial, "retry", *options("options"), job))
+        return interfaces.wait(zkq(trial, "retry", "--no-deps", *options("options"), job))
     name = "s%d" % trial.number
     zkq(trial, "cron", "set", name, "--at", NEVER, *options("options"), "--file=p.yaml")
     if case["way"] == "cron export":

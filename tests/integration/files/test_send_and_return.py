@@ -270,7 +270,7 @@ class Files(unittest.TestCase):
         client.zkq("wait", failed, exhausted, code=1)
         client.write("fixed", "")
         for task in (failed, exhausted, cancelled[-1]):
-            result = self.cluster.result(client.zkq("retry", task).stdout.strip())
+            result = self.cluster.result(client.zkq("retry", "--no-deps", task).stdout.strip())
             self.assertEqual(result["state"], "done")
             self.assertNotIn("files_base64", json.dumps(result))
 
